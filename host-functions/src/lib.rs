@@ -62,8 +62,6 @@ pub mod providers;
 #[cfg(target_os = "linux")]
 pub mod reboot;
 #[cfg(target_os = "linux")]
-pub mod rehearsal;
-#[cfg(target_os = "linux")]
 pub mod retire;
 #[cfg(target_os = "linux")]
 mod secrets;

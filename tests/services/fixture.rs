@@ -24,13 +24,6 @@ impl ServiceTestMachine {
         Self::with(crate::with_runtime(System::Debian).boot())
     }
 
-    /// Like `systemd`, with what a rehearsal needs.
-    pub fn rehearsing() -> Self {
-        let machine = crate::with_runtime(System::Debian).without_overlay().boot();
-        machine.mount_controllers();
-        Self::with(machine)
-    }
-
     /// Like `systemd`, with a second program on the machine.
     pub fn with_program(program: PathBuf) -> Self {
         Self::with(crate::with_runtime(System::Debian).with_program(program).boot())
@@ -59,7 +52,7 @@ impl ServiceTestMachine {
         self
     }
 
-    pub fn with(machine: Machine) -> Self {
+    fn with(machine: Machine) -> Self {
         machine.shell("mkdir -p /root/site");
         Self { machine }
     }

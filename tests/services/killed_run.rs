@@ -52,7 +52,6 @@ fn request() -> NodeRequest {
         selection: Default::default(),
         author: None,
         run_id: None,
-        rebuilt_modules: Vec::new(),
         without_policy: false,
         interrupt: Arc::default(),
     }

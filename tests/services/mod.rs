@@ -33,7 +33,6 @@ mod publishing;
 mod queries;
 mod readers;
 mod refresh;
-mod rehearsals;
 mod removals;
 mod replacement;
 mod retiring;

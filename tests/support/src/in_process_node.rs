@@ -265,7 +265,6 @@ impl InProcessNode {
             selection: Default::default(),
             author: None,
             run_id: None,
-            rebuilt_modules: Vec::new(),
             without_policy: false,
             interrupt: Arc::default(),
         }

@@ -150,7 +150,6 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
         | Outcome::NoProvider
         | Outcome::CannotPlan
         | Outcome::NotReached
-        | Outcome::NotRehearsed
         | Outcome::Kept => ("?", palette.warning),
     }
 }
@@ -194,7 +193,6 @@ pub(super) fn words(resource: &ResourceReport) -> String {
         Outcome::NotReached => "was not reached",
         Outcome::Kept => "is kept",
         Outcome::LeftOut => "is left out",
-        Outcome::NotRehearsed => "is not rehearsed",
     };
     fixed.to_owned()
 }

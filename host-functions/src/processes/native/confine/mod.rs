@@ -15,6 +15,7 @@
 //!
 //! [`PrivateCopy::network`]: super::view::PrivateCopy::network
 
+mod aliases;
 mod calls;
 mod connections;
 mod copy;

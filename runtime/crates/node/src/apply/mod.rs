@@ -11,7 +11,6 @@ mod group;
 mod health;
 mod preview;
 mod recover;
-mod rehearsal;
 mod resource;
 mod run;
 mod schedule;
