@@ -19,6 +19,7 @@ use crate::log::LogBook;
 use crate::node::Node;
 use crate::processes::native::ControlGroup;
 use crate::providers::{AttemptState, SelectedProvider};
+use crate::rehearsal;
 use crate::secrets::SecretUsage;
 use crate::trace::Tracer;
 use crate::tree::staging::StagingName;
@@ -178,6 +179,7 @@ impl HostContext {
 
     /// Sets the phase. The engine calls this before each call into the guest.
     pub fn set_phase(&mut self, phase: Phase) {
+        rehearsal::kill_if_due();
         self.phase = phase;
         self.has_new_secrets &= phase != Phase::Verify;
         self.span = self.node.audit().span(&self.permissions, phase);
@@ -309,6 +311,7 @@ impl HostContext {
     pub(crate) fn mark_change(&mut self) {
         self.may_have_changed = true;
         self.changes += 1;
+        rehearsal::count_change();
     }
 
     /// Returns the number of changes so far. Callers compare two values to detect a change in
@@ -401,9 +404,11 @@ impl HostContext {
     /// Authorises a request and records the verdict in the audit trail. Every host function calls
     /// this before it reads or changes the node. After a denied change, all others are denied too.
     pub(crate) fn authorize(&mut self, request: &AccessRequest) -> Result<(), HostCallError> {
+        rehearsal::kill_if_due();
         if let Err(denial) = authorize(&self.authorization(), request, None) {
             return Err(self.refuse(denial));
         }
+        rehearsal::log_used_requests(&self.authorization(), request);
         if matches!(request.operation, Operation::Change | Operation::Maintenance)
             && self.denied_change().is_some()
         {

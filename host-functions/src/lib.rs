@@ -62,6 +62,8 @@ pub mod providers;
 #[cfg(target_os = "linux")]
 pub mod reboot;
 #[cfg(target_os = "linux")]
+pub mod rehearsal;
+#[cfg(target_os = "linux")]
 pub mod retire;
 #[cfg(target_os = "linux")]
 mod secrets;

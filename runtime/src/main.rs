@@ -1,5 +1,5 @@
 //! The program `runtime`: see [`runtime::cli`]. A hidden first argument makes it the helper that
-//! runs one program of the node, the compiler of one component, the renderer of one template, or
+//! runs one program of the node, that of a throwaway machine, the compiler of one component, the renderer of one template, or
 //! the tool that attaches compiled components to the program.
 
 use std::process::ExitCode;
@@ -15,6 +15,10 @@ fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     #[cfg(target_os = "linux")]
     if let Some(code) = host_functions::processes::native::helper(&arguments) {
+        return code;
+    }
+    #[cfg(target_os = "linux")]
+    if let Some(code) = runtime_machine::helper(&arguments) {
         return code;
     }
     if let Some(code) = runtime_engine::compiler(&arguments) {

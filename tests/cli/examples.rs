@@ -64,9 +64,16 @@ const TESTED_ELSEWHERE: [&str; 23] = [
 ];
 
 /// Commands whose examples need a registry, a password or systemd, so only their arguments are checked here.
-/// tests/services/publishing.rs and tests/fleets run them.
-const PUBLISHING_COMMANDS: [&str; 5] =
-    ["runtime agent ", "runtime bundle ", "runtime fleet ", "runtime key ", "runtime module sign "];
+/// tests/services/publishing.rs, tests/services/rehearsals.rs and tests/fleets run them.
+const DEMANDING_COMMANDS: [&str; 7] = [
+    "runtime agent ",
+    "runtime bundle ",
+    "runtime fleet ",
+    "runtime key ",
+    "runtime module sign ",
+    "runtime module try",
+    "runtime rehearse ",
+];
 
 /// Returns every example with its exit code: the number at the start of its comment, or 0.
 fn examples(command: &clap::Command) -> Vec<(String, i32)> {
@@ -152,7 +159,7 @@ fn help_examples_exit_as_documented() {
         if TESTED_ELSEWHERE.contains(&line.as_str()) {
             continue;
         }
-        if line.contains("oci://") || PUBLISHING_COMMANDS.iter().any(|it| line.starts_with(it)) {
+        if line.contains("oci://") || DEMANDING_COMMANDS.iter().any(|it| line.starts_with(it)) {
             let help = run(&node, &format!("{} --help", line.replace("RWQ…", key.trim())));
             assert!(help.status.success(), "`{line}`");
             continue;

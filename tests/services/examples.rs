@@ -4,9 +4,15 @@
 use testkit::machine::repositories;
 
 use crate::services::fixture::ServiceTestMachine;
+use crate::services::rehearsals::compare_with_apply;
 
 /// Logs in with a password over TLS, as mail providers require, and keeps the first mail.
 const PROVIDER: &str = include_str!("provider.py");
+
+/// Returns true if each apply is rehearsed first, as `cargo xtask prerelease rehearsals` asks.
+fn rehearses() -> bool {
+    std::env::var_os("RUNTIME_TEST_REHEARSALS").is_some()
+}
 
 /// An example on its machine.
 struct Example {
@@ -18,7 +24,11 @@ impl Example {
     /// Applies the manifest to a new machine after `prepare`.
     #[track_caller]
     fn new(manifest: &str, prepare: &str) -> Self {
-        let node = ServiceTestMachine::systemd();
+        let node = if rehearses() {
+            ServiceTestMachine::rehearsing()
+        } else {
+            ServiceTestMachine::systemd()
+        };
         repositories::offer_servers(&node.machine);
         node.machine.shell(prepare);
         let example = Self { node, manifest: manifest.to_owned() };
@@ -44,8 +54,12 @@ impl Example {
         };
         let policy = run(&["policy", "suggest"]).success().stdout;
         self.node.machine.write("/etc/runtime/policy.hcl", policy);
+        let rehearsal = rehearses().then(|| run(&["rehearse", "--json"]));
         let run = |command: &str| run(&[command, "--detailed-exitcode"]);
         let changed = run("apply").exits_with(2).stdout;
+        if let Some(rehearsal) = rehearsal {
+            eprintln!("not rehearsed: {:?}", compare_with_apply(&rehearsal, &self.node));
+        }
         if let Some((_, id)) = changed.split_once("`runtime confirm ") {
             let _ = self.node.run(&["confirm", &id[..8]]).success();
         }
@@ -283,4 +297,16 @@ fn django_application_comes_from_git() {
     // The policy that the program suggests allows a new release.
     node.machine.shell("cd /opt/notes; echo asgiref >> requirements.txt; git -c user.name=a -c user.email=a@b commit -qam three");
     Example { node, manifest }.apply();
+}
+
+#[test]
+#[ignore = "slow"]
+fn remaining_examples_converge() {
+    Example::new(include_str!("../../docs/examples/shop/site.hcl"), "true");
+    Example::new(include_str!("../../docs/examples/sites/site.hcl"), "true");
+    let banner = include_str!("../../docs/examples/motd/files/banner.txt");
+    Example::new(
+        include_str!("../../docs/examples/motd/site.hcl"),
+        &format!("mkdir /root/files; echo '{banner}' > /root/files/banner.txt"),
+    );
 }

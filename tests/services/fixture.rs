@@ -24,6 +24,13 @@ impl ServiceTestMachine {
         Self::with(crate::with_runtime(System::Debian).boot())
     }
 
+    /// Like `systemd`, with what a rehearsal needs.
+    pub fn rehearsing() -> Self {
+        let machine = crate::with_runtime(System::Debian).without_overlay().boot();
+        machine.mount_controllers();
+        Self::with(machine)
+    }
+
     /// Like `systemd`, with a second program on the machine.
     pub fn with_program(program: PathBuf) -> Self {
         Self::with(crate::with_runtime(System::Debian).with_program(program).boot())
@@ -52,7 +59,7 @@ impl ServiceTestMachine {
         self
     }
 
-    fn with(machine: Machine) -> Self {
+    pub fn with(machine: Machine) -> Self {
         machine.shell("mkdir -p /root/site");
         Self { machine }
     }

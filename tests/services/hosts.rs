@@ -87,7 +87,8 @@ impl Hosts {
             !hosts.is_empty() || arguments.iter().any(|it| ["--on", "--plan"].contains(it));
         let program = format!("--program={}", self.path("program").display());
         let program = (has_hosts && arguments[0] != "validate").then_some(program);
-        runtime.arg(arguments[0]).args(program).args(node).args(&arguments[1..]);
+        let (command, rest) = arguments.split_at(if arguments[0] == "module" { 2 } else { 1 });
+        runtime.args(command).args(program).args(node).args(rest);
         runtime.env("RUNTIME_SSH", &self.ssh);
         runtime
             .env("RUNTIME_CACHE_DIR", testkit::code_cache::directory())

@@ -52,6 +52,7 @@ fn request() -> NodeRequest {
         selection: Default::default(),
         author: None,
         run_id: None,
+        rebuilt_modules: Vec::new(),
         without_policy: false,
         interrupt: Arc::default(),
     }

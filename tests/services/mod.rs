@@ -33,6 +33,7 @@ mod publishing;
 mod queries;
 mod readers;
 mod refresh;
+mod rehearsals;
 mod removals;
 mod replacement;
 mod retiring;

@@ -7,9 +7,10 @@ use crate::{Failure, cross, fuzz, package, test};
 
 type Part = (&'static str, fn() -> Result<(), Failure>);
 
-const PARTS: [Part; 8] = [
+const PARTS: [Part; 9] = [
     ("package", static_package),
     ("slow-tests", slow_tests),
+    ("rehearsals", rehearsals),
     ("properties", properties),
     ("fuzz", || fuzz::run(&[])),
     ("soak-times", || soak("recovery::soak::killed_runs_recover_without_loss")),
@@ -49,6 +50,13 @@ fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
         ));
     }
     Ok(PARTS.into_iter().filter(|(name, _)| names.is_empty() || names.contains(name)).collect())
+}
+
+/// Rehearses each apply of each example, and compares the outcomes.
+fn rehearsals() -> Result<(), Failure> {
+    test::build()?;
+    let arguments = ["--run-ignored=all", "--success-output=final", "services::examples::"];
+    test::run_long(&arguments, &[("RUNTIME_TEST_REHEARSALS", "1")])
 }
 
 /// Builds the package that people install, and follows the guide with it on a new Debian.

@@ -81,7 +81,7 @@ impl AuditTrail {
         // The format JSON lists the entered spans, not the parent of an event.
         let _entered = span.enter();
         match &verdict {
-            AccessVerdict::Allowed => tracing::trace!(%call, %subject, "host call allowed"),
+            AccessVerdict::Allowed => tracing::debug!(%call, %subject, "host call allowed"),
             AccessVerdict::Denied(rule) => {
                 tracing::warn!(%call, %subject, %rule, "host call denied")
             }

@@ -23,7 +23,7 @@ const DETECTION_BYTES: usize = 512;
 const MAX_XZ_MEMORY_KIB: u32 = 128 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ArchiveFormat {
+pub(super) enum ArchiveFormat {
     Tar,
     Gzip,
     Xz,
@@ -34,7 +34,7 @@ enum ArchiveFormat {
 
 impl ArchiveFormat {
     /// Returns the format of a file that starts with `head`.
-    fn detect(head: &[u8]) -> Option<Self> {
+    pub(super) fn detect(head: &[u8]) -> Option<Self> {
         match head {
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
@@ -64,33 +64,26 @@ pub(super) fn read(
     let format = ArchiveFormat::detect(&head)
         .ok_or_else(|| HostCallError::invalid("the file is neither a tar nor a zip archive"))?;
     let mut source = BufReader::with_capacity(CHUNK_BYTES, Cursor::new(head).chain(asset));
-    match format {
-        ArchiveFormat::Zip => return zip::read(assets, digest, meter, visit),
-        ArchiveFormat::Tar => {
-            tar::read(MeteredReader { reader: &mut source, meter }, meter, visit)?
-        }
-        ArchiveFormat::Gzip => tar::read(
-            MeteredReader { reader: MultiGzDecoder::new(&mut source), meter },
-            meter,
-            visit,
-        )?,
-        ArchiveFormat::Bzip2 => tar::read(
-            MeteredReader { reader: MultiBzDecoder::new(&mut source), meter },
-            meter,
-            visit,
-        )?,
-        ArchiveFormat::Xz => {
-            let reader = XzReader::new_mem_limit(&mut source, true, MAX_XZ_MEMORY_KIB);
-            tar::read(MeteredReader { reader, meter }, meter, visit)?;
-        }
-        ArchiveFormat::Zstd => tar::read(
-            MeteredReader { reader: ZstdReader { source: &mut source, frame: None }, meter },
-            meter,
-            visit,
-        )?,
+    if format == ArchiveFormat::Zip {
+        return zip::read(assets, digest, meter, visit);
     }
+    tar::read(MeteredReader { reader: decompressed(format, &mut source), meter }, meter, visit)?;
     io::copy(&mut source, &mut io::sink()).map_err(unreadable)?;
     Ok(())
+}
+
+/// Returns the tar archive in `source`.
+pub(super) fn decompressed<'s>(
+    format: ArchiveFormat,
+    source: impl BufRead + 's,
+) -> Box<dyn Read + 's> {
+    match format {
+        ArchiveFormat::Tar | ArchiveFormat::Zip => Box::new(source),
+        ArchiveFormat::Gzip => Box::new(MultiGzDecoder::new(source)),
+        ArchiveFormat::Bzip2 => Box::new(MultiBzDecoder::new(source)),
+        ArchiveFormat::Xz => Box::new(XzReader::new_mem_limit(source, true, MAX_XZ_MEMORY_KIB)),
+        ArchiveFormat::Zstd => Box::new(ZstdReader { source, frame: None }),
+    }
 }
 
 /// Decompresses all frames of a zstd file, and verifies their checksums.

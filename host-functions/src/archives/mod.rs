@@ -8,6 +8,7 @@ pub(crate) mod directory;
 mod entry;
 mod format;
 mod host;
+mod layer;
 mod listing;
 mod meter;
 pub(crate) mod requests;
@@ -21,6 +22,7 @@ mod tests;
 
 use entry::MemberVisitor;
 use host_access::AssetName;
+pub use layer::unpack_layer;
 use meter::Meter;
 
 use crate::context::HostContext;

@@ -100,6 +100,8 @@ impl Facts {
         if !custom.is_empty() {
             known.insert("custom".into(), custom.into());
         }
+        let of_node = crate::rehearsal::settings().filter(|_| root.is_system());
+        known.extend(of_node.into_iter().flat_map(|settings| settings.facts.clone()));
         Ok(Self { known, groups: Some((Arc::clone(root), Default::default())) })
     }
 

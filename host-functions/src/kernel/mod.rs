@@ -45,7 +45,14 @@ impl ParameterName {
         &self.0
     }
 
-    fn path(&self) -> PathBuf {
+    /// Returns true if this process may set the parameter.
+    #[expect(clippy::disallowed_methods, reason = "a parameter is a file of the kernel")]
+    pub fn is_writable(&self) -> bool {
+        OpenOptions::new().write(true).open(self.path()).is_ok()
+    }
+
+    /// Returns its file beneath `/proc/sys`.
+    pub fn path(&self) -> PathBuf {
         let parts = self.0.split('.').map(|part| part.replace('/', "."));
         [SYSCTL_DIRECTORY.to_owned()].into_iter().chain(parts).collect()
     }

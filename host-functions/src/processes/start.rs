@@ -285,6 +285,9 @@ impl HostContext {
         };
         let environment =
             command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
+        let proxy = crate::rehearsal::proxy_variables(false).into_iter();
+        let proxy =
+            proxy.map(|(name, value)| Ok((name.to_owned(), value.as_bytes().to_vec().into())));
         Ok(ProcessSpec {
             program: utf8(command.program.as_bytes())?,
             arguments: command
@@ -292,7 +295,7 @@ impl HostContext {
                 .iter()
                 .map(without_nul)
                 .collect::<Result<_, HostCallError>>()?,
-            environment: environment.collect::<Result<_, HostCallError>>()?,
+            environment: proxy.chain(environment).collect::<Result<_, HostCallError>>()?,
             directory: command
                 .directory
                 .as_ref()

@@ -23,6 +23,12 @@ pub enum CliError {
     #[cfg(target_os = "linux")]
     #[error(transparent)]
     Node(NodeError),
+    #[cfg(target_os = "linux")]
+    #[error("cannot make a throwaway machine")]
+    Machine(#[from] runtime_machine::MachineError),
+    /// A run in a throwaway machine has no report.
+    #[error("{message}")]
+    InCopy { exit: Exit, message: String, hint: Option<String> },
     /// The bundle from the command line cannot be used.
     #[error("cannot use the bundle `{}`", path.display())]
     Bundle {
@@ -121,6 +127,9 @@ impl CliError {
             Self::Controller(error) => error.kind().into(),
             #[cfg(target_os = "linux")]
             Self::Node(error) => error.kind().into(),
+            #[cfg(target_os = "linux")]
+            Self::Machine(_) => Exit::Refused,
+            Self::InCopy { exit, .. } => *exit,
             Self::Bundle { source, .. } => source.exit(),
             Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
             Self::Remote(RemoteError::NotForLinux(_)) => Exit::Usage,
@@ -155,6 +164,9 @@ impl CliError {
             Self::Controller(error) => error.hint(),
             #[cfg(target_os = "linux")]
             Self::Node(error) => error.hint(),
+            #[cfg(target_os = "linux")]
+            Self::Machine(error) => error.missing.clone(),
+            Self::InCopy { hint, .. } => hint.clone(),
             Self::Bundle { source, .. } => source.hint(),
             Self::Usage { hint, .. } | Self::UnknownFact { hint, .. } => Some(hint.clone()),
             Self::Scaffold(error) => error.hint(),

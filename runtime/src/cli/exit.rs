@@ -92,17 +92,17 @@ impl Exit {
         match self {
             Self::Done => "the command succeeded",
             Self::Failed => {
-                "a resource failed or was refused, a rule of `module check` failed, or the command failed"
+                "a resource failed or was refused, a rehearsal found a problem, a rule of `module check` or `module try` failed, or the command failed"
             }
             Self::Changed => {
                 "only with `--detailed-exitcode`: the run succeeded, and something changed or would change"
             }
             Self::NotConverged => {
-                "nothing failed, but a resource has no provider, is blocked, cannot be planned or is kept, a release is held back, \
+                "nothing failed, but a resource has no provider, is blocked, cannot be planned or rehearsed, or is kept, a release is held back, \
                  or a rule could not be tested"
             }
             Self::Refused => {
-                "the run was refused before it changed anything (policy, claims, secrets or target facts)"
+                "the run was refused before it changed anything (policy, claims, secrets, target facts, or no safe copy for a rehearsal)"
             }
             Self::Unresolved => "an interrupted change is not recovered yet: see `runtime recover`",
             Self::Usage => "the command line is invalid",
@@ -123,10 +123,15 @@ impl Exit {
         if counts.unresolved > 0 {
             return Self::Unresolved;
         }
-        if counts.failed + counts.refused > 0 {
+        if counts.failed + counts.refused + report.problem_count() > 0 {
             return Self::Failed;
         }
-        if counts.unmet + counts.no_provider + counts.cannot_plan + counts.not_reached + counts.kept
+        if counts.unmet
+            + counts.no_provider
+            + counts.cannot_plan
+            + counts.not_reached
+            + counts.kept
+            + counts.not_rehearsed
             > 0
         {
             return Self::NotConverged;

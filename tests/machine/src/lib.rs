@@ -6,7 +6,7 @@
 //! [`Machine::enter`] a process that only waits. Machines cannot change this computer: everything
 //! shared with it is read-only. They end with their test, even if the test is killed.
 //!
-//! Machines need the root user, `mmdebstrap` (for Alpine: `pip` and `qemu-img`), and the network
+//! `runtime-machine` starts them, as it does for rehearsals. They need the root user, `mmdebstrap` (for Alpine: `pip` and `qemu-img`), and the network
 //! when a root directory is first created. If something is missing, the test fails with an
 //! explanation. It is never skipped.
 //!
@@ -16,13 +16,11 @@
     reason = "a test kit: it makes directories and runs programs, never on a node"
 )]
 
-pub use control_group::ControlGroup;
 pub use machine::{Machine, Setup};
 pub use output::MachineOutput;
 pub use system::System;
 
 mod alpine;
-mod control_group;
 mod debian;
 mod machine;
 mod output;

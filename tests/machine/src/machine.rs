@@ -1,31 +1,32 @@
 //! A running machine: its start, its commands and files, and its end.
 
-use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::ffi::OsString;
+use std::io::Write as _;
+use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::Arc;
+use std::process::{Command, ExitCode, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::system::mount_point;
-use crate::{ControlGroup, MachineOutput, System};
+use runtime_machine::{Isolation, MachineRoot, MachineSpec};
 
-const START: &str = include_str!("start.sh");
+use crate::{MachineOutput, System};
 
-/// Waits forever and reaps orphaned processes, as an init system must.
-const WAITING: &str = "sh -c 'trap : TERM; while :; do sleep 3600 & wait; done'";
+/// Makes each test program a helper of its machines. The test runner has the function `main`.
+#[used]
+#[allow(unsafe_code, reason = "runs before `main`, and only reads the arguments")]
+#[unsafe(link_section = ".init_array")]
+static BECOME_HELPER: extern "C" fn() = become_helper;
 
-const SYSTEMD: &str = "/lib/systemd/systemd --system";
-
-/// Complete environment of the programs that a test runs in a machine.
-const ENVIRONMENT: &[&str] = &[
-    "PATH=/run/machine/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-    "HOME=/root",
-    "LC_ALL=C.UTF-8",
-    "DEBIAN_FRONTEND=noninteractive",
-];
+extern "C" fn become_helper() {
+    let line = std::fs::read("/proc/self/cmdline").unwrap_or_default();
+    let words = line.strip_suffix(b"\0").unwrap_or_default().split(|byte| *byte == 0);
+    let arguments = Vec::from_iter(words.map(|word| OsString::from_vec(word.to_vec())));
+    if let Some(code) = runtime_machine::helper(&arguments) {
+        std::process::exit((0..=255).find(|it| ExitCode::from(*it) == code).map_or(1, i32::from));
+    }
+}
 
 /// Configuration of a machine.
 #[derive(Debug, Clone)]
@@ -34,12 +35,13 @@ pub struct Setup {
     programs: Vec<PathBuf>,
     layers: Vec<PathBuf>,
     reboots: bool,
+    has_overlay: bool,
 }
 
 impl Setup {
     /// Configures a machine with this system.
     pub fn new(system: System) -> Self {
-        Self { system, programs: Vec::new(), layers: Vec::new(), reboots: false }
+        Self { system, programs: Vec::new(), layers: Vec::new(), reboots: false, has_overlay: true }
     }
 
     /// Adds a program of this computer, such as `env!("CARGO_BIN_EXE_runtime")`. The machine has
@@ -65,12 +67,20 @@ impl Setup {
         self
     }
 
+    /// Copies the root instead of laying an overlay over it, so that the machine can rehearse. It then has
+    /// no [`Machine::written`].
+    #[must_use]
+    pub fn without_overlay(mut self) -> Self {
+        self.has_overlay = false;
+        self
+    }
+
     /// Starts the machine without an init system.
     ///
     /// # Panics
     /// If the machine cannot be started.
     pub fn enter(self) -> Machine {
-        Machine::start(&self, WAITING)
+        Machine::start(&self.spec())
     }
 
     /// Starts the machine with systemd as process 1, and waits until the boot has finished.
@@ -79,24 +89,36 @@ impl Setup {
     /// If the machine cannot be started, or if the boot fails.
     pub fn boot(self) -> Machine {
         assert_eq!(self.system, System::Debian, "only the Debian root has systemd");
-        let machine = Machine::start(&self, SYSTEMD);
+        let init = ["/lib/systemd/systemd", "--system"].map(str::to_owned).into();
+        let machine = Machine::start(&MachineSpec { init, ..self.spec() });
         machine.wait_for_systemd();
         machine
+    }
+
+    fn spec(&self) -> MachineSpec {
+        static NEXT: AtomicU32 = AtomicU32::new(0);
+        let layers = self.layers.iter().cloned().chain([self.system.root()]).collect();
+        let root =
+            if self.has_overlay { MachineRoot::Layers(layers) } else { MachineRoot::Copy(layers) };
+        let program = |path: &PathBuf| {
+            let path =
+                path.canonicalize().unwrap_or_else(|error| panic!("no program {path:?}: {error}"));
+            let name =
+                path.file_name().expect("a program has a name").to_string_lossy().into_owned();
+            (path, name)
+        };
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        MachineSpec {
+            hostname: format!("runtime-machine-{}-{number}", std::process::id()),
+            programs: self.programs.iter().map(program).collect(),
+            ..MachineSpec::new(root, Isolation::Trusted { reboots: self.reboots })
+        }
     }
 }
 
 /// A machine that runs until the value is dropped.
 #[derive(Debug)]
-pub struct Machine {
-    group: ControlGroup,
-    /// Process that waits for process 1 of the machine. It shares all of its namespaces except the
-    /// one for processes.
-    outer: Child,
-    /// Pipe whose end terminates the machine. It also closes when this process ends.
-    life: Option<ChildStdin>,
-    /// Process 1, which each reboot replaces.
-    first: Arc<AtomicU32>,
-}
+pub struct Machine(runtime_machine::Machine);
 
 impl Machine {
     /// Starts a machine with this system, without an init system.
@@ -115,55 +137,10 @@ impl Machine {
         Setup::new(System::Debian).boot()
     }
 
-    fn start(setup: &Setup, init: &str) -> Self {
-        let (root, group) = (setup.system.root(), ControlGroup::new());
-        let lower = std::env::join_paths(setup.layers.iter().chain([&root]))
-            .expect("no layer has `:` in its path");
-        let mut outer = Command::new("sh")
-            .args(["-c", START])
-            .env_clear()
-            .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
-            .envs([("STAGE", START), ("STEP", ""), ("INIT", init), ("NAME", group.name())])
-            .env("LOWER", lower)
-            .env("REBOOTS", if setup.reboots { "yes" } else { "" })
-            .envs([("MOUNT", &mount_point()), ("CGROUP", &group.path().to_owned())])
-            .env("BINDS", binds(&setup.programs))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("`sh` can be run");
-        let life = outer.stdin.take();
-        let stdout = BufReader::new(outer.stdout.take().expect("standard output is a pipe"));
-        let mut boots = stdout.lines().map_while(|line| line.ok()?.parse().ok());
-        let first = boots.next();
-        let machine = Self { group, outer, life, first: Arc::new(first.unwrap_or(0).into()) };
-        if setup.reboots {
-            let current = Arc::clone(&machine.first);
-            std::thread::spawn(move || boots.for_each(|pid| current.store(pid, Ordering::SeqCst)));
-        }
-        if first.is_none() {
-            machine.panic_with_stderr();
-        }
-        machine
-    }
-
-    /// Panics with the error output of the start.
     #[track_caller]
-    fn panic_with_stderr(mut self) -> ! {
-        drop(self.life.take());
-        let stderr = self
-            .outer
-            .stderr
-            .take()
-            .map(BufReader::new)
-            .into_iter()
-            .flat_map(|reader| reader.lines().map_while(Result::ok));
-        let stderr: Vec<String> = stderr.collect();
-        panic!(
-            "a machine cannot be started; these tests need root, `unshare` and overlay file systems:\n{}",
-            stderr.join("\n")
-        )
+    fn start(spec: &MachineSpec) -> Self {
+        let started = runtime_machine::Machine::start(spec);
+        Self(started.unwrap_or_else(|error| panic!("these tests need root and overlays: {error}")))
     }
 
     fn wait_for_systemd(&self) {
@@ -181,23 +158,44 @@ impl Machine {
     /// Returns true while process 1 of the machine exists. A restart or power-off ends the
     /// machine.
     pub fn is_running(&self) -> bool {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap_or_default();
-        status.lines().any(|line| line.starts_with("NSpid:"))
-            && !status.lines().any(|line| line.starts_with("State:\tZ"))
+        self.0.is_running()
     }
 
     /// Returns the ID that process 1 of the machine has on this computer.
     pub fn pid(&self) -> u32 {
-        self.first.load(Ordering::SeqCst)
+        self.0.pid()
     }
 
     /// Returns the path of its network namespace, which outlasts a reboot.
     pub fn network(&self) -> String {
-        format!("/proc/{}/ns/net", self.outer.id())
+        self.0.network()
     }
 
-    pub fn control_group(&self) -> &ControlGroup {
-        &self.group
+    pub fn control_group(&self) -> &Path {
+        self.0.control_group()
+    }
+
+    /// Lets the machine limit memory and processes. With control groups of version 1, it gets groups of its
+    /// own beneath those of this process, in `/run/limits`.
+    ///
+    /// # Panics
+    /// If a controller cannot be mounted.
+    #[track_caller]
+    pub fn mount_controllers(&self) {
+        let _ =
+            std::fs::write(self.control_group().join("cgroup.subtree_control"), "+memory +pids");
+        self.shell(
+            "for name in memory pids; do
+                mkdir -p /run/limits/$name
+                if grep -q :$name: /proc/self/cgroup; then
+                    mount -t cgroup -o $name cgroup /mnt; mkdir -p /mnt/runtime-tests
+                    find /mnt/runtime-tests -mindepth 1 -depth -type d -mmin +60 -delete 2> /dev/null || true
+                    mount --bind $(mktemp -dp /mnt/runtime-tests) /run/limits/$name; umount /mnt
+                else
+                    echo +$name > /sys/fs/cgroup/cgroup.subtree_control
+                fi
+            done",
+        );
     }
 
     /// Returns the path of the machine's `/` on this computer. An absolute symbolic link on the
@@ -215,16 +213,23 @@ impl Machine {
     /// Returns the directory with everything written since the start. It is the upper layer of an
     /// overlay file system, in which a deleted file is a device 0:0.
     pub fn written(&self) -> PathBuf {
-        PathBuf::from(format!("/proc/{}/fd/9", self.outer.id()))
+        self.0.written().next().expect("the machine has an overlay").1
     }
 
     /// Returns a command that runs in the machine as root, in `/`, with a clean environment.
     pub fn command(&self, command: &[&str]) -> Command {
-        let mut entered = Command::new("sh");
-        // A reboot removes the group.
-        let join = "{ [ -e \"$0\" ] || mkdir \"${0%/*}\"; } && echo $$ > \"$0\" && exec nsenter --all --target \"$@\"";
-        entered.args(["-c", join]).arg(self.group.commands()).arg(self.pid().to_string());
-        entered.args(["env", "-i"]).args(ENVIRONMENT).args(command);
+        // Tests pass its words on to shells, so these must be complete.
+        let helper = self.0.command(command);
+        let mut entered = Command::new("env");
+        entered.args(["-i", "DEBIAN_FRONTEND=noninteractive"]);
+        entered.args(
+            helper
+                .get_envs()
+                .map(|(name, value)| [name, value.unwrap_or_default()].join("=".as_ref())),
+        );
+        entered
+            .arg(std::env::current_exe().expect("a test knows its own file"))
+            .args(helper.get_args());
         entered
     }
 
@@ -245,7 +250,7 @@ impl Machine {
     pub fn run_with_input(&self, command: &[&str], input: &[u8]) -> MachineOutput {
         let mut entered = self.command(command);
         entered.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = entered.spawn().expect("`sh` can be run");
+        let mut child = entered.spawn().expect("this program can be run");
         let mut stdin = child.stdin.take().expect("standard input is a pipe");
         let output = std::thread::scope(|scope| {
             // A program may end without reading all of its input.
@@ -308,35 +313,4 @@ impl Machine {
     pub fn has(&self, path: &str) -> bool {
         self.run(&["sh", "-c", "test -e \"$0\" || test -L \"$0\"", path]).code == Some(0)
     }
-}
-
-impl Drop for Machine {
-    fn drop(&mut self) {
-        drop(self.life.take());
-        // Closing the pipe ends the outer process, and with it process 1. The kernel then ends all
-        // other processes. The outer process is reaped last, so that its process ID is not reused
-        // before.
-        if !self.group.wait_until_empty() {
-            let _ = self.outer.kill();
-        }
-        let _ = self.outer.wait();
-    }
-}
-
-/// Returns one line for each program that `start.sh` mounts in `/run/machine/bin`.
-fn binds(programs: &[PathBuf]) -> String {
-    let lines = programs.iter().map(|program| {
-        let program = program
-            .canonicalize()
-            .unwrap_or_else(|error| panic!("no program {}: {error}", program.display()));
-        let name =
-            program.file_name().expect("a program has a name").to_string_lossy().into_owned();
-        assert!(
-            !program.to_string_lossy().contains(char::is_whitespace),
-            "{} has a blank in its name",
-            program.display()
-        );
-        format!("{} {name}\n", program.display())
-    });
-    lines.collect()
 }

@@ -61,14 +61,6 @@ impl System {
     }
 }
 
-/// Returns an empty directory. Each machine mounts its files there, in its own mount namespace.
-pub(crate) fn mount_point() -> PathBuf {
-    let directory = cache().join("mount");
-    fs::create_dir_all(&directory)
-        .unwrap_or_else(|error| panic!("cannot make {}: {error}", directory.display()));
-    directory
-}
-
 fn cache() -> PathBuf {
     let path_from_env =
         |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());

@@ -24,7 +24,7 @@ fn debian_machine_is_isolated() {
     assert_eq!(machine.shell("cat /proc/1/comm"), "sh\n");
     assert_eq!(machine.shell("ls /sys/class/net"), "lo\n");
     assert_eq!(machine.shell("stat -c %A:%t:%T /dev/null"), "crw-rw-rw-:1:3\n");
-    assert_eq!(machine.shell("hostname"), format!("{}\n", machine.control_group().name()));
+    assert!(machine.shell("hostname").starts_with("runtime-machine-"));
     assert_eq!(
         machine.shell("echo $PATH $HOME; env | wc -l"),
         "/run/machine/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin /root\n5\n"
@@ -67,7 +67,7 @@ fn written_files_disappear_with_machine() {
     assert_eq!(fs::read_to_string(written.join("srv/a directory/file")).unwrap(), "content\n");
     assert_eq!(fs::symlink_metadata(written.join("etc/debian_version")).unwrap().rdev(), 0);
     assert_eq!(fs::read_dir(&written).unwrap().count(), 2, "the start itself writes nothing");
-    let group = machine.control_group().path().to_owned();
+    let group = machine.control_group().to_owned();
     drop(machine);
     assert!(!group.exists(), "its control group is removed");
     assert!(!root.join("srv/a directory").exists() && root.join("etc/debian_version").exists());

@@ -144,6 +144,9 @@ pub const EXAMPLE_ROLE: &[u8] = named("example_role");
 /// A guest that calls servers and programs as its declaration says.
 pub const ERRAND: &[u8] = named("errand");
 
+/// A resource type that breaks the rule of `module try` that its declaration names.
+pub const FLAWED: &[u8] = named("flawed");
+
 /// A simple type whose resources share a file.
 pub const LISTED_NAME: &[u8] = named("listed_name");
 

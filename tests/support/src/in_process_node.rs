@@ -265,6 +265,7 @@ impl InProcessNode {
             selection: Default::default(),
             author: None,
             run_id: None,
+            rebuilt_modules: Vec::new(),
             without_policy: false,
             interrupt: Arc::default(),
         }

@@ -193,6 +193,7 @@ impl NodeTools<'_> {
         let mut command = system_tool::command(program, SYSTEM_PATH, "C.UTF-8");
         command.args(&invocation.arguments).env("HOME", "/root").env("COLUMNS", "250");
         command.envs(invocation.environment.iter().copied());
+        command.envs(crate::rehearsal::proxy_variables(true));
         match files {
             Some(files) => {
                 command.stdout(files.stdout.try_clone()?).stderr(files.stderr.try_clone()?)

@@ -14,7 +14,7 @@ use super::launch::{ConfinedStatus, LaunchedProcess, to_process_status};
 use super::spec::{
     HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes,
 };
-use super::{control_group, tree};
+use super::tree;
 
 /// Time for a program to end after SIGTERM.
 const SIGTERM_GRACE: Duration = Duration::from_secs(5);
@@ -56,7 +56,7 @@ pub(super) fn watch(
     }
     if outcome != WatchOutcome::Ended || left_processes {
         if let Some(group) = &spec.control_group {
-            control_group::kill_all(group);
+            runtime_machine::kill_control_group(group);
         }
         tree::kill_descendants().map_err(|processes| HelperError::Living { processes })?;
     }

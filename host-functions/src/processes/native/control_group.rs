@@ -4,7 +4,7 @@
 //! leftover processes there and kills them. A group is a directory that is created before the
 //! first program and removed after the last one.
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use host_access::text::truncate;
@@ -110,15 +110,11 @@ impl ControlGroup {
     /// # Errors
     /// Fails if the operating system returns an error, or if the processes are still alive after a
     /// few seconds.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "this is the interface that runs programs; a control group is a directory"
-    )]
     pub fn end(&self) -> Result<(), ControlGroupError> {
         let until = Instant::now() + KILL_TIMEOUT;
         loop {
-            kill_all(&self.directory());
-            match remove(&self.directory()) {
+            runtime_machine::kill_control_group(&self.directory());
+            match runtime_machine::remove_control_group(&self.directory()) {
                 Ok(()) => return Ok(()),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
                 Err(_) if Instant::now() < until => std::thread::sleep(Duration::from_millis(2)),
@@ -133,44 +129,6 @@ impl ControlGroup {
     fn system_error(&self, failed_step: &'static str, source: io::Error) -> ControlGroupError {
         ControlGroupError::System { failed_step, path: self.path.clone(), source }
     }
-}
-
-/// Kills the processes in the group of `directory` and in all groups below it.
-#[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-pub(super) fn kill_all(directory: &Path) {
-    // Linux before 5.14 does not have this file. It needs one signal for each process.
-    if std::fs::write(directory.join("cgroup.kill"), "1").is_ok() {
-        return;
-    }
-    for_each_subgroup(directory, &kill_all);
-    let Ok(list) = std::fs::read_to_string(directory.join("cgroup.procs")) else { return };
-    for pid in list.lines().filter_map(|line| rustix::process::Pid::from_raw(line.parse().ok()?)) {
-        // The process may have ended already.
-        let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
-    }
-}
-
-/// Removes the group of `directory` and all groups below it, which must be empty.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "this is the interface that runs programs; a control group is a directory"
-)]
-fn remove(directory: &Path) -> io::Result<()> {
-    for_each_subgroup(directory, &|below| drop(remove(below)));
-    std::fs::remove_dir(directory)
-}
-
-/// Calls `work` for each group directly below that of `directory`. Programs such as container
-/// engines create them.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "this is the interface that runs programs; a control group is a directory"
-)]
-fn for_each_subgroup(directory: &Path, work: &dyn Fn(&Path)) {
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    entries
-        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
-        .for_each(|entry| work(&entry.path()));
 }
 
 fn mount() -> Option<PathBuf> {

@@ -8,11 +8,10 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd as _, BorrowedFd, RawFd};
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::process::ExitCode;
 use std::time::Instant;
 
-use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{
     DumpableBehavior, getpid, set_child_subreaper, set_dumpable_behavior, setsid,
 };
@@ -45,28 +44,10 @@ fn serve() -> io::Result<()> {
     write_report(&mut io::stdout().lock(), &report)
 }
 
-/// Marks all inherited files to be closed when the program starts. The program must not get files
-/// that the host was started with.
-#[allow(unsafe_code, reason = "file descriptors by number")]
-#[allow(clippy::disallowed_methods, reason = "the kernel's own list of this process's files")]
-fn set_close_on_exec() -> io::Result<()> {
-    for entry in std::fs::read_dir("/proc/self/fd")? {
-        let number: Option<RawFd> = entry?.file_name().to_str().and_then(|name| name.parse().ok());
-        let Some(number) = number.filter(|number| *number > 2) else { continue };
-        // SAFETY: the descriptor was open a moment ago, and this process has only one thread. If
-        // it is closed by now, the call fails without any other effect.
-        let file = unsafe { BorrowedFd::borrow_raw(number) };
-        match fcntl_setfd(file, FdFlags::CLOEXEC) {
-            Ok(()) | Err(Errno::BADF) => {}
-            Err(errno) => return Err(errno.into()),
-        }
-    }
-    Ok(())
-}
-
 fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, HelperError> {
     let deadline = Instant::now() + spec.timeout;
-    set_close_on_exec().map_err(|error| HelperError::other("closing inherited files", error))?;
+    runtime_machine::close_on_exec()
+        .map_err(|error| HelperError::other("closing inherited files", error))?;
     // This only fails if the process already leads a group, which keeps it just as separate.
     let _ = setsid();
     set_child_subreaper(Some(getpid()))

@@ -53,7 +53,7 @@ use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::provider::ProviderDescription;
 use runtime_model::source_trace::SourceTrace;
 use sources::DownloadProgress;
-pub use test_runs::{TestResult, test};
+pub use test_runs::{TestFile, TestResult};
 
 /// Compiles a manifest and writes its bundle, which replaces an older file. Reports downloads to
 /// `progress`.

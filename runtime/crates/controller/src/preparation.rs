@@ -338,12 +338,13 @@ impl Preparation {
     pub(super) fn compile_test(
         &self,
         run: &TestRun,
+        facts: Option<&Json>,
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<BundleContents, ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.add_values(&format!("the test `{}`", run.name), run.variables.clone());
         run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
-        let packed = self.pack(inputs, run.facts.as_ref(), &[], progress)?;
+        let packed = self.pack(inputs, facts, &[], progress)?;
         packed.encode_catalog()?;
         Ok(packed)
     }
@@ -487,6 +488,7 @@ pub(super) fn compile_request(
         let prepared = Preparation::new(request)?;
         let facts = match &request.facts {
             TargetFacts::File(path) => Some(read_facts(path)?),
+            TargetFacts::Given(facts) => Some(facts.clone()),
             // Some facts take time to gather, and most manifests read none.
             #[cfg(target_os = "linux")]
             TargetFacts::Own(root) if prepared.reads_facts => {

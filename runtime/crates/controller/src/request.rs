@@ -69,6 +69,8 @@ pub enum TargetFacts {
     Unknown,
     /// Output of `runtime facts` in a file. The node refuses the bundle if it differs.
     File(PathBuf),
+    /// The same, already read.
+    Given(serde_json::Value),
     /// The bundle is for this machine. The path is the directory that is the node's `/`.
     Own(PathBuf),
 }

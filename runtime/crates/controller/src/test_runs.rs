@@ -1,8 +1,9 @@
 //! Tests manifests: compiles them with the inputs of a test, and compares the result.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostics;
@@ -10,6 +11,7 @@ use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::ResourceId;
+use serde_json::Value as Json;
 
 use crate::compile::AssetLocation;
 use crate::error::ControllerError;
@@ -31,42 +33,65 @@ pub struct TestResult {
     pub failures: Vec<(SourceSpan, String)>,
 }
 
-/// Runs the tests in a file whose names contain `filter`. `request` names the manifest.
-///
-/// # Errors
-/// If the test file or another input cannot be read. An invalid manifest is a failure of its tests.
-pub fn test(
-    request: &CompileRequest,
-    tests: &Path,
-    filter: &str,
-    progress: &Arc<dyn DownloadProgress>,
-) -> Result<Vec<TestResult>, ControllerError> {
-    let runs = manifest_tests::read(&tests.display().to_string(), read_text(tests)?)
-        .map_err(ControllerError::Manifest)?;
-    let runs: Vec<TestRun> = runs.into_iter().filter(|run| run.name.contains(filter)).collect();
-    if runs.is_empty() {
-        return Ok(Vec::new());
-    }
-    let prepared = Preparation::new(request)?;
-    runs.into_iter().map(|run| run_one(&prepared, run, Arc::clone(progress))).collect()
+/// The tests in one file, with their manifest.
+pub struct TestFile {
+    pub runs: Vec<TestRun>,
+    prepared: Preparation,
+    scratch: PathBuf,
+    progress: Arc<dyn DownloadProgress>,
 }
 
-fn run_one(
-    prepared: &Preparation,
-    run: TestRun,
-    progress: Arc<dyn DownloadProgress>,
-) -> Result<TestResult, ControllerError> {
-    let failures = match prepared.compile_test(&run, progress) {
-        Ok(packed) => {
-            let invalid = run.errors.iter().map(|(text, span)| {
-                (span.clone(), format!("expected the error `{text}`, but the manifest is valid"))
-            });
-            invalid.chain(compare(prepared, &packed, &run)).collect()
-        }
-        Err(ControllerError::Manifest(errors)) => compare_errors(&errors, &run),
-        Err(error) => return Err(error),
-    };
-    Ok(TestResult { name: run.name, span: run.span, failures })
+impl TestFile {
+    /// Reads the tests whose names contain `filter`. `None` if there are none. `request` names the manifest.
+    ///
+    /// # Errors
+    /// If the test file or another input cannot be read.
+    pub fn open(
+        request: &CompileRequest,
+        tests: &Path,
+        filter: &str,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Result<Option<Self>, ControllerError> {
+        let mut runs = manifest_tests::read(&tests.display().to_string(), read_text(tests)?)
+            .map_err(ControllerError::Manifest)?;
+        runs.retain(|run| run.name.contains(filter));
+        let prepared = (!runs.is_empty()).then(|| Preparation::new(request)).transpose()?;
+        Ok(prepared.map(|prepared| Self {
+            runs,
+            prepared,
+            scratch: request.scratch.clone(),
+            progress,
+        }))
+    }
+
+    /// Compiles the manifest for a test, and compares the result. With the facts of the test's machine, also
+    /// returns the bundle for that machine.
+    ///
+    /// # Errors
+    /// If an input cannot be read. An invalid manifest is a failure of the test.
+    pub fn run(
+        &self,
+        run: &TestRun,
+        machine_facts: Option<&Json>,
+    ) -> Result<(TestResult, Option<File>), ControllerError> {
+        let (facts, mut bundle) = (machine_facts.or(run.facts.as_ref()), None);
+        let failures = match self.prepared.compile_test(run, facts, Arc::clone(&self.progress)) {
+            Ok(packed) => {
+                bundle =
+                    machine_facts.map(|_| packed.write_temporary(&self.scratch)).transpose()?;
+                let invalid = run.errors.iter().map(|(text, span)| {
+                    (
+                        span.clone(),
+                        format!("expected the error `{text}`, but the manifest is valid"),
+                    )
+                });
+                invalid.chain(compare(&self.prepared, &packed, run)).collect()
+            }
+            Err(ControllerError::Manifest(errors)) => compare_errors(&errors, run),
+            Err(error) => return Err(error),
+        };
+        Ok((TestResult { name: run.name.clone(), span: run.span.clone(), failures }, bundle))
+    }
 }
 
 fn compare_errors(errors: &Diagnostics, run: &TestRun) -> Vec<(SourceSpan, String)> {

@@ -96,6 +96,14 @@ impl Carrier {
 
     /// Returns the manifest with this tag. `None` if there is none.
     pub(crate) fn manifest(&self, tag: &str) -> Result<Option<OciManifest>, DistributionError> {
+        self.document(tag)
+    }
+
+    /// Returns the manifest or the index with this tag or digest.
+    pub(crate) fn document<T: serde::de::DeserializeOwned>(
+        &self,
+        tag: &str,
+    ) -> Result<Option<T>, DistributionError> {
         let Some(reader) = self.open(&format!("manifests/{tag}"), MANIFEST_FILE, 0)? else {
             return Ok(None);
         };

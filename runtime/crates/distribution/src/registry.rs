@@ -17,6 +17,11 @@ use crate::http::{Answer, HttpClient, deadline, follow_redirects};
 use crate::oci::{Blob, MANIFEST_TYPE};
 use crate::{DistributionError, Reference};
 
+/// Further types in which registries have container images.
+const IMAGE_TYPES: &str = "application/vnd.oci.image.index.v1+json, \
+    application/vnd.docker.distribution.manifest.v2+json, \
+    application/vnd.docker.distribution.manifest.list.v2+json";
+
 const MAX_TOKEN_BYTES: u64 = 64 << 10;
 
 /// Content of a request. It can be sent again.
@@ -96,7 +101,9 @@ impl Registry {
         payload: Payload<'_>,
         deadline: Instant,
     ) -> Result<Answer, DistributionError> {
-        let mut request = Request::builder().method(method).header(header::ACCEPT, MANIFEST_TYPE);
+        let mut request = Request::builder()
+            .method(method)
+            .header(header::ACCEPT, format!("{MANIFEST_TYPE}, {IMAGE_TYPES}"));
         if let Some(value) = self.authorization.borrow().as_ref().filter(|_| self.is_own(url)) {
             request = request.header(header::AUTHORIZATION, value);
         }

@@ -23,6 +23,7 @@ pub mod kind;
 pub mod node_query;
 pub mod properties;
 pub mod provider;
+pub mod rehearsal;
 pub mod report;
 pub mod saved_plan;
 pub mod secret;

@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use super::digest::{BundleDigest, ComponentDigest};
 use super::health::HealthReport;
 use super::ids::{OwnerName, ProviderName, ResourceId, RunId};
+use super::rehearsal::Finding;
 use super::selection::Selection;
 
 /// The only report version that this program writes and reads.
@@ -52,6 +53,9 @@ pub struct Report {
     /// True if the node needs a reboot, or would need one after this plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_reboot: bool,
+    /// Set if the run was an apply on a copy of the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Vec<Finding>>,
     /// Part of the catalog to which the run was limited.
     #[serde(default, skip_serializing_if = "Selection::is_everything")]
     pub selection: Selection,
@@ -77,6 +81,27 @@ pub struct Report {
 }
 
 impl Report {
+    /// Puts the resources in the order of the catalog. Records come in the order in which they have ended.
+    pub fn sort_like(&mut self, catalog: &super::catalog::Catalog) {
+        let positions = BTreeMap::from_iter(catalog.resources.iter().map(|it| &it.id).zip(0..));
+        self.resources.sort_by_cached_key(|it| {
+            (positions.get(&it.id).copied().unwrap_or(usize::MAX), it.id.clone())
+        });
+    }
+
+    /// Returns the number of findings because of which a rehearsal fails.
+    pub fn problem_count(&self) -> usize {
+        self.rehearsal.iter().flatten().filter(|it| it.kind.is_problem()).count()
+    }
+
+    /// Returns true for a rehearsal that has found nothing wrong in what it could try.
+    pub fn is_good_rehearsal(&self) -> bool {
+        let is_good = |it: &ResourceReport| {
+            it.outcome.meets_requirement() || it.outcome == Outcome::NotRehearsed
+        };
+        self.rehearsal.is_some() && self.problem_count() == 0 && self.resources.iter().all(is_good)
+    }
+
     /// Counts the resources by outcome.
     pub fn summary(&self) -> Summary {
         let mut summary = Summary { total: self.resources.len(), ..Summary::default() };
@@ -329,6 +354,8 @@ pub enum Outcome {
     Kept,
     /// `--only` or `--skip` excludes it.
     LeftOut,
+    /// A copy of the node cannot do what it needs.
+    NotRehearsed,
 }
 
 impl Outcome {
@@ -361,6 +388,7 @@ impl Outcome {
             Self::NotReached => "not-reached",
             Self::Kept => "kept",
             Self::LeftOut => "left-out",
+            Self::NotRehearsed => "not-rehearsed",
         }
     }
 }
@@ -489,6 +517,8 @@ pub struct Summary {
     pub kept: usize,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub not_rehearsed: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
 }
@@ -514,6 +544,7 @@ impl Summary {
             Outcome::NotReached => &mut self.not_reached,
             Outcome::Kept => &mut self.kept,
             Outcome::LeftOut => &mut self.left_out,
+            Outcome::NotRehearsed => &mut self.not_rehearsed,
         }
     }
 }

@@ -47,6 +47,9 @@ impl RunContext {
             Some(path) => Policy::load(path, request.builtins)?,
             None => Policy::without_file(request.builtins),
         };
+        let rebuilt = request.rebuilt_modules.iter();
+        let policy = rebuilt
+            .fold(policy, |policy, (name, digest)| policy.with_rebuilt_module(name, *digest));
         let context = Self::with_policy(request, policy)?;
         let marked = context.node.secret_files().add(secret_files::read(&request.state_dir)?);
         marked.expect("nothing saves marks yet");

@@ -668,6 +668,7 @@ impl<'r> Convergence<'r> {
             run,
             mode: self.request.mode,
             is_undo: false,
+            rehearsal: None,
             awaits_confirmation: false,
             needs_reboot: self.request.is_for_system()
                 && catalog.resources.iter().zip(&resources).any(|(resource, report)| {

@@ -170,6 +170,7 @@ impl Work for Replay<'_> {
             run: id.cloned(),
             mode: session.request.mode,
             is_undo: false,
+            rehearsal: None,
             awaits_confirmation: false,
             needs_reboot: false,
             selection: Default::default(),

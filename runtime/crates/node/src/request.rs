@@ -9,6 +9,8 @@ use host_functions::Interrupt;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_model::author::RunAuthor;
 use runtime_model::builtins::Builtins;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
 use runtime_model::report::RunMode;
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
@@ -45,6 +47,8 @@ pub struct NodeRequest {
     pub policy: Option<PathBuf>,
     /// True to accept that the policy file of earlier runs is missing.
     pub without_policy: bool,
+    /// Components that run under the rows of their names, whatever digest those have.
+    pub rebuilt_modules: Vec<(TypeName, ComponentDigest)>,
     /// Directory of the node's secrets.
     pub secrets_dir: PathBuf,
     /// Directory for compiled code.
@@ -96,7 +100,8 @@ impl NodeRequest {
         }
     }
 
-    pub(crate) fn open_bundle(&self) -> Result<Bundle, NodeError> {
+    /// Returns the bundle, which is not verified yet. Compiles a manifest.
+    pub fn open_bundle(&self) -> Result<Bundle, NodeError> {
         Ok(self.bundle_file()?.0.open()?)
     }
 

@@ -158,6 +158,7 @@ pub(crate) fn run_ending(report: &Report) -> RunEnding {
         + summary.not_reached
         + summary.kept
         + summary.left_out
+        + summary.not_rehearsed
         > 0
     {
         RunEnding::Incomplete

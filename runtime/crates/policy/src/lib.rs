@@ -110,6 +110,20 @@ impl Policy {
             || row.digest.is_some_and(|digest| self.builtin_version(&row.name, digest).is_none())
     }
 
+    /// Lets the rows of the module `name` apply to this component, in place of the one that they name.
+    #[must_use]
+    pub fn with_rebuilt_module(mut self, name: &TypeName, digest: ComponentDigest) -> Self {
+        let is_foreign = Vec::from_iter(
+            self.modules.iter().map(|row| row.name == *name && self.is_foreign(row)),
+        );
+        for (row, _) in
+            self.modules.iter_mut().zip(is_foreign).filter(|(_, is_foreign)| *is_foreign)
+        {
+            (row.digest, row.signer) = (Some(digest), None);
+        }
+        self
+    }
+
     /// Returns true if every run reads all files, as with `--full`.
     pub fn reads_all_files(&self) -> bool {
         self.full == Some(true)

@@ -24,7 +24,7 @@ pub fn cause(report: &Report) -> Option<FailureCause> {
     let (worst, first) = ranked.clone().min_by_key(|(rank, _)| *rank)?;
     let more = ranked.filter(|(rank, _)| *rank == worst).count() - 1;
     let more = if more > 0 { format!(" (and {more} more)") } else { String::new() };
-    let message = format!("`{}` {}: {}{more}", first.id, words(first), describe_failure(first));
+    let message = format!("{}: {}{more}", outcome_sentence(first), describe_failure(first));
     let failure_hint = first.failure.as_ref().and_then(|failure| failure.hint.clone());
     let hint = failure_hint.or_else(|| {
         (first.outcome == Outcome::Unresolved).then(|| "run `runtime recover`".to_owned())
@@ -38,7 +38,7 @@ fn severity_rank(outcome: Outcome) -> Option<u8> {
         Outcome::Unresolved => Some(0),
         Outcome::Failed | Outcome::Refused => Some(1),
         Outcome::NoProvider | Outcome::CannotPlan | Outcome::Kept => Some(2),
-        Outcome::Unmet | Outcome::NotReached => Some(3),
+        Outcome::Unmet | Outcome::NotReached | Outcome::NotRehearsed => Some(3),
         Outcome::Unchanged
         | Outcome::Changed
         | Outcome::WouldChange
@@ -47,7 +47,18 @@ fn severity_rank(outcome: Outcome) -> Option<u8> {
     }
 }
 
-fn describe_failure(resource: &ResourceReport) -> String {
+/// Returns the resource with its outcome: "`file.motd` failed".
+pub fn outcome_sentence(resource: &ResourceReport) -> String {
+    format!("`{}` {}", resource.id, words(resource))
+}
+
+/// Returns the whole reason why a resource has not succeeded.
+pub fn failure_text(resource: &ResourceReport) -> String {
+    resource.failure.as_ref().map_or_else(|| describe_failure(resource), |it| it.message.clone())
+}
+
+/// Returns the first line of the reason why a resource has not succeeded.
+pub fn describe_failure(resource: &ResourceReport) -> String {
     let message =
         resource.failure.as_ref().and_then(|failure| block(&failure.message).into_iter().next());
     message.or_else(|| resource.reason.clone()).unwrap_or_else(|| "no reason given".to_owned())

@@ -15,6 +15,7 @@ pub fn conclusion(report: &Report) -> Json {
         is_undo: report.is_undo,
         awaits_confirmation: report.awaits_confirmation,
         needs_reboot: report.needs_reboot,
+        rehearsal: report.rehearsal.clone(),
         selection: report.selection.clone(),
         report_version: report.report_version,
         run: report.run.clone(),

@@ -7,7 +7,7 @@
 //! defence, it passes through [`host_access::terminal`] here, which leaves escaped text unchanged.
 
 pub use amounts::{duration, size};
-pub use cause::{FailureCause, cause};
+pub use cause::{FailureCause, cause, describe_failure, failure_text, outcome_sentence};
 pub use json::{conclusion, resource_record};
 pub use palette::Palette;
 pub use text::{ReportStyle, blocks, body, counts, note_lines, render, summary};

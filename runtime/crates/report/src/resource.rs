@@ -150,6 +150,7 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
         | Outcome::NoProvider
         | Outcome::CannotPlan
         | Outcome::NotReached
+        | Outcome::NotRehearsed
         | Outcome::Kept => ("?", palette.warning),
     }
 }
@@ -193,6 +194,7 @@ pub(super) fn words(resource: &ResourceReport) -> String {
         Outcome::NotReached => "was not reached",
         Outcome::Kept => "is kept",
         Outcome::LeftOut => "is left out",
+        Outcome::NotRehearsed => "is not rehearsed",
     };
     fixed.to_owned()
 }

@@ -13,6 +13,7 @@ pub fn report(resources: Vec<ResourceReport>) -> Report {
     Report {
         report_version: REPORT_VERSION,
         is_undo: false,
+        rehearsal: None,
         awaits_confirmation: false,
         needs_reboot: false,
         selection: Default::default(),

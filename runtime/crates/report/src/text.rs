@@ -28,7 +28,8 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
     let mut lines =
         Vec::from_iter(report.notes.iter().flat_map(|it| note_lines(it, &view.palette)));
     let mut was_long = true;
-    for block in resource_blocks(report, view, true) {
+    for block in resource_blocks(report, view, true).into_iter().chain(finding_blocks(report, view))
+    {
         let is_long = block.len() > 1;
         if is_long || was_long {
             lines.push(String::new());
@@ -45,7 +46,25 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
 /// the resources that `control` skips.
 pub fn blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
     let notes = report.notes.iter().map(|note| note_lines(note, &view.palette));
-    notes.chain(resource_blocks(report, view, false)).collect()
+    notes.chain(resource_blocks(report, view, false)).chain(finding_blocks(report, view)).collect()
+}
+
+/// Returns the problems that a rehearsal has found, and the changes that no resource declares.
+fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
+    let block = |(is_problem, heading, style)| {
+        let findings =
+            report.rehearsal.iter().flatten().filter(|it| it.kind.is_problem() == is_problem);
+        let lines = findings.map(|it| {
+            format!("    {} {} {}", it.kind.noun(), line(&it.subject), line(&it.message))
+        });
+        Some(Vec::from_iter([paint(style, heading)].into_iter().chain(lines)))
+            .filter(|lines| lines.len() > 1)
+    };
+    let kinds = [
+        (true, "problems:", view.palette.error),
+        (false, "changes that no resource declares:", view.palette.strong),
+    ];
+    kinds.into_iter().filter_map(block).collect()
 }
 
 fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {
@@ -102,6 +121,7 @@ fn command(report: &Report) -> &'static str {
     match report.mode {
         RunMode::Noop if report.is_undo => "planned undo",
         RunMode::Apply if report.is_undo => "undo",
+        RunMode::Apply if report.rehearsal.is_some() => "rehearsal",
         RunMode::Noop => "plan",
         RunMode::Apply => "apply",
     }
@@ -138,14 +158,19 @@ pub fn summary(report: &Report) -> String {
             (count > 0).then_some(words)
         })
         .collect();
-    format!("{}: {}", command(report), counts(changes, &report.summary()))
+    let problems = match report.problem_count() {
+        0 => String::new(),
+        1 => "; 1 problem".to_owned(),
+        count => format!("; {count} problems"),
+    };
+    format!("{}: {}{problems}", command(report), counts(changes, &report.summary()))
 }
 
 /// Returns the number of resources by outcome, after `changes` in the caller's words.
 pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
     let mut parts = changes;
     // A resource may have changed something before it failed.
-    if parts.is_empty() && counts.failed == 0 {
+    if parts.is_empty() && counts.failed + counts.not_rehearsed == 0 {
         parts.push("no changes".to_owned());
     }
     let others = [
@@ -156,6 +181,7 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
         (counts.no_provider, "without a provider"),
         (counts.cannot_plan, "cannot be planned"),
         (counts.not_reached, "not reached"),
+        (counts.not_rehearsed, "not rehearsed"),
         (counts.kept, "kept"),
         (counts.left_out, "left out"),
         (counts.skipped, "skipped"),

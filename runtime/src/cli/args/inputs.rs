@@ -190,10 +190,13 @@ pub struct ConsoleArgs {
     pub options: CompileOptions,
 }
 
-/// Test manifests, without a node
+/// Test manifests, without a node or on throwaway machines
 ///
 /// The file `site.test.hcl` has tests for `site.hcl`. Each `run` block compiles the manifest with
 /// other variables and facts, and compares resources, their order and errors with what it expects.
+///
+/// A block with an `image` also applies the manifest to that system, demands that a second apply
+/// changes nothing, and runs its `check` blocks. That needs root and Linux 5.19.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -206,6 +209,9 @@ pub struct TestArgs {
     /// Run only tests whose names contain this text
     #[arg(long, value_name = "TEXT")]
     pub filter: Option<String>,
+    /// Use this image in every test that has one
+    #[arg(long, value_name = "DIR|FILE|ADDRESS")]
+    pub image: Option<PathBuf>,
     #[command(flatten)]
     pub inputs: InputOptions,
 }

@@ -21,12 +21,12 @@ pub use inputs::{
 };
 pub use module::{
     ModuleBuildArgs, ModuleCheckArgs, ModuleCommand, ModuleInspectArgs, ModuleListArgs,
-    ModuleNewArgs, ModuleSchemaArgs,
+    ModuleNewArgs, ModuleSchemaArgs, ModuleTryArgs,
 };
 pub use node::{
     AcceptArgs, ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs,
-    HostOptions, HostsArgs, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RunArgs,
-    StateOptions, UndoArgs,
+    HostOptions, HostsArgs, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RehearsalOptions,
+    RehearseArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use publish::{
@@ -173,6 +173,7 @@ pub enum CliCommand {
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     Plan(PlanArgs),
+    Rehearse(RehearseArgs),
     Apply(ApplyArgs),
     Undo(UndoArgs),
     Confirm(ConfirmArgs),
@@ -287,6 +288,7 @@ impl NodeCommand {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Plan(_) => "plan",
+            Self::Rehearse(_) => "rehearse",
             Self::Apply(_) => "apply",
             Self::Undo(_) => "undo",
             Self::Confirm(_) => "confirm",
@@ -332,6 +334,7 @@ impl CliCommand {
             Self::Module(ModuleCommand::Build(_)) => "module build",
             Self::Module(ModuleCommand::Inspect(_)) => "module inspect",
             Self::Module(ModuleCommand::Check(_)) => "module check",
+            Self::Module(ModuleCommand::Try(_)) => "module try",
             Self::Module(ModuleCommand::Schema(_)) => "module schema",
             Self::Module(ModuleCommand::List(_)) => "module list",
             Self::Module(ModuleCommand::Sign(_)) => "module sign",

@@ -15,6 +15,7 @@ pub enum ModuleCommand {
     Build(ModuleBuildArgs),
     Inspect(ModuleInspectArgs),
     Check(ModuleCheckArgs),
+    Try(ModuleTryArgs),
     Sign(super::ModuleSignArgs),
     Push(super::ModulePushArgs),
     Schema(ModuleSchemaArgs),
@@ -95,6 +96,7 @@ Examples:
   runtime module check file
   runtime module check nginx_vhost.wasm --declaration samples.hcl
   runtime module check nginx_vhost.wasm --declaration samples.hcl --rule validate-strict")]
+#[derive(Default)]
 pub struct ModuleCheckArgs {
     /// Component file, or name of a built-in module
     #[arg(value_name = "FILE.wasm|NAME")]
@@ -117,6 +119,42 @@ pub struct ModuleCheckArgs {
     /// Print the digests of the results, for the process that compares them
     #[arg(long, hide = true)]
     pub transcript: bool,
+}
+
+/// Build a module, check it, and try it on throwaway machines
+///
+/// The module gets exactly what it requests. `try.hcl` has `step` blocks with its declarations. For
+/// each step, the plan must change nothing and be true, the apply must converge, and a second one
+/// must be idle. The module must repair what `spoil` damages, and recover from a kill after each of
+/// its changes. At the end it must delete its objects, and `var.secret` must be in no other file.
+///
+/// The exit code is 1 if a rule fails, and 3 if one could not be tried. The machines are copies of
+/// this one, as for `runtime rehearse`.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime module try
+  runtime module try nginx_vhost --on lab1")]
+pub struct ModuleTryArgs {
+    /// Directory of the crate, with `try.hcl` and `samples.hcl`
+    #[arg(value_name = "DIR", default_value = ".")]
+    pub directory: PathBuf,
+    /// Try this component instead of building the crate
+    #[arg(long, value_name = "FILE.wasm")]
+    pub component: Option<PathBuf>,
+    /// Boot this system instead of copies of the machine, as for `runtime rehearse`
+    #[arg(long, value_name = "DIR|FILE|ADDRESS")]
+    pub image: Option<PathBuf>,
+    /// Let this host make the machines, over `ssh`
+    #[arg(long, value_name = "HOST")]
+    pub on: Option<String>,
+    /// Read the component and `try.hcl` from standard input, and print the report as JSON
+    #[arg(long, hide = true)]
+    pub received: bool,
+    #[command(flatten)]
+    pub options: super::RehearsalOptions,
+    #[command(flatten)]
+    pub connection: super::ConnectionOptions,
 }
 
 /// Print the JSON Schema for declarations of a resource type

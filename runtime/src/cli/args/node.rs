@@ -97,6 +97,78 @@ pub struct ApplyArgs {
     /// A run without a terminal never asks, nor does one with `--plan`.
     #[arg(long, short, help_heading = "Run")]
     pub yes: bool,
+    /// Rehearse first, and apply only if that finds nothing wrong
+    ///
+    /// What cannot be rehearsed is shown, and then applied. With `--on`, all hosts that would change
+    /// rehearse before the first one applies.
+    #[arg(long, help_heading = "Rehearsal", conflicts_with_all = ["noop", "health_only", "root"])]
+    pub rehearse: bool,
+    #[command(flatten)]
+    pub rehearsal: RehearsalOptions,
+}
+
+/// Apply to a throwaway copy of this node, and report what happens
+///
+/// Unlike `plan`, a rehearsal sees past its first change: packages are installed, services start
+/// and health checks run. A second apply must then change nothing. The report also names failed
+/// units, and the users, ports, units and files in /etc that no resource declares.
+///
+/// Root in the copy is nobody on the node, and reaches only the package repositories. What needs
+/// the kernel, a block device or the network is reported as not rehearsed, with exit code 3.
+/// Needs root and Linux 5.19.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime rehearse site.hcl
+  runtime rehearse site.hcl --start postgresql --shell
+  runtime rehearse site.hcl --on web1
+  runtime rehearse site.hcl --image debian.tar.zst")]
+pub struct RehearseArgs {
+    #[command(flatten)]
+    pub run: RunArgs,
+    #[command(flatten)]
+    pub options: RehearsalOptions,
+    /// Open a shell in the copy before it goes
+    #[arg(long, help_heading = "Rehearsal", conflicts_with_all = ["on", "json"])]
+    pub shell: bool,
+    /// Boot this system instead of a copy of the node
+    ///
+    /// A root directory, a tar archive of one, or a container image such as
+    /// `oci://registry.example.org/debian:12`. It gets the policy of this machine, and its secrets
+    /// only with `--secrets-dir`.
+    #[arg(long, value_name = "DIR|FILE|ADDRESS", help_heading = "Rehearsal", conflicts_with_all = ["on", "state_dir"])]
+    pub image: Option<PathBuf>,
+}
+
+/// Options for a throwaway machine.
+#[derive(Debug, Clone, Default, PartialEq, Args)]
+#[command(next_help_heading = "Rehearsal")]
+pub struct RehearsalOptions {
+    /// Also start this unit in the copy; can be repeated
+    ///
+    /// By default, the copy runs only the units that the manifest names and the node runs.
+    #[arg(long, value_name = "UNIT")]
+    pub start: Vec<String>,
+    /// Let commands in the copy use HTTPS, and download with HTTP, from any server but the node
+    ///
+    /// What they ask of those servers is real. They must follow $http_proxy and $https_proxy.
+    #[arg(long)]
+    pub network: bool,
+    /// Limit for the memory and the written files of the copy [default: half of the available memory]
+    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
+    pub memory: Option<u64>,
+    /// List every written file that no resource declares
+    #[arg(long)]
+    pub files: bool,
+}
+
+impl RehearsalOptions {
+    /// Returns the arguments for another run of this program.
+    pub fn arguments(&self) -> Vec<String> {
+        let flags = super::set_flags([("--network", self.network), ("--files", self.files)]);
+        let memory = self.memory.map(|bytes| format!("--memory={}KiB", bytes >> 10));
+        self.start.iter().map(|unit| format!("--start={unit}")).chain(flags).chain(memory).collect()
+    }
 }
 
 /// Take back the changes of a run
@@ -237,6 +309,11 @@ pub struct RunArgs {
     /// Maximum number of resources to process in parallel [default: 16]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_ATTEMPTS)))]
     pub parallelism: Option<u16>,
+    /// Build the module in this directory, and use it; can be repeated
+    ///
+    /// The policy must have a row for its name. For this run, the row accepts the new digest.
+    #[arg(long, value_name = "DIR", conflicts_with = "on")]
+    pub dev: Vec<PathBuf>,
     /// Directory with the secrets of the node [default: /etc/runtime/secrets]
     ///
     /// Contains one file for each secret. The directory and the files must be accessible only to

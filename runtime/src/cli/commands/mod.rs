@@ -4,7 +4,7 @@ use self::hosts::RunPurpose;
 use self::hosts::saved_plans::HostPlans;
 use super::args::{
     ApplyArgs, BundleCommand, CliCommand, HostOptions, KeyCommand, ModuleCommand, NodeCommand,
-    PlanArgs,
+    PlanArgs, RehearseArgs,
 };
 use super::context::Environment;
 use super::error::CliError;
@@ -24,7 +24,7 @@ mod inspect;
 mod key;
 mod language_server;
 mod man;
-mod module;
+pub(super) mod module;
 mod test;
 mod validate;
 
@@ -54,6 +54,9 @@ pub fn run(
         CliCommand::Module(ModuleCommand::Inspect(args)) => module::inspect::run(args, environment),
         CliCommand::Module(ModuleCommand::Check(args)) => {
             module::check::run(args, environment, output)
+        }
+        CliCommand::Module(ModuleCommand::Try(args)) => {
+            module::trial::run(args, environment, output)
         }
         CliCommand::Module(ModuleCommand::Schema(args)) => module::schema::run(args, environment),
         CliCommand::Module(ModuleCommand::List(_)) => module::list::run(environment),
@@ -90,6 +93,12 @@ fn run_on_node(
     };
     match (command, plan_file.map(HostPlans::read).transpose()?.flatten()) {
         (NodeCommand::Show(args), Some(plans)) => Ok(plans.show(args.markdown, output)),
+        (NodeCommand::Apply(args), _) if !args.rehearse && args.rehearsal != Default::default() => {
+            usage("an option for rehearsals has no effect on this apply", "add `--rehearse`")
+        }
+        (NodeCommand::Rehearse(args), _) if !args.run.hosts.on.is_empty() => {
+            hosts::run(&args.run, &RunPurpose::Rehearse(&args.options), environment, output)
+        }
         (NodeCommand::Plan(args), _) if !args.run.hosts.on.is_empty() => {
             let purpose = RunPurpose::Plan { out: args.out.as_deref(), as_markdown: args.markdown };
             hosts::run(&args.run, &purpose, environment, output)
@@ -113,7 +122,9 @@ fn run_on_node(
             hosts::run(&args.run, &purpose, environment, output)
         }
         (
-            NodeCommand::Plan(PlanArgs { run, .. }) | NodeCommand::Apply(ApplyArgs { run, .. }),
+            NodeCommand::Plan(PlanArgs { run, .. })
+            | NodeCommand::Apply(ApplyArgs { run, .. })
+            | NodeCommand::Rehearse(RehearseArgs { run, .. }),
             _,
         ) if run.hosts != HostOptions::default() => {
             usage("an option for hosts has no effect on this machine", "add `--on HOST`")

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host_access::terminal::line;
-use runtime_controller::TestResult;
+use runtime_controller::manifest_tests::TestRun;
 use runtime_controller::sources::DownloadProgress;
+use runtime_controller::{TestFile, TestResult};
 use serde_json::json;
 
 use super::files;
@@ -14,6 +15,8 @@ use crate::cli::args::{CompileOptions, TestArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
+#[cfg(target_os = "linux")]
+use crate::cli::node::rehearsal::role_test::run as run_on_machine;
 use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
@@ -31,15 +34,28 @@ pub(super) fn run(
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
     for (manifest, file) in test_files(&args.subject)? {
         let request = context::validate_request(&manifest, &options, environment)?;
-        let results = runtime_controller::test(
-            &request,
-            &file,
-            args.filter.as_deref().unwrap_or_default(),
-            &progress,
-        )?;
-        if !results.is_empty() {
-            text += &format!("{}\n", line(&file.display().to_string()));
-        }
+        let filter = args.filter.as_deref().unwrap_or_default();
+        let Some(tests_of_file) = TestFile::open(&request, &file, filter, Arc::clone(&progress))?
+        else {
+            continue;
+        };
+        text += &format!("{}\n", line(&file.display().to_string()));
+        let run = |run: &TestRun| match &run.machine {
+            None => Ok(tests_of_file.run(run, None)?.0),
+            Some(machine) => {
+                let named = match machine.image.contains("://") {
+                    true => PathBuf::from(&machine.image),
+                    false => file.with_file_name(&machine.image),
+                };
+                run_on_machine(
+                    (&tests_of_file, run, machine),
+                    args.image.as_ref().unwrap_or(&named),
+                    environment,
+                    output,
+                )
+            }
+        };
+        let results = tests_of_file.runs.iter().map(run).collect::<Result<Vec<_>, CliError>>()?;
         for result in &results {
             failed += usize::from(!result.failures.is_empty());
             text += &render_result(result);
@@ -64,6 +80,19 @@ pub(super) fn run(
     );
     let exit = if failed == 0 { Exit::Done } else { Exit::Failed };
     Ok(CommandResult { exit, ..CommandResult::data(text, json!({ "tests": tests })) })
+}
+
+#[cfg(not(target_os = "linux"))]
+fn run_on_machine<T>(
+    _: T,
+    _: &Path,
+    _: &Environment,
+    _: &CommandOutput,
+) -> Result<TestResult, CliError> {
+    Err(CliError::Usage {
+        message: "a test with an `image` needs Linux".to_owned(),
+        hint: "select other tests with `--filter`".to_owned(),
+    })
 }
 
 fn render_result(result: &TestResult) -> String {

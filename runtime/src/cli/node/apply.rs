@@ -8,11 +8,13 @@ use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;
 
-use super::context;
 use super::manifest::LocalManifest;
 use super::progress::RunProgress;
 use super::signals::Interruptions;
+use super::{context, rehearsal};
 use crate::cli::args::{ApplyArgs, RunArgs};
+use crate::cli::commands::files;
+use crate::cli::commands::module::build;
 use crate::cli::context::{Environment, is_manifest, unused_inputs};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
@@ -36,6 +38,12 @@ pub(super) fn run(
         request.selection = plan.report.selection.clone();
     }
     (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
+    if args.rehearse {
+        let failed = rehearsal::before_apply(&request, &args.rehearsal, environment, output);
+        if let Some(answer) = failed.map_err(CliError::with_bundle(&args.run.subject))? {
+            return Ok(answer);
+        }
+    }
     if mode == RunMode::Apply
         && !args.yes
         && args.plan.is_none()
@@ -70,10 +78,22 @@ pub(super) fn request(
 ) -> Result<NodeRequest, CliError> {
     let mut request = context::run_request(args, mode, environment)?;
     if is_manifest(&args.subject) {
-        let manifest = context::compile_here_request(args, environment)?;
+        let mut manifest = context::compile_here_request(args, environment)?;
+        for directory in &args.dev {
+            let path = build::into_target(directory, environment)?;
+            let (digest, described) = runtime_controller::describe_component(
+                &files::read_component(&path)?,
+                request.builtins,
+                request.cache.clone(),
+            )?;
+            let name = described.into_type().type_name;
+            manifest.modules.retain(|(other, _)| other != name.as_str());
+            manifest.modules.push((name.to_string(), path));
+            request.rebuilt_modules.push((name, digest));
+        }
         request.bundle = None;
         request.manifest = Some(Arc::new(LocalManifest::new(manifest, output.options())));
-    } else if args.inputs.has_any() {
+    } else if args.inputs.has_any() || !args.dev.is_empty() {
         return Err(unused_inputs(&args.subject));
     }
     Ok(request)

@@ -80,6 +80,7 @@ pub fn node_request(
             .or_else(|| environment.policy.clone())
             .filter(|_| !node.without_policy),
         without_policy: node.without_policy,
+        rebuilt_modules: Vec::new(),
         secrets_dir: PathBuf::from(SECRETS_PATH),
         cache: node.cache_dir.clone().or_else(|| environment.cache()),
         scratch: environment.scratch.clone(),

@@ -17,6 +17,7 @@ mod plan;
 mod policy;
 mod progress;
 mod recover;
+pub(super) mod rehearsal;
 mod release;
 mod run;
 mod serve;
@@ -34,6 +35,7 @@ pub(super) fn run(
     match command {
         NodeCommand::Plan(args) => plan::run(args, environment, output),
         NodeCommand::Apply(args) => apply::run(args, environment, output),
+        NodeCommand::Rehearse(args) => rehearsal::run(args, environment, output),
         NodeCommand::Undo(args) => undo::run(args, environment, output),
         NodeCommand::Confirm(args) => undo::confirm(args, environment),
         NodeCommand::Accept(args) => accept::run(args, environment, output),

@@ -26,6 +26,8 @@ pub struct RunProgress<'a> {
     bar: ProgressBar,
     /// True to write a record when a resource starts, for the progress of a controller.
     records_starts: bool,
+    /// False for a run whose records the caller writes later, or never.
+    writes_records: bool,
     /// Active resources, in the order in which they started.
     active: Mutex<Vec<ResourceId>>,
 }
@@ -37,12 +39,18 @@ impl<'a> RunProgress<'a> {
             command,
             bar: bar(output.options()),
             records_starts: false,
+            writes_records: true,
             active: Mutex::default(),
         }
     }
 
     pub fn with_starts(mut self, records_starts: bool) -> Self {
         self.records_starts = records_starts;
+        self
+    }
+
+    pub fn without_records(mut self) -> Self {
+        self.writes_records = false;
         self
     }
 
@@ -78,7 +86,10 @@ impl Drop for RunProgress<'_> {
 
 impl RunObserver for RunProgress<'_> {
     fn run_started(&self, total: usize) {
-        self.output.record("begun", || [("command", json!(self.command)), ("total", json!(total))]);
+        if self.writes_records {
+            self.output
+                .record("begun", || [("command", json!(self.command)), ("total", json!(total))]);
+        }
         if let Ok(style) =
             ProgressStyle::with_template("{prefix} [{bar:24}] {pos}/{len} {elapsed} {wide_msg}")
         {
@@ -100,8 +111,10 @@ impl RunObserver for RunProgress<'_> {
     }
 
     fn resource_finished(&self, resource: &ResourceReport) {
-        self.output
-            .record("resource", || [("resource", runtime_report::resource_record(resource))]);
+        if self.writes_records {
+            self.output
+                .record("resource", || [("resource", runtime_report::resource_record(resource))]);
+        }
         tracing::info!(resource = %resource.id, outcome = resource.outcome.as_str(), "finished");
         self.update_active(|active| active.retain(|id| *id != resource.id));
         self.bar.inc(1);

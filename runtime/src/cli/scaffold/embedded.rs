@@ -10,6 +10,7 @@ pub(super) const TEMPLATES: &[(&str, &str)] = &[
     ("Cargo.lock", include_str!("../../../../Cargo.lock")),
     ("README.md", include_str!("templates/README.md.in")),
     ("samples.hcl", include_str!("templates/samples.hcl.in")),
+    ("try.hcl", include_str!("templates/try.hcl.in")),
     (".gitignore", include_str!("templates/gitignore.in")),
     ("src/lib.rs", include_str!("templates/lib.rs.in")),
     ("vendor/runtime-sdk/Cargo.toml", include_str!("templates/sdk.Cargo.toml.in")),

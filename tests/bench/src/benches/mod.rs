@@ -6,6 +6,7 @@ mod files;
 mod fleet;
 mod hosts;
 mod mixed;
+mod rehearsal;
 mod server;
 
 use crate::Failure;
@@ -20,18 +21,20 @@ pub(crate) enum Bench {
     Server,
     Hosts,
     Agent,
+    Rehearsal,
     Fleet,
     Fleet10k,
 }
 
 impl Bench {
-    pub(crate) const ALL: [Bench; 8] = [
+    pub(crate) const ALL: [Bench; 9] = [
         Bench::Files,
         Bench::Files10k,
         Bench::Mixed,
         Bench::Server,
         Bench::Hosts,
         Bench::Agent,
+        Bench::Rehearsal,
         Bench::Fleet,
         Bench::Fleet10k,
     ];
@@ -44,6 +47,7 @@ impl Bench {
             Bench::Server => "server",
             Bench::Hosts => "hosts",
             Bench::Agent => "agent",
+            Bench::Rehearsal => "rehearsal",
             Bench::Fleet => "fleet",
             Bench::Fleet10k => "fleet-10k",
         }
@@ -61,6 +65,7 @@ impl Bench {
             Bench::Server => "a new server with 60 packages, 80 files and 10 services: applied",
             Bench::Hosts => "40 hosts with 80 files that are as declared: applied over ssh",
             Bench::Agent => "a pass with nothing new, for the hardening example",
+            Bench::Rehearsal => "a rehearsal with nothing to do, against two applies",
             Bench::Fleet => "300 agents with 20 files: a good and a bad release, in waves",
             Bench::Fleet10k => "10,000 connections to NATS: a gate, their reports, and the page",
         }
@@ -78,6 +83,7 @@ impl Bench {
             Bench::Server => server::run(context),
             Bench::Hosts => hosts::run(context),
             Bench::Agent => agent::run(context),
+            Bench::Rehearsal => rehearsal::run(context),
             Bench::Fleet => Ok(fleet::agents(context)),
             Bench::Fleet10k => fleet::connections(context).map_err(|error| error.to_string()),
         }

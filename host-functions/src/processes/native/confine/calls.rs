@@ -6,10 +6,8 @@
 use std::collections::BTreeMap;
 
 use libc::c_long;
-use seccompiler::{
-    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
-    SeccompRule, TargetArch, apply_filter, sock_filter,
-};
+use runtime_machine::system_calls::{filter, rule_matching_all, system_wide};
+use seccompiler::{SeccompCmpOp, SeccompRule, apply_filter};
 
 use super::super::spec::HelperError;
 use super::super::view::Network;
@@ -18,24 +16,15 @@ use super::super::view::Network;
 /// all of them.
 const OPEN_TREE_ATTR: c_long = 467;
 
-/// Calls that fail with `EPERM`.
+/// Calls that fail with `EPERM`, besides the [`system_wide`] ones.
 const DENIED_SYSCALLS: &[c_long] = &[
     // Access to other processes.
-    libc::SYS_io_uring_setup,
-    libc::SYS_io_uring_enter,
-    libc::SYS_io_uring_register,
     libc::SYS_ptrace,
     libc::SYS_process_vm_readv,
     libc::SYS_process_vm_writev,
     libc::SYS_process_madvise,
     libc::SYS_pidfd_getfd,
     libc::SYS_kcmp,
-    libc::SYS_perf_event_open,
-    libc::SYS_bpf,
-    libc::SYS_userfaultfd,
-    libc::SYS_add_key,
-    libc::SYS_request_key,
-    libc::SYS_keyctl,
     // Ways out of the copy.
     libc::SYS_mount,
     libc::SYS_umount2,
@@ -50,36 +39,12 @@ const DENIED_SYSCALLS: &[c_long] = &[
     OPEN_TREE_ATTR,
     libc::SYS_unshare,
     libc::SYS_setns,
-    libc::SYS_open_by_handle_at,
-    libc::SYS_lookup_dcookie,
     libc::SYS_fanotify_init,
     // Changes of the whole system.
-    libc::SYS_acct,
-    libc::SYS_adjtimex,
-    libc::SYS_clock_adjtime,
-    libc::SYS_clock_settime,
-    libc::SYS_settimeofday,
     libc::SYS_sethostname,
     libc::SYS_setdomainname,
-    libc::SYS_init_module,
-    libc::SYS_finit_module,
-    libc::SYS_delete_module,
-    libc::SYS_kexec_load,
     libc::SYS_reboot,
-    libc::SYS_swapon,
-    libc::SYS_swapoff,
-    libc::SYS_syslog,
-    libc::SYS_quotactl,
-    libc::SYS_quotactl_fd,
-    libc::SYS_vhangup,
 ];
-
-/// More calls of this kind, which only this architecture has.
-#[cfg(target_arch = "x86_64")]
-const DENIED_ARCH_SYSCALLS: &[c_long] =
-    &[libc::SYS_iopl, libc::SYS_ioperm, libc::SYS_modify_ldt, libc::SYS_kexec_file_load];
-#[cfg(not(target_arch = "x86_64"))]
-const DENIED_ARCH_SYSCALLS: &[c_long] = &[];
 
 /// Calls that are denied in the node's network and IPC namespaces: its queues and shared memory,
 /// and listening.
@@ -185,8 +150,8 @@ fn apply(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Resul
 }
 
 fn always_denied() -> BTreeMap<c_long, Vec<SeccompRule>> {
-    let mut rules: BTreeMap<_, _> =
-        DENIED_SYSCALLS.iter().chain(DENIED_ARCH_SYSCALLS).map(|call| (*call, vec![])).collect();
+    let mut rules = system_wide();
+    rules.extend(DENIED_SYSCALLS.iter().map(|call| (*call, vec![])));
     let bits = (0..32).map(|bit| 1 << bit).filter(|bit| NEW_NAMESPACES as u64 & bit != 0);
     rules.insert(
         libc::SYS_clone,
@@ -210,35 +175,4 @@ fn denied_socket_domains(network: Network) -> Vec<SeccompRule> {
         (2, SeccompCmpOp::Ne, value(libc::NETLINK_ROUTE)),
     ];
     [rule_matching_all(&[&[unix][..], &others].concat()), rule_matching_all(&netlink)].concat()
-}
-
-/// Returns one rule that applies if all conditions on arguments are met. Arguments are numbered
-/// from 0.
-fn rule_matching_all(conditions: &[(u8, SeccompCmpOp, u64)]) -> Vec<SeccompRule> {
-    let conditions = conditions.iter().filter_map(|(index, operator, value)| {
-        let length = if *index == 4 { SeccompCmpArgLen::Qword } else { SeccompCmpArgLen::Dword };
-        SeccompCondition::new(*index, length, operator.clone(), *value).ok()
-    });
-    SeccompRule::new(conditions.collect()).into_iter().collect()
-}
-
-fn filter(
-    rules: BTreeMap<c_long, Vec<SeccompRule>>,
-    errno: libc::c_int,
-) -> Result<BpfProgram, seccompiler::BackendError> {
-    let here = TargetArch::try_from(std::env::consts::ARCH)?;
-    let action = SeccompAction::Errno(errno.unsigned_abs());
-    let program: BpfProgram =
-        SeccompFilter::new(rules, SeccompAction::Allow, action, here)?.try_into()?;
-    Ok(if here == TargetArch::x86_64 { deny_x32_syscalls(program) } else { program })
-}
-
-/// Denies all x32 calls. On x86-64 the kernel may accept them as a second number for each call,
-/// which the other rules do not cover.
-fn deny_x32_syscalls(program: BpfProgram) -> BpfProgram {
-    const LOAD_NUMBER: sock_filter = sock_filter { code: 0x20, jt: 0, jf: 0, k: 0 };
-    const SKIP_IF_BELOW: sock_filter = sock_filter { code: 0x35, jt: 0, jf: 1, k: 0x4000_0000 };
-    let deny =
-        sock_filter { code: 0x06, jt: 0, jf: 0, k: 0x0005_0000 | libc::EPERM.unsigned_abs() };
-    [LOAD_NUMBER, SKIP_IF_BELOW, deny].into_iter().chain(program).collect()
 }

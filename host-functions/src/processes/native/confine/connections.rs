@@ -51,50 +51,7 @@ fn open_ports() -> Result<(), Errno> {
 pub(super) fn open_loopback() -> Result<(), Errno> {
     // Without it, a program without capabilities cannot listen on ports below 1024.
     let _ = open_ports();
-    configure_interface("lo", libc::SIOCSIFFLAGS as libc::Ioctl, |request| {
-        request.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
-    })
-}
-
-/// Gives loopback one more address, under an alias with this number.
-pub(super) fn add_loopback_address(number: usize, address: Ipv4Addr) -> Result<(), Errno> {
-    let mut sa_data = [0; 14];
-    for (to, from) in sa_data[2..].iter_mut().zip(address.octets()) {
-        *to = libc::c_char::from_ne_bytes([from]);
-    }
-    configure_interface(&format!("lo:{number}"), libc::SIOCSIFADDR as libc::Ioctl, |request| {
-        let sa_family = libc::AF_INET as libc::sa_family_t;
-        request.ifr_ifru.ifru_addr = libc::sockaddr { sa_family, sa_data };
-    })
-}
-
-#[allow(unsafe_code, reason = "no dependency configures an interface")]
-fn configure_interface(
-    name: &str,
-    operation: libc::Ioctl,
-    fill: impl FnOnce(&mut libc::ifreq),
-) -> Result<(), Errno> {
-    let last = || Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO);
-    // SAFETY: an `ifreq` of zeros is valid, and its name ends with a zero.
-    let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    for (to, from) in request.ifr_name.iter_mut().zip(name.bytes()) {
-        *to = libc::c_char::from_ne_bytes([from]);
-    }
-    fill(&mut request);
-    // SAFETY: these are plain system calls. The request outlives the second one, and the
-    // descriptor is new.
-    unsafe {
-        let socket = libc::socket(libc::AF_INET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0);
-        if socket < 0 {
-            return Err(last());
-        }
-        let socket = OwnedFd::from_raw_fd(socket);
-        if libc::ioctl(socket.as_raw_fd(), operation, &raw const request) < 0 {
-            Err(last())
-        } else {
-            Ok(())
-        }
-    }
+    runtime_machine::network::start_loopback()
 }
 
 /// Program's end of the channel that hands over its seccomp listener.

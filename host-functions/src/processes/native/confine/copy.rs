@@ -1,13 +1,13 @@
 //! Private copy of the node: an overlay over each of its mounts.
 
-use std::ffi::{CString, OsString};
+use std::ffi::CString;
 use std::fs::File;
 use std::os::fd::{AsFd as _, OwnedFd};
-use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nix::sched::CloneFlags;
+use runtime_machine::mount_table::{self, with_aliases};
 use rustix::fs::{
     AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags, chmodat, chownat, fstat, openat2,
 };
@@ -20,7 +20,6 @@ use rustix::mount::{
 
 use super::super::spec::HelperError;
 use super::super::view::{Network, PrivateCopy};
-use super::aliases::with_aliases;
 use super::{FileWatch, OpenWatch, Relay, connections, planned};
 use crate::processes::native::mount_flags;
 
@@ -231,11 +230,6 @@ fn hide(path: &Path) -> Result<(), Errno> {
     attach(&null, path, READ_ONLY_DEVICE).map(drop)
 }
 
-/// Converts an absolute path of the node to a path of this process.
-pub(super) fn path_under_root(root: &Path, path: &Path) -> PathBuf {
-    root.join(path.strip_prefix("/").unwrap_or(path))
-}
-
 fn clone_mount(path: &Path) -> Result<OwnedFd, Errno> {
     open_tree(CWD, path, OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC)
 }
@@ -252,41 +246,14 @@ struct NodeMount {
 /// `/proc/self/mountinfo`. Skips `/proc` and `/dev`, because the copy has its own.
 fn mounts(text: &[u8], root: &Path) -> Vec<NodeMount> {
     let mut found = vec![NodeMount { path: PathBuf::new(), is_read_only_type: false }];
-    for line in text.split(|byte| *byte == b'\n') {
-        let mut fields = line.split(|byte| *byte == b' ');
-        let (Some(point), Some(kind)) =
-            (fields.nth(4), fields.skip_while(|field| *field != b"-").nth(1))
-        else {
-            continue;
-        };
-        let point = PathBuf::from(OsString::from_vec(unescape(point)));
-        let Ok(path) = point.strip_prefix(root) else { continue };
-        if path.as_os_str().is_empty() || path.starts_with("proc") || path.starts_with("dev") {
-            continue;
+    for mount in mount_table::topmost(text) {
+        let Ok(path) = mount.point.strip_prefix(root) else { continue };
+        if !(path.as_os_str().is_empty() || path.starts_with("proc") || path.starts_with("dev")) {
+            let is_read_only_type = READ_ONLY_TYPES.contains(&mount.kind.as_str());
+            found.push(NodeMount { path: path.to_owned(), is_read_only_type });
         }
-        let is_read_only_type = READ_ONLY_TYPES.iter().any(|name| name.as_bytes() == kind);
-        found.retain(|mounted| mounted.path != path);
-        found.push(NodeMount { path: path.to_owned(), is_read_only_type });
     }
-    found.sort_by_key(|mounted| mounted.path.components().count());
     found
-}
-
-/// Replaces escapes such as `\040` with their byte.
-pub(super) fn unescape(field: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(field.len());
-    let mut rest = field;
-    while let Some((first, tail)) = rest.split_first() {
-        let code = tail
-            .get(..3)
-            .filter(|_| *first == b'\\')
-            .and_then(|digits| std::str::from_utf8(digits).ok());
-        match code.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
-            Some(byte) => (bytes.push(byte), rest = &tail[3..]).0,
-            None => (bytes.push(*first), rest = tail).0,
-        }
-    }
-    bytes
 }
 
 /// Builds the copy at [`STAGING_DIRECTORY`]`/root`. Returns true if every mount that may contain sockets is

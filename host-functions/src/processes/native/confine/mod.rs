@@ -15,7 +15,6 @@
 //!
 //! [`PrivateCopy::network`]: super::view::PrivateCopy::network
 
-mod aliases;
 mod calls;
 mod connections;
 mod copy;

@@ -16,7 +16,7 @@ use rustix::io::Errno;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::super::view::RelayedServer;
-use super::{connections, copy};
+use super::copy;
 
 /// Maximum number of open connections of a program.
 const MAX_CONNECTIONS: usize = 64;
@@ -62,7 +62,7 @@ impl Relay {
                     && !address.is_loopback()
                     && TcpListener::bind(own).is_err()
                 {
-                    connections::add_loopback_address(number, address)?;
+                    runtime_machine::network::add_loopback_address(number, address.into())?;
                 }
                 match TcpListener::bind(own) {
                     Ok(listener) => {

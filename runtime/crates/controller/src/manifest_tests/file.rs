@@ -24,8 +24,25 @@ const FILE: AllowedNames =
 
 const RUN: AllowedNames = AllowedNames {
     block: "a `run` block",
-    attributes: &["system", "facts", "node", "variables", "errors"],
-    blocks: &["expect"],
+    attributes: &[
+        "system",
+        "facts",
+        "node",
+        "variables",
+        "errors",
+        "image",
+        "setup",
+        "skip",
+        "network",
+    ],
+    blocks: &["expect", "check"],
+    later: &[],
+};
+
+const CHECK: AllowedNames = AllowedNames {
+    block: "a `check` block",
+    attributes: &["command", "exit_code", "contains", "lacks"],
+    blocks: &[],
     later: &[],
 };
 
@@ -34,6 +51,7 @@ pub fn names_in(block: &str) -> Vec<&'static str> {
     match block {
         "" => FILE.blocks.to_vec(),
         "run" => [RUN.attributes, RUN.blocks].concat(),
+        "check" => CHECK.attributes.to_vec(),
         _ => vec!["exists", "after", "contains", "lacks", "matches"],
     }
 }
@@ -58,6 +76,42 @@ pub struct TestRun {
     pub expected: Vec<ExpectedResource>,
     /// Texts of errors that the manifest must have.
     pub errors: Vec<(String, SourceSpan)>,
+    pub machine: Option<MachineTest>,
+}
+
+/// The part of a test that applies the manifest to a throwaway machine.
+#[derive(Debug, Default, PartialEq)]
+pub struct MachineTest {
+    /// Path relative to the test file, or address in a registry.
+    pub image: String,
+    /// Shell scripts that run before the first apply.
+    pub setup: Vec<String>,
+    /// Addresses and tags that the applies leave out.
+    pub skip: Vec<String>,
+    pub has_network: bool,
+    pub checks: Vec<CommandCheck>,
+}
+
+/// A shell script that examines the converged machine.
+#[derive(Debug, PartialEq)]
+pub struct CommandCheck {
+    pub name: String,
+    pub span: SourceSpan,
+    pub command: String,
+    pub exit_code: i32,
+    contains: Vec<String>,
+    lacks: Vec<String>,
+}
+
+impl CommandCheck {
+    /// Returns how the standard output differs from what is expected.
+    pub fn mismatches(&self, stdout: &str) -> Vec<String> {
+        let shown = host_access::text::truncate(stdout.trim(), 200);
+        let missing = self.contains.iter().filter(|it| !stdout.contains(*it));
+        let missing = missing.map(|text| format!("the output lacks `{text}`: `{shown}`"));
+        let unwanted = self.lacks.iter().filter(|it| stdout.contains(*it));
+        missing.chain(unwanted.map(|text| format!("the output contains `{text}`"))).collect()
+    }
 }
 
 /// Expected properties of one resource.
@@ -107,7 +161,7 @@ pub fn read(file: &str, text: String) -> Result<Vec<TestRun>, Diagnostics> {
 }
 
 impl ManifestReader<'_> {
-    fn unknown_part(&mut self, structure: &Structure, allowed: &AllowedNames) {
+    pub(super) fn unknown_part(&mut self, structure: &Structure, allowed: &AllowedNames) {
         match structure {
             Structure::Attribute(attribute) => {
                 let span = self.span(attribute.key.span());
@@ -124,8 +178,14 @@ impl ManifestReader<'_> {
         let [name] = self.labels::<1>(block)?;
         let (mut system, mut facts, mut node, mut variables) = (None, None, None, Map::new());
         let (mut expected, mut errors) = (Vec::new(), Vec::new());
+        let mut machine = MachineTest::default();
         for structure in block.body.iter() {
             match structure {
+                Structure::Attribute(it) if it.has_key("setup") => machine.setup = self.texts(it),
+                Structure::Attribute(it) if it.has_key("skip") => machine.skip = self.texts(it),
+                Structure::Block(inner) if inner.has_ident("check") => {
+                    machine.checks.extend(self.command_check(inner))
+                }
                 Structure::Attribute(attribute) => {
                     let is_known = RUN.attributes.contains(&attribute.key.as_str());
                     match (attribute.key.as_str(), if is_known { self.constant(attribute) } else { None }) {
@@ -142,6 +202,10 @@ impl ManifestReader<'_> {
                             Some(texts) => errors = texts.into_iter().map(|text| (text, span.clone())).collect(),
                             None => self.wrong(attribute, "a string or a list of strings"),
                         },
+                        ("image", Some((Json::String(image), _))) if !image.is_empty() => machine.image = image,
+                        ("network", Some((Json::Bool(is_open), _))) => machine.has_network = is_open,
+                        ("image", Some(_)) => self.wrong(attribute, "a path or an address"),
+                        ("network", Some(_)) => self.wrong(attribute, "`true` or `false`"),
                         ("system", Some(_)) => self.wrong(attribute, "the name of a system"),
                         ("facts" | "variables", Some(_)) => self.wrong(attribute, "an object"),
                         _ if is_known => {}
@@ -161,7 +225,22 @@ impl ManifestReader<'_> {
             }
             (system, object) => system.or(object.map(Json::Object)),
         };
+        let machine = Some(machine).filter(|it| *it != MachineTest::default());
+        let conflict = match &machine {
+            Some(machine) if machine.image.is_empty() => {
+                "a test with commands needs an `image` to run them in"
+            }
+            Some(_) if facts.is_some() || node.is_some() || !errors.is_empty() => {
+                "a test with an `image` cannot have `system`, `facts`, `node` or `errors`"
+            }
+            _ => "",
+        };
+        if !conflict.is_empty() {
+            let span = self.header(block);
+            self.error(&span, conflict.to_owned());
+        }
         Some(TestRun {
+            machine,
             name: name.as_str().to_owned(),
             span: self.header(block),
             facts,
@@ -169,6 +248,45 @@ impl ManifestReader<'_> {
             variables,
             expected,
             errors,
+        })
+    }
+
+    fn command_check(&mut self, block: &Block) -> Option<CommandCheck> {
+        let [name] = self.labels::<1>(block)?;
+        let (command, exit_code, contains, lacks) = Default::default();
+        let (name, span) = (name.as_str().to_owned(), self.header(block));
+        let mut check = CommandCheck { name, span, command, exit_code, contains, lacks };
+        for structure in block.body.iter() {
+            match structure {
+                Structure::Attribute(it) if it.has_key("contains") => {
+                    check.contains = self.texts(it)
+                }
+                Structure::Attribute(it) if it.has_key("lacks") => check.lacks = self.texts(it),
+                Structure::Attribute(it) if it.has_key("command") => match self.constant(it)?.0 {
+                    Json::String(command) => check.command = command,
+                    _ => self.wrong(it, "a shell script in a string"),
+                },
+                Structure::Attribute(it) if it.has_key("exit_code") => {
+                    match serde_json::from_value::<u8>(self.constant(it)?.0) {
+                        Ok(code) => check.exit_code = code.into(),
+                        Err(_) => self.wrong(it, "a number from 0 to 255"),
+                    }
+                }
+                other => self.unknown_part(other, &CHECK),
+            }
+        }
+        if check.command.trim().is_empty() {
+            self.error(&check.span, "a `check` block needs a `command`".to_owned());
+        }
+        Some(check)
+    }
+
+    /// Returns the string or the strings of an attribute.
+    pub(super) fn texts(&mut self, attribute: &Attribute) -> Vec<String> {
+        let Some((value, _)) = self.constant(attribute) else { return Vec::new() };
+        texts(&value).unwrap_or_else(|| {
+            self.wrong(attribute, "a string or a list of strings");
+            Vec::new()
         })
     }
 

@@ -7,6 +7,7 @@
 mod content;
 mod error;
 mod file;
+mod try_file;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +15,10 @@ use std::fmt;
 use content::ResourceContent;
 pub use content::{AssetContents, ContentMatcher, MAX_CONTENT};
 pub use error::ExpectationError;
-pub use file::{ExpectedProperty, ExpectedResource, TestRun, names_in, read, sample_facts};
+pub use file::{
+    CommandCheck, ExpectedProperty, ExpectedResource, MachineTest, TestRun, names_in, read,
+    sample_facts,
+};
 use runtime_engine::{Module, TestedState};
 use runtime_language::suggest;
 use runtime_model::canonical::CanonicalJson;
@@ -22,6 +26,7 @@ use runtime_model::catalog::{Catalog, CatalogState, Resource, Semantics};
 use runtime_model::description::{Attribute, Description, is_secret_slot};
 use runtime_model::ids::{ResourceId, TypeName};
 use serde_json::Value as Json;
+pub use try_file::{TRY_PREAMBLE, TryFile, TryStep, read_try_file};
 
 /// A compiled manifest with its modules and assets.
 #[derive(Clone, Copy)]

@@ -11,6 +11,7 @@ mod group;
 mod health;
 mod preview;
 mod recover;
+mod rehearsal;
 mod resource;
 mod run;
 mod schedule;

@@ -23,7 +23,7 @@ use tokio::runtime::Handle;
 use super::resource::TurnResult;
 use super::run::WalkState;
 use super::schedule::{Schedule, UnmetResource};
-use super::{RunObserver, resource};
+use super::{RunObserver, rehearsal, resource};
 use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Settings of a walk.
@@ -325,7 +325,12 @@ impl Walk<'_> {
                     && (self.active_count == 0 || !self.exclusive.contains(&index))
             };
             let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
-            let input = match self.planned[index].take().expect("each resource starts once") {
+            let planned = match self.planned[index].take().expect("each resource starts once") {
+                ended @ NodeResource::Ended(_) => ended,
+                planned => rehearsal::decided_report(&catalog.resources[index])
+                    .map_or(planned, |report| NodeResource::Ended(report.into())),
+            };
+            let input = match planned {
                 NodeResource::Ended(mut report) => {
                     if report.outcome == Outcome::LeftOut {
                         report.refresh = self.run.subscriptions.owed_refresh(&report.id);
@@ -444,6 +449,8 @@ impl Walk<'_> {
                     self.mark_outdated_query(index, &mut ended);
                     self.check_directory(index, &mut ended.report);
                 }
+                let is_dispensable =
+                    rehearsal::excuse(&self.catalog.resources[index], &mut ended.report);
                 let report = self.run.note_outputs(ended);
                 let outcome = report.outcome;
                 self.changed_count += usize::from(outcome == Outcome::Changed);
@@ -454,8 +461,11 @@ impl Walk<'_> {
                     self.stop();
                 }
                 self.store_report(index, report);
-                for unmet in self.schedule.end(index, outcome) {
-                    self.report_unmet(&unmet);
+                for unmet in self
+                    .schedule
+                    .end(index, if is_dispensable { Outcome::Skipped } else { outcome })
+                {
+                    self.report_unmet(&unmet, outcome);
                 }
             }
             Err(error) => {
@@ -581,11 +591,16 @@ impl Walk<'_> {
         (0..self.reports.len()).filter(would_change).any(is_provider)
     }
 
-    fn report_unmet(&mut self, unmet: &UnmetResource) {
+    /// `cause` is the outcome at the start of the chain of prerequisites.
+    fn report_unmet(&mut self, unmet: &UnmetResource, cause: Outcome) {
         let prerequisite = &self.catalog.resources[unmet.prerequisite].id;
+        let (outcome, of_prerequisite) = match cause {
+            Outcome::NotRehearsed => (cause, cause),
+            _ => (Outcome::Unmet, unmet.outcome),
+        };
         let reason =
-            format!("requires `{prerequisite}` ({})", unmet.outcome.as_str().replace('-', " "));
-        let report = self.unstarted_report(unmet.index, Outcome::Unmet, reason);
+            format!("requires `{prerequisite}` ({})", of_prerequisite.as_str().replace('-', " "));
+        let report = self.unstarted_report(unmet.index, outcome, reason);
         self.store_report(unmet.index, report);
     }
 

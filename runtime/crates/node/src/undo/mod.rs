@@ -441,6 +441,7 @@ impl<'l> Selection<'l> {
             run,
             mode,
             is_undo: true,
+            rehearsal: None,
             awaits_confirmation: false,
             needs_reboot: false,
             selection: Default::default(),

@@ -1,6 +1,6 @@
 //! The work on one host: its plan, and then its steps, its apply and its reboot.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ use super::overview::{HostOutcome, HostResult, INTERRUPTED, message};
 use super::rollout::HostChange;
 use super::saved_plans::HostPlan;
 use super::steps;
-use crate::cli::args::{ApplyArgs, RunArgs, set_flags};
+use crate::cli::args::{ApplyArgs, RehearsalOptions, RunArgs, set_flags};
 use crate::cli::context;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
@@ -179,7 +179,7 @@ impl HostRun<'_> {
         let failed = |error: RemoteError| (HostResult::of_error(host, &error.into()), None);
         let end = match end {
             Ok(end) => end,
-            Err(error) if is_noop => return failed(error),
+            Err(error) if is_noop || command == "rehearse" => return failed(error),
             Err(error @ RemoteError::Silent(_)) => {
                 return failed(RemoteError::Failed(format!(
                     "{error}, and is told to stop after its resources in progress"
@@ -212,18 +212,16 @@ impl HostRun<'_> {
                 )));
             }
         };
-        // The records come in the order in which the resources have ended.
-        let resources = self.bundle.catalog.resources.iter().enumerate();
-        let positions =
-            HashMap::<_, _>::from_iter(resources.map(|(position, it)| (&it.id, position)));
-        report.resources.sort_by_cached_key(|it| {
-            (positions.get(&it.id).copied().unwrap_or(usize::MAX), it.id.clone())
-        });
+        report.sort_like(&self.bundle.catalog);
         let mut result = HostResult::of_report(host, report, args.detailed_exitcode);
         if Exit::of_code(end.code) == Exit::Interrupted && !result.has_succeeded() {
             result.fail(Exit::Interrupted, "interrupted".to_owned());
         }
         (result, serde_json::from_slice(&end.saved_plan).ok())
+    }
+
+    pub(super) fn rehearse(&mut self, options: &RehearsalOptions) -> HostResult {
+        self.converge("rehearse", options.arguments(), Invocation::default()).0
     }
 
     /// Runs the health checks of the selected resources.

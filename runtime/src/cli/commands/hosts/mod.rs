@@ -7,6 +7,7 @@ pub(super) mod enrol;
 mod estate;
 mod host;
 pub(super) mod list;
+pub(super) mod module_try;
 pub(super) mod overview;
 mod peers;
 mod progress;
@@ -30,7 +31,7 @@ use runtime_language::evaluate::may_drop_secret;
 use runtime_language::suggest;
 use runtime_model::catalog::{CatalogState, Resource};
 use runtime_model::ids::SecretSlot;
-use runtime_model::report::Note;
+use runtime_model::report::{Note, Outcome, Report, Severity};
 use runtime_model::selection::{Selection, selectors};
 use runtime_report::ReportStyle;
 use serde_json::Value as Json;
@@ -40,7 +41,7 @@ use self::host::{HostRun, RunSettings};
 use self::overview::{HostOutcome, HostResult, INTERRUPTED, message};
 use self::rollout::{Rollout, Turn, TurnEnd};
 use self::saved_plans::{HostPlan, HostPlans, PlansVersion};
-use crate::cli::args::{ApplyArgs, InputOptions, RunArgs};
+use crate::cli::args::{ApplyArgs, InputOptions, RehearsalOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
@@ -58,6 +59,7 @@ const MAX_OPEN_SESSIONS: usize = 200;
 pub(super) enum RunPurpose<'a> {
     Plan { out: Option<&'a Path>, as_markdown: bool },
     Health,
+    Rehearse(&'a RehearsalOptions),
     Apply { args: &'a ApplyArgs, approved: Option<HostPlans> },
 }
 
@@ -138,7 +140,7 @@ pub(super) fn run(
 ) -> Result<CommandResult, CliError> {
     let (apply, approved) = match purpose {
         RunPurpose::Apply { args, approved } => (Some(*args), approved.as_ref()),
-        RunPurpose::Plan { .. } | RunPurpose::Health => (None, None),
+        RunPurpose::Plan { .. } | RunPurpose::Health | RunPurpose::Rehearse(_) => (None, None),
     };
     let file = HostsFile::find(args.inputs.hosts.as_deref(), Some(&args.subject));
     let selectors = match approved.filter(|_| args.hosts.on.is_empty()) {
@@ -205,7 +207,7 @@ pub(super) fn run(
             out.filter(|_| !estate.is_interrupted())
                 .map_or(Ok(()), |path| run.save(&mut planned, path))?;
         }
-        RunPurpose::Health => {}
+        RunPurpose::Health | RunPurpose::Rehearse(_) => {}
         RunPurpose::Apply { args, .. } => {
             if !args.yes && approved.is_none() && question::can_ask(environment, output) {
                 run.ask(&planned)?;
@@ -439,10 +441,21 @@ impl<'a> EstateRun<'a> {
         }
         let (mut result, saved) = match self.purpose {
             RunPurpose::Health => (run.report_health(), None),
+            RunPurpose::Rehearse(options) => (run.rehearse(options), None),
             purpose => run.plan(matches!(purpose, RunPurpose::Plan { out: Some(_), .. })),
         };
         if run.session.is_none() && result.outcome == HostOutcome::Failed {
             result.outcome = HostOutcome::Unreachable;
+        }
+        if let Some(apply) =
+            settings.apply.filter(|it| it.rehearse && !run.is_settled && run.session.is_some())
+        {
+            let rehearsal = run.rehearse(&apply.rehearsal);
+            let Some(report) = rehearsal.report.as_ref().filter(|_| rehearsal.has_succeeded())
+            else {
+                return ended(rehearsal);
+            };
+            run.notes.extend(not_rehearsed_notes(report));
         }
         let leaves_service = run.bundle.batch.is_some() && !run.change.is_empty();
         if leaves_service
@@ -584,6 +597,14 @@ fn put_weakest_first(runs: &mut [(usize, &HostRun<'_>)]) {
         pool.sort_by_key(|(_, run)| (!run.is_unhealthy, !run.has_drift));
         places.into_iter().zip(pool).for_each(|(place, run)| runs[place] = run);
     }
+}
+
+fn not_rehearsed_notes(report: &Report) -> impl Iterator<Item = Note> {
+    report.resources.iter().filter(|it| it.outcome == Outcome::NotRehearsed).map(|it| {
+        let message =
+            format!("`{}` was not rehearsed: {}", it.id, runtime_report::describe_failure(it));
+        Note { severity: Severity::Warning, message, hint: None }
+    })
 }
 
 fn catch_panic<T>(host: &Host, work: impl FnOnce() -> T) -> Phase<T> {

@@ -83,6 +83,7 @@ impl HostResult {
             Exit::Done | Exit::Changed => HostOutcome::WithChanges,
             // A plan for a new host often depends on values that only an apply knows.
             Exit::NotConverged if report.mode == RunMode::Noop => HostOutcome::WithChanges,
+            Exit::NotConverged if report.is_good_rehearsal() => HostOutcome::WithChanges,
             // An account that stays on one host must not keep its key on the others.
             Exit::NotConverged
                 if report.resources.iter().all(|it| it.outcome.meets_requirement()) =>

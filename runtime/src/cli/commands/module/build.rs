@@ -1,8 +1,8 @@
 //! `runtime module build`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use component_build::{Target, Toolchain};
+use component_build::{Component, Target, Toolchain};
 use host_access::terminal::line;
 use runtime_model::digest::ComponentDigest;
 use runtime_report::size;
@@ -18,17 +18,7 @@ pub(in crate::cli) fn run(
     args: &ModuleBuildArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CliError> {
-    let variables = component_build::Environment::new(environment.variables.iter().cloned());
-    let toolchain = Toolchain::find(&variables, Target::Bare)?;
-    let directory = context::absolute(&args.directory)?;
-    let target = variables.path("CARGO_TARGET_DIR").unwrap_or_else(|| directory.join("target"));
-    // Another cargo process locks the target directory. A separate subdirectory avoids waiting for
-    // it.
-    let component = component_build::build_crate(
-        &toolchain,
-        &directory,
-        &context::absolute(&target)?.join("runtime"),
-    )?;
+    let (component, _) = build(&args.directory, environment)?;
     let output =
         args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{}.wasm", component.name)));
     files::write(&output, &component.bytes)?;
@@ -38,4 +28,26 @@ pub(in crate::cli) fn run(
     let remark =
         format!("built `{}` to `{display_path}`, {}\n", line(&component.name), size(bytes));
     Ok(CommandResult { remark, ..CommandResult::data(format!("{digest}\n"), fields) })
+}
+
+/// Builds the crate in `directory`, and returns the path of its component in the target directory.
+pub(in crate::cli) fn into_target(
+    directory: &Path,
+    environment: &Environment,
+) -> Result<PathBuf, CliError> {
+    let (component, target) = build(directory, environment)?;
+    let path = target.join(format!("{}.wasm", component.name));
+    files::write(&path, &component.bytes).map(|()| path)
+}
+
+/// Also returns the target directory.
+fn build(directory: &Path, environment: &Environment) -> Result<(Component, PathBuf), CliError> {
+    let variables = component_build::Environment::new(environment.variables.iter().cloned());
+    let toolchain = Toolchain::find(&variables, Target::Bare)?;
+    let directory = context::absolute(directory)?;
+    let target = variables.path("CARGO_TARGET_DIR").unwrap_or_else(|| directory.join("target"));
+    // Another cargo process locks the target directory. A separate subdirectory avoids waiting for
+    // it.
+    let target = context::absolute(&target)?.join("runtime");
+    Ok((component_build::build_crate(&toolchain, &directory, &target)?, target))
 }

@@ -1,6 +1,6 @@
 //! `runtime module`: commands for authors of resource types.
 
-pub(super) mod build;
+pub(in crate::cli) mod build;
 pub(super) mod check;
 pub(super) mod inspect;
 pub(super) mod list;
@@ -8,3 +8,4 @@ pub(super) mod new;
 pub(super) mod publish;
 pub(super) mod schema;
 mod subject;
+pub(in crate::cli) mod trial;

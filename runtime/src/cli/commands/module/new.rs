@@ -11,6 +11,12 @@ use crate::cli::output::CommandResult;
 use crate::cli::scaffold;
 
 pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, CliError> {
+    if crate::builtins::ALL.named(args.name.as_str()).is_some() {
+        return Err(CliError::Usage {
+            message: format!("`{}` is the name of a built-in module", args.name),
+            hint: format!("choose another one, such as `acme_{}`", args.name),
+        });
+    }
     let directory = args.directory.clone().unwrap_or_else(|| PathBuf::from(args.name.as_str()));
     let count = scaffold::write(&args.name, &directory)?;
     let display_path = line(&directory.display().to_string());

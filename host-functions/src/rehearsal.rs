@@ -1,0 +1,86 @@
+//! What a run does differently inside a throwaway machine. The process that has started the machine leaves
+//! its wishes in a file there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use host_access::{AccessRequest, AuthorizationContext, Permissions, authorize};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+
+pub use crate::archives::unpack_layer;
+
+/// Path of the settings in the machine.
+pub const SETTINGS_PATH: &str = "/run/machine/rehearsal.json";
+
+/// Message of the log for a request of a module without which a call would have been denied.
+pub const REQUEST_USED: &str = "request used";
+
+/// Settings for the runs in one machine.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct RehearsalSettings {
+    /// Facts of the node that its copy does not share, by the first part of their path.
+    pub facts: Map<String, Json>,
+    /// Address of the relay, as a proxy for package managers.
+    pub proxy: String,
+    /// True if all programs get the proxy.
+    pub is_network_open: bool,
+    /// Addresses of resources that need not run, since they have their state on the node.
+    pub settled: BTreeSet<String>,
+    /// Addresses of resources that cannot run in the machine, with the reason.
+    pub impossible: BTreeMap<String, String>,
+    /// Kernel parameters that the manifest names and the node has.
+    pub parameters: BTreeSet<String>,
+    /// True to log [`REQUEST_USED`].
+    pub logs_requests: bool,
+    /// Number of changing host calls after which the run kills itself.
+    pub kill_after_changes: Option<u64>,
+}
+
+static CHANGE_COUNT: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the settings. `None` on a real node, even if somebody has put the file there.
+#[expect(clippy::disallowed_methods, reason = "the program's own file")]
+pub fn settings() -> Option<&'static RehearsalSettings> {
+    static SETTINGS: LazyLock<Option<RehearsalSettings>> = LazyLock::new(|| {
+        let text = std::fs::read(SETTINGS_PATH).ok().filter(|_| runtime_machine::is_inside())?;
+        serde_json::from_slice(&text).ok()
+    });
+    SETTINGS.as_ref()
+}
+
+/// Returns the variables that lead a program to the relay.
+pub(crate) fn proxy_variables(is_package_manager: bool) -> Vec<(&'static str, &'static str)> {
+    let Some(settings) = settings().filter(|it| is_package_manager || it.is_network_open) else {
+        return Vec::new();
+    };
+    let proxies = ["http_proxy", "https_proxy"].map(|name| (name, settings.proxy.as_str()));
+    let local = (!is_package_manager).then_some(("no_proxy", "localhost,127.0.0.1,::1"));
+    proxies.into_iter().chain(local).collect()
+}
+
+pub(crate) fn count_change() {
+    CHANGE_COUNT.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Ends this process like a crash, if the settings ask for that by now.
+pub(crate) fn kill_if_due() {
+    let limit = settings().and_then(|it| it.kill_after_changes);
+    if limit.is_some_and(|limit| CHANGE_COUNT.load(Ordering::Relaxed) >= limit) {
+        let _ = nix::sys::signal::raise(nix::sys::signal::SIGKILL);
+    }
+}
+
+/// Logs the number of each request of the module that an allowed call needs.
+pub(crate) fn log_used_requests(context: &AuthorizationContext<'_>, request: &AccessRequest) {
+    let all = &context.permissions.requested;
+    for number in (0..all.len()).filter(|_| settings().is_some_and(|it| it.logs_requests)) {
+        let mut others = Vec::clone(all);
+        others.remove(number);
+        let permissions = &Permissions { requested: others.into(), ..context.permissions.clone() };
+        if authorize(&AuthorizationContext { permissions, ..*context }, request, None).is_err() {
+            tracing::debug!(module = permissions.module.name, number, "{REQUEST_USED}");
+        }
+    }
+}

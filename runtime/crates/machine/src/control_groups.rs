@@ -1,0 +1,240 @@
+//! The control groups of a machine: its limits, and a group of version 2 for its init system.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::fs::{DirBuilderExt as _, chown};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
+
+use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
+use serde::{Deserialize, Serialize};
+
+use crate::error::{MachineError, Step as _};
+use crate::mount_table::{self, MountEntry};
+use crate::spec::Isolation;
+use crate::user_namespace::FIRST_ID;
+
+const PREFIX: &str = "runtime-machine-";
+
+/// Group that the machine sees as its top. The limits lie above it, out of its reach.
+const INNER_GROUP: &str = "machine";
+
+/// Group for the commands of the caller, which the init system does not manage.
+const COMMANDS_GROUP: &str = "machine/commands.scope";
+
+const MAX_PROCESSES: u64 = 4096;
+const MAX_GROUPS: u64 = 2048;
+
+/// Time for the last processes to end.
+const END_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Directories of the groups. With version 2, they are all the same.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct GroupPaths {
+    pub(crate) unified: PathBuf,
+    memory: Option<PathBuf>,
+    pids: Option<PathBuf>,
+}
+
+/// The groups of one machine. Dropping the value removes them.
+#[derive(Default)]
+pub(crate) struct ControlGroups {
+    pub(crate) paths: GroupPaths,
+    /// Each group, with the lock that shows that it is in use.
+    locked: Vec<(PathBuf, File)>,
+    /// Mount of version 2, on a computer that has none.
+    own_mount: Option<OwnedFd>,
+}
+
+impl ControlGroups {
+    /// Also removes the groups of machines whose keeper was killed.
+    pub(crate) fn create(isolation: Isolation) -> Result<Self, MachineError> {
+        let table =
+            mount_table::topmost(&fs::read("/proc/self/mountinfo").step("list the mounts")?);
+        let mut groups = Self::default();
+        let top = match table.iter().find(|it| it.kind == "cgroup2") {
+            // Another mount would reset the options of this one.
+            Some(mount) => mount.point.clone(),
+            None => groups.mount_unified().step("mount control groups of version 2")?,
+        };
+        let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+        let name = format!("{PREFIX}{}-{time:x}", std::process::id());
+        let unified = groups.add(&top, &name)?;
+        fs::create_dir_all(unified.join(COMMANDS_GROUP)).step("create a control group")?;
+        groups.paths.unified = unified;
+        if let Isolation::Confined { memory_bytes } = isolation {
+            groups.paths.memory = Some(groups.with_controller("memory", &table, &name)?);
+            groups.paths.pids = Some(groups.with_controller("pids", &table, &name)?);
+            groups.paths.limit(memory_bytes).step("set the limits of the machine")?;
+        }
+        Ok(groups)
+    }
+
+    fn mount_unified(&mut self) -> io::Result<PathBuf> {
+        let context = fsopen("cgroup2", FsOpenFlags::FSOPEN_CLOEXEC)?;
+        fsconfig_create(&context)?;
+        let mount = fsmount(&context, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())?;
+        let number = self.own_mount.insert(mount).as_raw_fd();
+        Ok(format!("/proc/{}/fd/{number}", std::process::id()).into())
+    }
+
+    /// Returns the group in which `controller` limits the machine.
+    fn with_controller(
+        &mut self,
+        controller: &str,
+        table: &[MountEntry],
+        name: &str,
+    ) -> Result<PathBuf, MachineError> {
+        let enabled = fs::read_to_string(self.paths.unified.join("cgroup.controllers"));
+        if enabled.unwrap_or_default().split_whitespace().any(|it| it == controller) {
+            return Ok(self.paths.unified.clone());
+        }
+        let has_controller = |mount: &&MountEntry| {
+            mount.kind == "cgroup" && mount.options.split(',').any(|it| it == controller)
+        };
+        match table.iter().find(has_controller) {
+            Some(mount) => self.add(&mount.point, name),
+            None => Err(MachineError::new(format!(
+                "control groups have no `{controller}` controller"
+            ))
+            .needs(
+                "enable it in `cgroup.subtree_control` of the top group, or mount it as version 1",
+            )),
+        }
+    }
+
+    fn add(&mut self, top: &Path, name: &str) -> Result<PathBuf, MachineError> {
+        let path = top.join(name);
+        if self.locked.iter().any(|(other, _)| *other == path) {
+            return Ok(path);
+        }
+        sweep(top);
+        let create = || loop {
+            DirBuilder::new().mode(0o711).create(&path)?;
+            // Another sweep may take the group before it is locked.
+            match File::open(&path).and_then(|lock| lock.lock().map(|()| lock)) {
+                _ if !path.exists() => {}
+                lock => return lock,
+            }
+        };
+        let lock = create().step(format!("create the control group {path:?}"));
+        let lock =
+            lock.map_err(|error| error.needs("run it as root, where control groups are writable"))?;
+        self.locked.push((path.clone(), lock));
+        Ok(path)
+    }
+}
+
+impl Drop for ControlGroups {
+    fn drop(&mut self) {
+        let deadline = Instant::now() + END_TIMEOUT;
+        for (path, _) in &self.locked {
+            // The processes that have entered the machine are not in its namespace.
+            while remove(path).is_err() && path.exists() && Instant::now() < deadline {
+                kill_all(path);
+                std::thread::sleep(Duration::from_millis(2));
+            }
+        }
+    }
+}
+
+impl GroupPaths {
+    fn limit(&self, memory_bytes: u64) -> io::Result<()> {
+        let (Some(memory), Some(pids)) = (&self.memory, &self.pids) else { return Ok(()) };
+        let set =
+            |group: &Path, name: &str, value: u64| fs::write(group.join(name), value.to_string());
+        // A kernel that does not count swap lacks the second file of each pair.
+        if *memory == self.unified {
+            set(memory, "memory.max", memory_bytes)?;
+            let _ = set(memory, "memory.swap.max", 0);
+        } else {
+            set(memory, "memory.limit_in_bytes", memory_bytes)?;
+            let _ = set(memory, "memory.memsw.limit_in_bytes", memory_bytes);
+            set(memory, "memory.swappiness", 0)?;
+        }
+        let all_ids = fs::read_to_string("/proc/sys/kernel/pid_max")?.trim().parse();
+        set(pids, "pids.max", MAX_PROCESSES.min(all_ids.unwrap_or(u64::MAX) / 8))?;
+        set(&self.unified, "cgroup.max.descendants", MAX_GROUPS)?;
+        set(&self.unified, "cgroup.max.depth", 16)?;
+        let _ = set(&self.unified, "cpu.weight", 20);
+        for name in ["", "cgroup.procs", "cgroup.threads", "cgroup.subtree_control"] {
+            chown(self.unified.join(INNER_GROUP).join(name), Some(FIRST_ID), Some(FIRST_ID))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn open_for_init(&self) -> io::Result<Vec<File>> {
+        self.open(INNER_GROUP)
+    }
+
+    pub(crate) fn open_for_command(&self) -> io::Result<Vec<File>> {
+        // A reboot removes the group.
+        let _ = fs::create_dir(self.unified.join(COMMANDS_GROUP));
+        self.open(COMMANDS_GROUP)
+    }
+
+    /// Opens the files through which a process [`join`]s the groups.
+    fn open(&self, below: &str) -> io::Result<Vec<File>> {
+        let others =
+            self.memory.iter().chain(&self.pids).filter(|it| **it != self.unified).cloned();
+        let groups = others.chain([self.unified.join(below)]);
+        groups.map(|group| File::options().write(true).open(group.join("cgroup.procs"))).collect()
+    }
+
+    /// Returns what the machine has run out of.
+    pub(crate) fn reached_limit(&self) -> Option<&'static str> {
+        let has_counted = |group: &Option<PathBuf>, file: &str, counter: &str| {
+            let text =
+                group.iter().flat_map(|it| fs::read_to_string(it.join(file))).collect::<String>();
+            text.lines().filter_map(|line| line.strip_prefix(counter)).any(|count| count != "0")
+        };
+        if has_counted(&self.memory, "memory.events.local", "oom ")
+            || has_counted(&self.memory, "memory.oom_control", "oom_kill ")
+        {
+            return Some("memory");
+        }
+        has_counted(&self.pids, "pids.events", "max ").then_some("processes")
+    }
+}
+
+pub(crate) fn join(membership: &[File]) -> io::Result<()> {
+    membership.iter().try_for_each(|mut group| group.write_all(b"0"))
+}
+
+fn sweep(top: &Path) {
+    let is_ours = |group: &PathBuf| {
+        group.file_name().is_some_and(|it| it.to_string_lossy().starts_with(PREFIX))
+    };
+    for group in subgroups(top).filter(is_ours) {
+        if let Some(_lock) = File::open(&group).ok().filter(|it| it.try_lock().is_ok()) {
+            // Its processes end without a keeper. The next sweep finds a group that still has some.
+            let _ = remove(&group);
+        }
+    }
+}
+
+fn subgroups(group: &Path) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(group).into_iter().flatten().flatten();
+    entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path())
+}
+
+/// Removes a group and all groups below it, which must be empty.
+pub fn remove(group: &Path) -> io::Result<()> {
+    subgroups(group).for_each(|below| drop(remove(&below)));
+    fs::remove_dir(group)
+}
+
+/// Kills the processes in a group and in all groups below it.
+pub fn kill_all(group: &Path) {
+    // Linux before 5.14 does not have this file. It needs one signal for each process.
+    if fs::write(group.join("cgroup.kill"), "1").is_ok() {
+        return;
+    }
+    subgroups(group).for_each(|below| kill_all(&below));
+    let Ok(list) = fs::read_to_string(group.join("cgroup.procs")) else { return };
+    for pid in list.lines().filter_map(|line| rustix::process::Pid::from_raw(line.parse().ok()?)) {
+        // The process may have ended already.
+        let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
+    }
+}

@@ -1,0 +1,147 @@
+//! Filters of system calls, for confined machines and confined programs.
+
+use std::collections::BTreeMap;
+
+use libc::c_long;
+use seccompiler::{
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule, TargetArch, sock_filter,
+};
+
+use crate::error::{MachineError, Step as _};
+
+/// Calls that reach beyond all namespaces, or that open much of the kernel to attacks.
+const SYSTEM_WIDE: &[c_long] = &[
+    libc::SYS_acct,
+    libc::SYS_add_key,
+    libc::SYS_adjtimex,
+    libc::SYS_bpf,
+    libc::SYS_clock_adjtime,
+    libc::SYS_clock_settime,
+    libc::SYS_delete_module,
+    libc::SYS_finit_module,
+    libc::SYS_init_module,
+    libc::SYS_io_uring_enter,
+    libc::SYS_io_uring_register,
+    libc::SYS_io_uring_setup,
+    libc::SYS_kexec_load,
+    libc::SYS_keyctl,
+    libc::SYS_lookup_dcookie,
+    libc::SYS_open_by_handle_at,
+    libc::SYS_perf_event_open,
+    libc::SYS_quotactl,
+    libc::SYS_quotactl_fd,
+    libc::SYS_request_key,
+    libc::SYS_settimeofday,
+    libc::SYS_swapoff,
+    libc::SYS_swapon,
+    libc::SYS_syslog,
+    libc::SYS_userfaultfd,
+    libc::SYS_vhangup,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_ioperm,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_iopl,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_kexec_file_load,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_modify_ldt,
+];
+
+/// Returns rules for the calls that nothing confined may make.
+pub fn system_wide() -> BTreeMap<c_long, Vec<SeccompRule>> {
+    SYSTEM_WIDE.iter().map(|call| (*call, vec![])).collect()
+}
+
+/// Denies those calls, and unusual sockets, to this process and everything that it starts. Some sockets
+/// lead to the hypervisor, and others make the kernel load a module.
+pub(crate) fn restrict_machine() -> Result<(), MachineError> {
+    let value = |number: libc::c_int| u64::from(number.unsigned_abs());
+    let none_of = |index: u8, allowed: &[libc::c_int]| {
+        Vec::from_iter(allowed.iter().map(|it| (index, SeccompCmpOp::Ne, value(*it))))
+    };
+    let in_domain = |domain, more: Vec<_>| {
+        rule_matching_all(&[vec![(0, SeccompCmpOp::Eq, value(domain))], more].concat())
+    };
+    let domains = [libc::AF_UNIX, libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK];
+    let mut sockets = rule_matching_all(&none_of(0, &domains));
+    let netlink = [
+        libc::NETLINK_ROUTE,
+        libc::NETLINK_SOCK_DIAG,
+        libc::NETLINK_NETFILTER,
+        libc::NETLINK_KOBJECT_UEVENT,
+        libc::NETLINK_GENERIC,
+    ];
+    sockets.extend(in_domain(libc::AF_NETLINK, none_of(2, &netlink)));
+    let protocols = [
+        libc::IPPROTO_IP,
+        libc::IPPROTO_ICMP,
+        libc::IPPROTO_TCP,
+        libc::IPPROTO_UDP,
+        libc::IPPROTO_ICMPV6,
+        libc::IPPROTO_RAW,
+    ];
+    for domain in [libc::AF_INET, libc::AF_INET6] {
+        sockets.extend(in_domain(domain, none_of(2, &protocols)));
+        // Types above those for streams, datagrams and raw packets.
+        for bit in [4, 8] {
+            sockets.extend(in_domain(domain, vec![(1, SeccompCmpOp::MaskedEq(bit), bit)]));
+        }
+    }
+    let sockets =
+        BTreeMap::from([libc::SYS_socket, libc::SYS_socketpair].map(|it| (it, sockets.clone())));
+    install(system_wide(), libc::EPERM).and_then(|()| install(sockets, libc::EAFNOSUPPORT))
+}
+
+/// Installs a filter without `no_new_privs`, which would break `sudo` in the machine.
+#[allow(unsafe_code, reason = "the library always sets `no_new_privs`")]
+fn install(
+    rules: BTreeMap<c_long, Vec<SeccompRule>>,
+    errno: libc::c_int,
+) -> Result<(), MachineError> {
+    let mut instructions = filter(rules, errno).map_err(MachineError::new)?;
+    let program = libc::sock_fprog {
+        len: instructions.len() as u16,
+        filter: instructions.as_mut_ptr().cast(),
+    };
+    let mode = libc::c_ulong::from(libc::SECCOMP_MODE_FILTER);
+    // SAFETY: the instructions have the kernel's layout, and outlive the call.
+    match unsafe { libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const program) } {
+        0 => Ok(()),
+        _ => Err(std::io::Error::last_os_error())
+            .step("filter system calls")
+            .map_err(|error| error.needs("it needs a kernel with seccomp")),
+    }
+}
+
+/// Returns one rule that applies if all conditions on arguments are met. Arguments are numbered
+/// from 0.
+pub fn rule_matching_all(conditions: &[(u8, SeccompCmpOp, u64)]) -> Vec<SeccompRule> {
+    let conditions = conditions.iter().filter_map(|(index, operator, value)| {
+        let length = if *index == 4 { SeccompCmpArgLen::Qword } else { SeccompCmpArgLen::Dword };
+        SeccompCondition::new(*index, length, operator.clone(), *value).ok()
+    });
+    SeccompRule::new(conditions.collect()).into_iter().collect()
+}
+
+/// Returns a filter that lets the calls of `rules` fail with `errno`.
+pub fn filter(
+    rules: BTreeMap<c_long, Vec<SeccompRule>>,
+    errno: libc::c_int,
+) -> Result<BpfProgram, seccompiler::BackendError> {
+    let here = TargetArch::try_from(std::env::consts::ARCH)?;
+    let action = SeccompAction::Errno(errno.unsigned_abs());
+    let program: BpfProgram =
+        SeccompFilter::new(rules, SeccompAction::Allow, action, here)?.try_into()?;
+    Ok(if here == TargetArch::x86_64 { deny_x32_syscalls(program) } else { program })
+}
+
+/// Denies all x32 calls. On x86-64 the kernel may accept them as a second number for each call,
+/// which the other rules do not cover.
+fn deny_x32_syscalls(program: BpfProgram) -> BpfProgram {
+    const LOAD_NUMBER: sock_filter = sock_filter { code: 0x20, jt: 0, jf: 0, k: 0 };
+    const SKIP_IF_BELOW: sock_filter = sock_filter { code: 0x35, jt: 0, jf: 1, k: 0x4000_0000 };
+    let deny =
+        sock_filter { code: 0x06, jt: 0, jf: 0, k: 0x0005_0000 | libc::EPERM.unsigned_abs() };
+    [LOAD_NUMBER, SKIP_IF_BELOW, deny].into_iter().chain(program).collect()
+}

@@ -1,0 +1,47 @@
+//! What a rehearsal has found, besides the outcomes of its first apply.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Finding {
+    pub kind: FindingKind,
+    /// Address of the resource, or name of the object.
+    pub subject: String,
+    /// What has happened to it, in words that follow the subject.
+    pub message: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FindingKind {
+    /// The second apply has changed the resource again, or has failed at it.
+    Unsettled,
+    FailedUnit,
+    /// A program listens on a port that another one has on the node.
+    PortConflict,
+    User,
+    Group,
+    Port,
+    Unit,
+    File,
+}
+
+impl FindingKind {
+    /// Returns true if the rehearsal fails because of it. The others are changes that no resource declares.
+    pub fn is_problem(self) -> bool {
+        matches!(self, Self::Unsettled | Self::FailedUnit | Self::PortConflict)
+    }
+
+    /// Returns the word before the subject.
+    pub fn noun(self) -> &'static str {
+        match self {
+            Self::Unsettled => "resource",
+            Self::FailedUnit | Self::Unit => "unit",
+            Self::PortConflict | Self::Port => "port",
+            Self::User => "user",
+            Self::Group => "group",
+            Self::File => "file",
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! `runtime module try --on HOST`: the host makes the throwaway machines.
+
+use runtime_controller::HostsFile;
+use runtime_controller::remote::protocol::{CommandInput, Invocation};
+use runtime_controller::remote::{Login, RemoteError};
+use serde_json::json;
+
+use super::estate::{APPLY_TIMEOUT, Estate, invocation};
+use crate::cli::args::ModuleTryArgs;
+use crate::cli::commands::module::trial::{TrialInput, TrialReport};
+use crate::cli::context::Environment;
+use crate::cli::error::CliError;
+use crate::cli::output::CommandOutput;
+
+pub(in crate::cli::commands) fn run(
+    selector: &str,
+    input: &TrialInput,
+    args: &ModuleTryArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<TrialReport, CliError> {
+    let inventory = HostsFile::find(None, None).read(&[], None)?;
+    let [host] = &inventory.select(&[selector.to_owned()])?[..] else {
+        let message = format!("`{selector}` names several hosts");
+        return Err(CliError::Usage { message, hint: "name one".to_owned() });
+    };
+    let estate = Estate::open(inventory, &args.connection, environment, output)?;
+    let image = args.image.iter().map(|it| format!("--image={}", it.display()));
+    let words = ["module", "try", "--received"].map(str::to_owned).into_iter().chain(image);
+    let stdin = CommandInput::Text(json!(input).to_string());
+    let invocation = Invocation { stdin, ..invocation(words.chain(args.options.arguments())) };
+    match estate.connect(host, Login::MayShare)?.output(invocation, APPLY_TIMEOUT)? {
+        (end, stdout) if end.code == Some(0) => {
+            Ok(serde_json::from_str(&stdout).map_err(|_| RemoteError::Invalid)?)
+        }
+        (end, _) => {
+            Err(RemoteError::Failed(end.stderr.trim_start_matches("error: ").to_owned()).into())
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! `runtime module try`: builds and checks a module, and has a Linux machine take it through `try.hcl`.
+
+use std::path::PathBuf;
+
+use host_access::terminal::{block, line, paragraph};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{build, check};
+use crate::cli::args::{ModuleCheckArgs, ModuleTryArgs};
+use crate::cli::commands::{files, hosts};
+use crate::cli::context::Environment;
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::stdin;
+
+/// What the machine that runs the trial gets.
+#[derive(Serialize, Deserialize)]
+pub(in crate::cli) struct TrialInput {
+    pub(in crate::cli) component: Vec<u8>,
+    /// Path and content of `try.hcl`.
+    pub(in crate::cli) path: PathBuf,
+    pub(in crate::cli) text: String,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(in crate::cli) enum TrialRule {
+    PlanChangesNothing,
+    Converges,
+    PlanWasTrue,
+    SecondRunIdle,
+    Repairs,
+    Recovers,
+    Deletes,
+    SecretStays,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "status", content = "reason")]
+pub(in crate::cli) enum Verdict {
+    Passed,
+    Failed(String),
+    NotTried(String),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct RuleResult {
+    /// Empty for a rule about all steps.
+    step: String,
+    rule: TrialRule,
+    #[serde(flatten)]
+    verdict: Verdict,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(in crate::cli) struct TrialReport {
+    rules: Vec<RuleResult>,
+    /// Requests of the module that no call has needed.
+    pub(in crate::cli) unused: Vec<String>,
+    /// The policy row under which the module has run.
+    row: String,
+}
+
+impl TrialReport {
+    #[cfg(target_os = "linux")]
+    pub(in crate::cli) fn with_row(row: String) -> Self {
+        Self { row, ..Self::default() }
+    }
+
+    #[cfg(target_os = "linux")]
+    pub(in crate::cli) fn add(&mut self, step: &str, rule: TrialRule, verdict: Verdict) {
+        self.rules.push(RuleResult { step: step.to_owned(), rule, verdict });
+    }
+
+    fn answer(&self) -> CommandResult {
+        let (mut lines, mut counts) = (Vec::new(), [0; 3]);
+        for rules in self.rules.chunk_by(|one, other| one.step == other.step) {
+            lines.push(match rules[0].step.as_str() {
+                "" => "all steps".to_owned(),
+                step => format!("step \"{}\"", line(step)),
+            });
+            for RuleResult { rule, verdict, .. } in rules {
+                let (index, word, reason) = match verdict {
+                    Verdict::Passed => (0, "passed", None),
+                    Verdict::Failed(reason) => (1, "FAILED", Some(reason)),
+                    Verdict::NotTried(reason) => (2, "not tried", Some(reason)),
+                };
+                counts[index] += 1;
+                lines.push(format!("  {word:9}  {}", json!(rule).as_str().unwrap_or_default()));
+                lines.extend(reason.iter().flat_map(|reason| paragraph("     ", reason, "      ")));
+            }
+        }
+        lines.push(String::new());
+        lines.extend(
+            self.unused
+                .iter()
+                .map(|it| format!("warning: no step has needed the request `{}`", line(it))),
+        );
+        lines
+            .extend(block(&format!("the module has run under this row:\n{}", self.row.trim_end())));
+        let [passed, failed, not_tried] = counts;
+        lines.push(format!("\n{passed} passed, {failed} failed, {not_tried} not tried\n"));
+        let exit = match (failed, not_tried) {
+            (1.., _) => Exit::Failed,
+            (_, 1..) => Exit::NotConverged,
+            _ => Exit::Done,
+        };
+        CommandResult { exit, ..CommandResult::data(lines.join("\n"), json!(self)) }
+    }
+}
+
+pub(in crate::cli) fn run(
+    args: &ModuleTryArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
+    if args.received {
+        let input = serde_json::from_str(&stdin::text()?)
+            .map_err(|error| CliError::Refused(error.to_string()))?;
+        // The directory of the module is not here, and a `source` must not find another one.
+        let empty = tempfile::tempdir().map_err(CliError::Output)?;
+        let input = TrialInput { path: empty.path().join("try.hcl"), ..input };
+        let report = json!(try_here(&input, args, environment, output)?);
+        return Ok(CommandResult::data(report.to_string(), report));
+    }
+    let path = args.directory.join("try.hcl");
+    let text = runtime_controller::read_text(&path)?;
+    let component = match &args.component {
+        Some(component) => component.clone(),
+        None => build::into_target(&args.directory, environment)?,
+    };
+    let samples = args.directory.join("samples.hcl");
+    if samples.exists() {
+        let check_args = ModuleCheckArgs {
+            subject: component.clone(),
+            declarations: vec![samples],
+            ..Default::default()
+        };
+        let checked = check::run(&check_args, environment, output)?;
+        if checked.exit == Exit::Failed {
+            return Ok(checked);
+        }
+        output.text(&format!(
+            "module check: {}\n\n",
+            checked.text.lines().last().unwrap_or_default()
+        ));
+    } else {
+        output.remark("warning: `module check` is left out, because there is no `samples.hcl`\n");
+    }
+    let input = TrialInput { component: files::read_component(&component)?, path, text };
+    let report = match &args.on {
+        Some(host) => hosts::module_try::run(host, &input, args, environment, output)?,
+        None => try_here(&input, args, environment, output)?,
+    };
+    Ok(report.answer())
+}
+
+#[cfg(target_os = "linux")]
+use crate::cli::node::rehearsal::module_try::run as try_here;
+
+#[cfg(not(target_os = "linux"))]
+fn try_here(
+    _: &TrialInput,
+    _: &ModuleTryArgs,
+    _: &Environment,
+    _: &CommandOutput,
+) -> Result<TrialReport, CliError> {
+    Err(CliError::Usage {
+        message: "throwaway machines need Linux".to_owned(),
+        hint: "add `--on HOST`".to_owned(),
+    })
+}

@@ -1,0 +1,197 @@
+//! Gives the copy what the node has only in its memory: running units, kernel parameters and firewall tables.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use host_access::{Domain, PATH};
+use host_functions::kernel::ParameterName;
+use runtime_bundle::Bundle;
+use runtime_model::catalog::{Catalog, CatalogState, Resource};
+use runtime_model::report::{Note, Outcome, RunMode, Severity};
+use runtime_model::selection::Selection;
+use runtime_node::NodeRequest;
+
+use super::super::progress::RunProgress;
+use super::copy::NodeCopy;
+use super::{note, repositories};
+use crate::cli::error::CliError;
+use crate::cli::output::CommandOutput;
+
+/// Number of names that a note lists.
+const MAX_NAMES: usize = 8;
+
+/// Prepares the copy for this bundle. Returns notes on how it differs from the node.
+pub(super) fn prepare(
+    copy: &NodeCopy,
+    bundle: &Bundle,
+    catalog: &Catalog,
+    request: Option<&NodeRequest>,
+    more_units: &[String],
+) -> Result<Vec<Note>, CliError> {
+    repositories::open(copy, bundle, catalog)?;
+    let mut notes = Vec::new();
+    let left_out = copy.machine.left_out();
+    if !left_out.is_empty() {
+        let mounts = list(left_out.iter().map(|it| format!("`{}` ({})", it.point, it.kind)));
+        notes.push(note(
+            Severity::Warning,
+            format!("the copy lacks these file systems: {mounts}"),
+            None,
+        ));
+    }
+    let settled = match request.filter(|_| copy.is_of_node) {
+        Some(request) => settled_mounts(request, catalog)?,
+        None => BTreeSet::new(),
+    };
+    let impossible = catalog.resources.iter().filter(|it| !settled.contains(&it.id.to_string()));
+    let impossible =
+        impossible.filter_map(|it| Some((it.id.to_string(), obstacle(copy, it)?))).collect();
+    let values = keys(catalog, Domain::Parameter).into_iter().filter_map(|name| {
+        let path = ParameterName::parse(&name).ok()?.path().display().to_string();
+        Path::new(&path).exists().then(|| (name, std::fs::read_to_string(&path).ok(), path))
+    });
+    let values = Vec::from_iter(values);
+    copy.configure(|settings| {
+        (settings.settled, settings.impossible) = (settled, impossible);
+        settings.parameters = values.iter().map(|(name, ..)| name.clone()).collect();
+    })?;
+    let named =
+        keys(catalog, Domain::Unit).into_iter().filter(|it| copy.is_of_node && is_active(copy, it));
+    for unit in named.chain(more_units.iter().cloned()) {
+        let start = if copy.has_systemd {
+            r#"systemctl start -- "$1""#
+        } else {
+            r#"rc-service "${1%.service}" start"#
+        };
+        let end = copy.script(start, &[&unit], "")?;
+        if !end.status.success() {
+            let message = format!(
+                "`{unit}` does not start in the copy, before any change: {}",
+                end.failure()
+            );
+            notes.push(note(Severity::Warning, message, Some("`--shell` lets you look at it")));
+        }
+    }
+    if copy.is_of_node {
+        for (_, value, path) in
+            values.iter().filter(|(.., path)| path.starts_with("/proc/sys/net/"))
+        {
+            copy.script(r#"cat > "$1""#, &[path], value.as_deref().unwrap_or_default())?;
+        }
+        keys(catalog, Domain::Firewall).iter().try_for_each(|table| copy_firewall(copy, table))?;
+    }
+    Ok(notes)
+}
+
+/// Returns the objects of a domain that the effects of the catalog name.
+fn keys(catalog: &Catalog, domain: Domain) -> BTreeSet<String> {
+    let effects = catalog.resources.iter().flat_map(Resource::all_effects);
+    let keys = effects.filter(|it| it.domain == domain.as_str()).map(|it| it.key.display());
+    keys.filter(|key| !key.contains('*') && !key.starts_with('-')).collect()
+}
+
+/// Returns the output of a program of the node that only reads. `None` if it fails.
+fn ask_node(command: &[&str]) -> Option<String> {
+    let mut program = Command::new(command[0]);
+    program.args(&command[1..]).env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+    let output = program.stdin(Stdio::null()).output().ok().filter(|it| it.status.success())?;
+    Some(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn is_active(copy: &NodeCopy, unit: &str) -> bool {
+    match copy.has_systemd {
+        true => ask_node(&["systemctl", "is-active", "--", unit]).is_some(),
+        false => Path::new("/run/openrc/started").join(unit.trim_end_matches(".service")).exists(),
+    }
+}
+
+/// Loads a table of the node in the copy. Those of iptables have their family in their name.
+fn copy_firewall(copy: &NodeCopy, table: &str) -> Result<(), CliError> {
+    let (load, rules) = match table.split_once('.') {
+        Some(("ip", _)) => ("iptables-restore", ask_node(&["iptables-save"])),
+        Some(("ip6", _)) => ("ip6tables-restore", ask_node(&["ip6tables-save"])),
+        _ => {
+            let rules = ask_node(&["nft", "list", "table", "inet", table]).unwrap_or_default();
+            ("nft -f -", Some(format!("table inet {table}\ndelete table inet {table}\n{rules}")))
+        }
+    };
+    rules.map_or(Ok(()), |rules| copy.script(load, &[], &rules).map(drop))
+}
+
+fn runs(resource: &Resource, program: &str) -> bool {
+    let is_program =
+        |key: &[u8]| key.rsplit(|byte| *byte == b'/').next() == Some(program.as_bytes());
+    resource.effects.iter().any(|it| it.domain == Domain::Process.as_str() && is_program(&it.key.0))
+}
+
+/// Returns the mounts and swap areas that the node has as declared. The copy has other ones.
+fn settled_mounts(request: &NodeRequest, catalog: &Catalog) -> Result<BTreeSet<String>, CliError> {
+    let mounts = catalog.resources.iter().filter(|it| runs(it, "umount") || runs(it, "swapon"));
+    let only = Vec::from_iter(mounts.map(|it| it.id.to_string()));
+    if only.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let selection = Selection { only: only.clone(), skip: Vec::new() };
+    let plan = NodeRequest { mode: RunMode::Noop, selection, approved: None, ..request.clone() };
+    let silent = CommandOutput::of_process(Default::default());
+    let unchanged = runtime_node::apply(&plan, &RunProgress::new(&silent, "plan"), None)?
+        .resources
+        .into_iter()
+        .filter(|it| it.outcome == Outcome::Unchanged);
+    Ok(unchanged.map(|it| it.id.to_string()).filter(|id| only.contains(id)).collect())
+}
+
+/// Returns why a resource cannot run in the copy.
+fn obstacle(copy: &NodeCopy, resource: &Resource) -> Option<String> {
+    let is_virtual = match &resource.state {
+        CatalogState::Compiled { desired, .. } => {
+            ["\"tmpfs\"", "bind\""].iter().any(|it| desired.text().contains(it))
+        }
+        _ => false,
+    };
+    if runs(resource, "swapon")
+        || (runs(resource, "umount") && runs(resource, "mount") && !is_virtual)
+    {
+        return Some("it needs a block device".to_owned());
+    }
+    let mut paths =
+        resource.claims.iter().filter(|it| it.domain == PATH).map(|it| it.key.display());
+    let mount = paths.find_map(|path| {
+        copy.machine.left_out().iter().find(|it| Path::new(&path).starts_with(&it.point))
+    });
+    mount.map(|mount| format!("the copy lacks `{}`", mount.point))
+}
+
+/// Names the services that run on the node only, since a resource may have failed without them.
+pub(super) fn note_on_stopped_units(copy: &NodeCopy) -> Option<Note> {
+    let command = "systemctl list-units --type=service --state=running --plain --no-legend";
+    let names = |text: String| {
+        BTreeSet::from_iter(text.lines().filter_map(|it| Some(it.split(' ').next()?.to_owned())))
+    };
+    let on_node = names(ask_node(&Vec::from_iter(command.split(' ')))?);
+    let in_copy = names(
+        copy.script(&command.replace("--state=running", "--state=active,failed"), &[], "")
+            .ok()?
+            .stdout,
+    );
+    let is_system = |name: &str| {
+        ["systemd-", "dbus", "getty@", "serial-getty@", "user@"]
+            .iter()
+            .any(|it| name.starts_with(it))
+    };
+    let stopped =
+        list(on_node.difference(&in_copy).filter(|it| !is_system(it)).map(|it| format!("`{it}`")));
+    let hint = Some("if a resource needs one of them, pass `--start UNIT`");
+    (!stopped.is_empty()).then(|| {
+        note(Severity::Info, format!("these run on the node, and not in the copy: {stopped}"), hint)
+    })
+}
+
+pub(super) fn list(names: impl Iterator<Item = String>) -> String {
+    let names = Vec::from_iter(names);
+    match names.split_at_checked(MAX_NAMES) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}

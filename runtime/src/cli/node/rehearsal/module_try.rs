@@ -1,0 +1,469 @@
+//! The part of `runtime module try` that needs machines: takes a module through its steps, rule by rule.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::AsRawFd as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use host_access::PATH;
+use host_functions::rehearsal::REQUEST_USED;
+use runtime_bundle::Bundle;
+use runtime_controller::manifest_tests::{TRY_PREAMBLE, TryFile, TryStep, read_try_file};
+use runtime_controller::{CompileRequest, ControllerError, TargetFacts};
+use runtime_model::catalog::{Catalog, Resource};
+use runtime_model::description::Description;
+use runtime_model::report::{Action, Outcome, Report, ResourceReport};
+use runtime_node::NodeError;
+use rustix::fs::{MemfdFlags, memfd_create};
+use serde_json::Value as Json;
+
+use super::super::progress::RunProgress;
+use super::copy::{CopyRequest, NodeCopy, report_of};
+use super::written::{self, WrittenFiles};
+use super::{image, imitate, unsettled};
+use crate::cli::args::{ModuleTryArgs, RunArgs};
+use crate::cli::commands::module::trial::{TrialInput, TrialReport, TrialRule, Verdict};
+use crate::cli::context::{self, Environment};
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::observe::DownloadBar;
+use crate::cli::output::CommandOutput;
+use crate::cli::render::description::policy_row;
+
+const POLICY_PATH: &str = "/run/machine/policy.hcl";
+
+/// The state of the node itself may have claims on the same objects.
+const STATE_DIRECTORY: &str = "/var/lib/runtime-try";
+
+/// Number of changing host calls of one step after which a run is killed.
+const MAX_KILLS: u64 = 50;
+
+/// Prints the files that contain the text `$1`. Their names are on standard input.
+const SEARCH_SCRIPT: &str = r#"xargs -0 -r grep -l -s -F -e "$1" --; grep -r -l -s -F -D skip --exclude-dir=machine -e "$1" /run /dev/shm"#;
+
+struct Trial<'a> {
+    file: TryFile,
+    description: Description,
+    row: String,
+    request: CopyRequest,
+    output: &'a CommandOutput,
+    /// The value of `var.secret`.
+    secret: String,
+    /// The bundle of each step, and last the one that declares nothing.
+    bundles: Vec<(Bundle, Catalog)>,
+    /// Numbers of the module's requests that a call has needed.
+    used_requests: RefCell<BTreeSet<u64>>,
+    /// Places where the secret was seen.
+    leaks: RefCell<BTreeSet<String>>,
+}
+
+/// A run that has ended with a report, or the reason why it has none.
+type RunResult = Result<Report, String>;
+
+pub(in crate::cli) fn run(
+    input: &TrialInput,
+    args: &ModuleTryArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<TrialReport, CliError> {
+    let file = read_try_file(&input.path.display().to_string(), &input.text)
+        .map_err(ControllerError::Manifest)?;
+    let (digest, described) = runtime_controller::describe_component(
+        &input.component,
+        crate::builtins::ALL,
+        environment.cache(),
+    )?;
+    let description = described.into_type();
+    let image = args.image.as_ref().map(|it| image::directory(it, environment)).transpose()?;
+    let mut trial = Trial {
+        file,
+        row: policy_row(&digest, &description),
+        description,
+        request: CopyRequest {
+            image,
+            state_dir: STATE_DIRECTORY.into(),
+            ..CopyRequest::plain(&args.options, environment)?
+        },
+        output,
+        secret: format!("marked{}", runtime_controller::remote::random_run_id()),
+        bundles: Vec::new(),
+        used_requests: RefCell::default(),
+        leaks: RefCell::default(),
+    };
+    let copy = NodeCopy::start(&trial.request)?;
+    trial.bundles = trial.compile(input, copy.facts()?, environment)?;
+    trial.prepare(&copy)?;
+    let mut report = TrialReport::with_row(trial.row.clone());
+    if trial.try_steps(&copy, &mut report)? {
+        report.add("", TrialRule::Deletes, trial.try_deletion(&copy)?);
+        let requests = (0..).zip(&trial.description.capabilities);
+        let unused = requests.filter(|(number, _)| !trial.used_requests.borrow().contains(number));
+        report.unused =
+            unused.map(|(_, it)| format!("{}.{} {}", it.interface, it.action, it.scope)).collect();
+    }
+    report.add("", TrialRule::SecretStays, trial.secret_verdict());
+    Ok(report)
+}
+
+fn verdict(fault: Option<String>) -> Verdict {
+    fault.map_or(Verdict::Passed, Verdict::Failed)
+}
+
+/// Returns why a run has not succeeded.
+fn fault(run: &RunResult) -> Option<String> {
+    let report = match run {
+        Ok(report) => report,
+        Err(reason) => return Some(reason.clone()),
+    };
+    let failed = report
+        .resources
+        .iter()
+        .find(|it| !it.outcome.meets_requirement() || it.is_failed_deletion())?;
+    Some(format!(
+        "{}: {}",
+        runtime_report::outcome_sentence(failed),
+        runtime_report::failure_text(failed)
+    ))
+}
+
+/// Returns what a resource does or would do, in words that are equal for a plan and its apply.
+fn work(resource: &ResourceReport) -> String {
+    let names = Vec::from_iter(resource.changes.iter().map(|it| format!(" `{}`", it.attribute)));
+    match resource.outcome {
+        Outcome::Changed | Outcome::WouldChange => {
+            format!("{:?}{}", resource.action, names.join(",")).to_lowercase()
+        }
+        outcome => outcome.as_str().to_owned(),
+    }
+}
+
+/// Returns the first resource that two runs treat differently, with the work of each.
+fn difference<'r>(
+    plan: &'r Report,
+    other: &Report,
+) -> Option<(&'r ResourceReport, String, String)> {
+    let is_certain = |it: &&ResourceReport| {
+        it.incomplete_preview.is_none()
+            && it.pending.is_empty()
+            && it.outcome != Outcome::CannotPlan
+    };
+    let pairs = plan.resources.iter().filter(is_certain).map(|planned| {
+        (
+            planned,
+            work(planned),
+            other.resources.iter().find(|it| it.id == planned.id).map(work).unwrap_or_default(),
+        )
+    });
+    pairs.into_iter().find(|(_, first, second)| first != second)
+}
+
+fn is_claimed(catalog: &Catalog, path: &Path) -> bool {
+    let claims =
+        catalog.resources.iter().flat_map(Resource::all_claims).filter(|it| it.domain == PATH);
+    claims.map(|it| it.key.display()).any(|key| {
+        key.strip_suffix("/**").map_or(path == Path::new(&key), |tree| path.starts_with(tree))
+    })
+}
+
+/// Returns the files that resources claim, and the run has written.
+fn claimed_files(copy: &NodeCopy, catalog: &Catalog) -> WrittenFiles {
+    let mut files = written::list(&copy.machine);
+    files.retain(|path, file| !file.is_deleted && is_claimed(catalog, path));
+    files
+}
+
+impl Trial<'_> {
+    fn compile(
+        &self,
+        input: &TrialInput,
+        facts: Json,
+        environment: &Environment,
+    ) -> Result<Vec<(Bundle, Catalog)>, CliError> {
+        let component =
+            memfd_create("module", MemfdFlags::CLOEXEC).map(File::from).map_err(Into::into);
+        let component = component
+            .and_then(|mut it| it.write_all(&input.component).map(|()| it))
+            .map_err(CliError::Output)?;
+        let mut args = RunArgs { subject: input.path.clone(), ..RunArgs::default() };
+        args.inputs.variables.push(("secret".to_owned(), self.secret.clone()));
+        args.inputs.modules.push((
+            self.description.type_name.to_string(),
+            format!("/proc/self/fd/{}", component.as_raw_fd()).into(),
+        ));
+        let shared = CompileRequest {
+            facts: TargetFacts::Given(facts),
+            ..context::run_inputs_request(&args, environment)?
+        };
+        let compile = |text: &str| {
+            let request = CompileRequest {
+                unsaved: Arc::new([(input.path.clone(), text.to_owned())].into()),
+                ..shared.clone()
+            };
+            let (file, _) = runtime_controller::compile_here(
+                &request,
+                Arc::new(DownloadBar::new(self.output.options())),
+            )?;
+            Ok(file
+                .open()
+                .and_then(|bundle| bundle.catalog().map(|catalog| (bundle, catalog)))
+                .map_err(NodeError::from)?)
+        };
+        self.file
+            .steps
+            .iter()
+            .map(|step| step.manifest.as_str())
+            .chain([TRY_PREAMBLE])
+            .map(compile)
+            .collect()
+    }
+
+    fn prepare(&self, copy: &NodeCopy) -> Result<(), CliError> {
+        let (bundle, catalog) = &self.bundles[0];
+        imitate::prepare(copy, bundle, catalog, None, &self.request.options.start)?;
+        copy.configure(|settings| settings.logs_requests = true)?;
+        copy.write(POLICY_PATH, &self.row)?;
+        let hint = Some("`setup` prepares each machine, so mend it in `try.hcl`".to_owned());
+        let failure = copy.first_failure(&self.file.setup)?;
+        failure
+            .map_or(Ok(()), |message| Err(CliError::InCopy { exit: Exit::Failed, message, hint }))
+    }
+
+    /// Runs `plan` or `apply` for the step with this index. `None` if the run was killed.
+    fn try_run(
+        &self,
+        copy: &NodeCopy,
+        command: &str,
+        index: usize,
+    ) -> Result<Option<RunResult>, CliError> {
+        let (bundle, catalog) = &self.bundles[index];
+        let arguments =
+            [format!("--policy={POLICY_PATH}"), "--allow-removals".to_owned(), "--full".to_owned()];
+        let progress = RunProgress::new(self.output, command).without_records();
+        let (records, end) =
+            copy.try_converge(&["RUNTIME_LOG=json"], command, &arguments, bundle, &progress)?;
+        let events = end.stderr.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok());
+        let used = events.filter(|it| {
+            it["message"] == REQUEST_USED && it["module"] == self.description.type_name.as_str()
+        });
+        self.used_requests.borrow_mut().extend(used.filter_map(|it| it["number"].as_u64()));
+        if end.stdout.contains(&self.secret) || end.stderr.contains(&self.secret) {
+            self.leaks.borrow_mut().insert(format!("the output of `{command}`"));
+        }
+        if command == "apply" && self.has_secret() {
+            self.search_secret(copy, catalog)?;
+        }
+        let is_killed =
+            records.result.is_none() && copy.settings.borrow().kill_after_changes.is_some();
+        Ok((!is_killed)
+            .then(|| report_of(records, &end, bundle).map_err(|error| error.to_string())))
+    }
+
+    fn run(&self, copy: &NodeCopy, command: &str, index: usize) -> Result<RunResult, CliError> {
+        Ok(self.try_run(copy, command, index)?.expect("no kill is due"))
+    }
+
+    /// Applies a step. Returns why that has failed, or why the commands of `check` disagree.
+    fn converge(&self, copy: &NodeCopy, index: usize) -> Result<RunResult, CliError> {
+        let run = self.run(copy, "apply", index)?;
+        Ok(match fault(&run) {
+            Some(fault) => Err(fault),
+            None => copy
+                .first_failure(&self.file.steps[index].check)?
+                .map_or(run, |it| Err(format!("`check`: {it}"))),
+        })
+    }
+
+    /// Returns false if a step has not converged, so that nothing after it can be tried.
+    fn try_steps(&self, copy: &NodeCopy, report: &mut TrialReport) -> Result<bool, CliError> {
+        for (index, step) in self.file.steps.iter().enumerate() {
+            let mut passes = |rule, verdict: Verdict| {
+                let has_failed = matches!(verdict, Verdict::Failed(_));
+                report.add(&step.name, rule, verdict);
+                !has_failed
+            };
+            let (plan, plan_fault) = self.try_plan(copy, index)?;
+            if !passes(TrialRule::PlanChangesNothing, verdict(plan_fault)) {
+                return Ok(false);
+            }
+            let applied = self.converge(copy, index)?;
+            passes(TrialRule::Converges, verdict(applied.as_ref().err().cloned()));
+            let Ok(applied) = applied else { return Ok(false) };
+            let untruth = plan.as_ref().ok().and_then(|plan| difference(plan, &applied));
+            let untruth = untruth.map(|(it, planned, done)| {
+                format!("`{}`: the plan says {planned}, and the apply {done}", it.id)
+            });
+            passes(TrialRule::PlanWasTrue, verdict(untruth.or(plan.err())));
+            let files = claimed_files(copy, &self.bundles[index].1);
+            let second = self.run(copy, "apply", index)?;
+            let change = second
+                .iter()
+                .flat_map(unsettled)
+                .next()
+                .map(|it| format!("`{}` {}", it.subject, it.message));
+            if !passes(TrialRule::SecondRunIdle, verdict(change.or(second.err()))) {
+                return Ok(false);
+            }
+            let is_intact = passes(TrialRule::Repairs, self.try_repairs(copy, index, step)?);
+            passes(TrialRule::Recovers, self.try_recovery(index, &files)?);
+            if !is_intact {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the plan, and how it has changed something.
+    fn try_plan(
+        &self,
+        copy: &NodeCopy,
+        index: usize,
+    ) -> Result<(RunResult, Option<String>), CliError> {
+        let before = claimed_files(copy, &self.bundles[index].1);
+        let (first, second) = (self.run(copy, "plan", index)?, self.run(copy, "plan", index)?);
+        let (Ok(plan), Ok(again)) = (&first, &second) else { return Ok((first, None)) };
+        let is_change = |it: &&ResourceReport| {
+            runtime_report::failure_text(it).contains("phase does not allow")
+        };
+        let denied = plan
+            .resources
+            .iter()
+            .find(is_change)
+            .map(|it| format!("`{}`: {}", it.id, runtime_report::failure_text(it)));
+        let after = claimed_files(copy, &self.bundles[index].1);
+        let written = written::since(&before, &after)
+            .next()
+            .map(|(path, _)| format!("the plan has written `{}`", path.display()));
+        let differs = |(one, other): (&ResourceReport, &ResourceReport)| {
+            (work(one) != work(other) || one.changes != other.changes)
+                .then(|| format!("`{}`: a second plan differs from the first", one.id))
+        };
+        let fault = denied
+            .or(written)
+            .or_else(|| plan.resources.iter().zip(&again.resources).find_map(differs));
+        Ok((first, fault))
+    }
+
+    fn try_repairs(
+        &self,
+        copy: &NodeCopy,
+        index: usize,
+        step: &TryStep,
+    ) -> Result<Verdict, CliError> {
+        for command in &step.spoil {
+            if let Some(failure) = copy.first_failure(std::slice::from_ref(command))? {
+                return Ok(Verdict::NotTried(format!("`spoil`: {failure}")));
+            }
+            match self.converge(copy, index)? {
+                Ok(report) if report.summary().changed > 0 => {}
+                Ok(_) => {
+                    return Ok(Verdict::Failed(format!(
+                        "after `{command}`, an apply finds nothing to do"
+                    )));
+                }
+                Err(fault) => return Ok(Verdict::Failed(format!("after `{command}`: {fault}"))),
+            }
+        }
+        Ok(if step.spoil.is_empty() {
+            Verdict::NotTried("the step has no `spoil`".to_owned())
+        } else {
+            Verdict::Passed
+        })
+    }
+
+    /// Kills the apply of a step after each of its changes, on a new machine each. `expected` are the files
+    /// that an undisturbed apply leaves.
+    fn try_recovery(&self, index: usize, expected: &WrittenFiles) -> Result<Verdict, CliError> {
+        for count in 1..=MAX_KILLS {
+            let copy = NodeCopy::start(&self.request)?;
+            self.prepare(&copy)?;
+            (0..index).try_for_each(|earlier| self.run(&copy, "apply", earlier).map(drop))?;
+            copy.configure(|settings| settings.kill_after_changes = Some(count))?;
+            if self.try_run(&copy, "apply", index)?.is_some() {
+                return Ok(Verdict::Passed);
+            }
+            copy.configure(|settings| settings.kill_after_changes = None)?;
+            let fault = self.converge(&copy, index)?.err();
+            let found = claimed_files(&copy, &self.bundles[index].1);
+            let lost = expected
+                .iter()
+                .find(|(path, file)| found.get(*path).is_none_or(|it| it.mode != file.mode));
+            let lost = lost.map(|(path, _)| {
+                format!(
+                    "the next apply succeeds, but `{}` is missing or has another mode",
+                    path.display()
+                )
+            });
+            if let Some(fault) = fault.or(lost) {
+                return Ok(Verdict::Failed(format!("killed after change {count}: {fault}")));
+            }
+        }
+        Ok(Verdict::NotTried(format!("only the first {MAX_KILLS} changes were tried")))
+    }
+
+    fn try_deletion(&self, copy: &NodeCopy) -> Result<Verdict, CliError> {
+        let last = self.file.steps.len() - 1;
+        let run = self.run(copy, "apply", last + 1)?;
+        if let Some(fault) = fault(&run) {
+            return Ok(Verdict::Failed(fault));
+        }
+        let deleted =
+            run.iter().flat_map(|it| &it.resources).filter(|it| it.action == Action::Delete);
+        let deleted = BTreeSet::from_iter(deleted.map(|it| &it.id));
+        let mut catalog = self.bundles[last].1.clone();
+        catalog
+            .resources
+            .retain(|it| deleted.contains(&it.id) && it.id.type_name == self.description.type_name);
+        if catalog.resources.is_empty() {
+            let kept = run.iter().flat_map(|it| &it.resources).find_map(|it| it.reason.clone());
+            return Ok(Verdict::NotTried(
+                kept.unwrap_or_else(|| "the last step leaves no object to delete".to_owned()),
+            ));
+        }
+        let is_new =
+            |path: &&PathBuf| !copy.origin.join(path.strip_prefix("/").unwrap_or(path)).exists();
+        let owns_whole = |path: &&PathBuf| {
+            let mut claims = catalog.resources.iter().flat_map(Resource::all_claims);
+            !claims.any(|it| it.is_on_part_of_file() && Path::new(&it.key.display()) == *path)
+        };
+        let left = claimed_files(copy, &catalog).keys().filter(is_new).find(owns_whole).cloned();
+        Ok(verdict(left.map(|path| format!("`{}` is left", path.display()))))
+    }
+
+    fn has_secret(&self) -> bool {
+        self.file.steps.iter().any(|step| step.manifest.contains("var.secret"))
+    }
+
+    fn search_secret(&self, copy: &NodeCopy, catalog: &Catalog) -> Result<(), CliError> {
+        // An undo needs the old contents.
+        let undo_logs = Path::new(STATE_DIRECTORY).join("undo");
+        let is_named = |path: &Path| {
+            path.starts_with(&undo_logs)
+                || self.file.secret_paths.iter().any(|it| path.starts_with(it))
+                || is_claimed(catalog, path)
+                || self.bundles.iter().any(|(_, other)| is_claimed(other, path))
+        };
+        let files = written::list(&copy.machine);
+        let regular = files
+            .iter()
+            .filter(|(_, file)| rustix::fs::FileType::from_raw_mode(file.mode).is_file());
+        let names = String::from_iter(regular.map(|(path, _)| format!("{}\0", path.display())));
+        let found = copy.script(SEARCH_SCRIPT, &[&self.secret], &names)?.stdout;
+        self.leaks.borrow_mut().extend(
+            found.lines().filter(|it| !is_named(Path::new(it))).map(|it| format!("`{it}`")),
+        );
+        Ok(())
+    }
+
+    fn secret_verdict(&self) -> Verdict {
+        let leaks = imitate::list(self.leaks.borrow().iter().cloned());
+        match self.description.attributes.iter().find(|it| it.sensitive) {
+            Some(attribute) if !self.has_secret() => {
+                Verdict::NotTried(format!("no step sets `{}` to `var.secret`", attribute.name))
+            }
+            _ => verdict((!leaks.is_empty()).then(|| format!("the secret is in {leaks}"))),
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! The part of `runtime test` that needs a machine: converges an image twice, and checks it with commands.
+
+use std::io;
+use std::path::Path;
+
+use runtime_bundle::Bundle;
+use runtime_controller::manifest_tests::{CommandCheck, MachineTest, TestRun};
+use runtime_controller::{TestFile, TestResult};
+use runtime_model::expression::SourceSpan;
+use runtime_model::report::Outcome;
+use runtime_node::NodeError;
+
+use super::super::progress::RunProgress;
+use super::copy::{COMMAND_TIMEOUT, CopyRequest, NodeCopy};
+use super::survey::Survey;
+use super::{image, imitate, unsettled};
+use crate::cli::args::RehearsalOptions;
+use crate::cli::context::Environment;
+use crate::cli::error::CliError;
+use crate::cli::output::CommandOutput;
+
+pub(in crate::cli) fn run(
+    (file, run, test): (&TestFile, &TestRun, &MachineTest),
+    image: &Path,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<TestResult, CliError> {
+    let options = RehearsalOptions { network: test.has_network, ..RehearsalOptions::default() };
+    let image = Some(image::directory(image, environment)?);
+    let copy =
+        NodeCopy::start(&CopyRequest { image, ..CopyRequest::plain(&options, environment)? })?;
+    let (mut result, bundle) = file.run(run, Some(&copy.facts()?))?;
+    if let Some(bundle) = bundle.filter(|_| result.failures.is_empty()) {
+        let bundle = Bundle::from_file(bundle).map_err(NodeError::from)?;
+        result.failures = match converge(&copy, &bundle, test, output) {
+            Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks)?,
+            Ok(failures) => failures.into_iter().map(|it| (run.span.clone(), it)).collect(),
+            Err(error @ CliError::InCopy { .. }) => vec![(run.span.clone(), error.to_string())],
+            Err(error) => return Err(error),
+        };
+    }
+    Ok(result)
+}
+
+/// Returns what is wrong. A resource that cannot run in the machine has not passed.
+fn converge(
+    copy: &NodeCopy,
+    bundle: &Bundle,
+    test: &MachineTest,
+    output: &CommandOutput,
+) -> Result<Vec<String>, CliError> {
+    let catalog = bundle.catalog().map_err(NodeError::from)?;
+    imitate::prepare(copy, bundle, &catalog, None, &[])?;
+    if let Some(failure) = copy.first_failure(&test.setup)? {
+        return Ok(vec![format!("`setup`: {failure}")]);
+    }
+    let before = Survey::of(copy)?;
+    let progress = || RunProgress::new(output, "test").without_records();
+    let mut arguments = Vec::from_iter(test.skip.iter().map(|it| format!("--skip={it}")));
+    let first = copy.converge("apply", &arguments, bundle, &progress())?;
+    let failed = first
+        .resources
+        .iter()
+        .filter(|it| !it.outcome.meets_requirement() && it.outcome != Outcome::Unmet);
+    let describe = |it| {
+        format!("{}: {}", runtime_report::outcome_sentence(it), runtime_report::failure_text(it))
+    };
+    let failures = Vec::from_iter(failed.map(describe));
+    if !failures.is_empty() {
+        return Ok(failures);
+    }
+    arguments.push("--full".to_owned());
+    let mut findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress())?);
+    findings.extend(Survey::of(copy)?.changes_since(&before, copy, &catalog, false));
+    let problems = findings.iter().filter(|it| it.kind.is_problem());
+    Ok(problems.map(|it| format!("`{}` {}", it.subject, it.message)).collect())
+}
+
+fn check_all(
+    copy: &NodeCopy,
+    checks: &[CommandCheck],
+) -> Result<Vec<(SourceSpan, String)>, CliError> {
+    let mut failures = Vec::new();
+    for check in checks {
+        let end =
+            copy.run(&["/bin/sh", "-ec", &check.command], io::empty(), COMMAND_TIMEOUT, |_| {})?;
+        let found = match end.status.code() == Some(check.exit_code) {
+            true => check.mismatches(&end.stdout),
+            false => {
+                vec![format!("expected exit code {}, found {}", check.exit_code, end.failure())]
+            }
+        };
+        failures.extend(
+            found.into_iter().map(|it| (check.span.clone(), format!("`{}`: {it}", check.name))),
+        );
+    }
+    Ok(failures)
+}

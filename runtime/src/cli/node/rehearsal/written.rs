@@ -1,0 +1,70 @@
+//! Lists what the copy has written, from the upper layers of its overlays.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use runtime_machine::Machine;
+use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat, statat};
+
+const MAX_ENTRIES: usize = 500_000;
+const MAX_PATH_BYTES: usize = 512;
+
+/// A file or link that the copy has written, or any object that it has deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct WrittenFile {
+    pub(super) is_deleted: bool,
+    pub(super) mode: u32,
+    /// Time of its last change, in seconds and nanoseconds.
+    changed: (i64, u64),
+}
+
+pub(super) type WrittenFiles = BTreeMap<PathBuf, WrittenFile>;
+
+pub(super) fn list(machine: &Machine) -> WrittenFiles {
+    let (mut files, mut budget) = (WrittenFiles::new(), MAX_ENTRIES);
+    for (point, upper) in machine.written() {
+        if let Ok(directory) =
+            rustix::fs::open(upper, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
+        {
+            add(&directory, point, &mut files, &mut budget);
+        }
+    }
+    files
+}
+
+/// Returns the entries of `after` that `before` lacks or has in another state.
+pub(super) fn since<'a>(
+    before: &'a WrittenFiles,
+    after: &'a WrittenFiles,
+) -> impl Iterator<Item = (&'a PathBuf, &'a WrittenFile)> {
+    after.iter().filter(|(path, file)| before.get(*path) != Some(file))
+}
+
+/// Follows no link, although the copy may replace any entry meanwhile.
+fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut usize) {
+    for entry in Dir::read_from(directory).into_iter().flatten().map_while(Result::ok) {
+        let (name, Some(rest)) = (entry.file_name(), budget.checked_sub(1)) else { return };
+        let path = path.join(OsStr::from_bytes(name.to_bytes()));
+        if matches!(name.to_bytes(), b"." | b"..") || path.as_os_str().len() > MAX_PATH_BYTES {
+            continue;
+        }
+        *budget = rest;
+        let Ok(stat) = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) else { continue };
+        let kind = FileType::from_raw_mode(stat.st_mode);
+        if kind != FileType::Directory {
+            let (is_deleted, changed) =
+                (kind == FileType::CharacterDevice, (stat.st_ctime, stat.st_ctime_nsec));
+            files.insert(path, WrittenFile { is_deleted, mode: stat.st_mode, changed });
+        } else if let Ok(below) = openat(
+            directory,
+            name,
+            OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
+            Mode::empty(),
+        ) {
+            add(&below, &path, files, budget);
+        }
+    }
+}
