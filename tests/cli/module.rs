@@ -1,19 +1,22 @@
 //! Commands for module authors, such as `module new`, `build` and `inspect`, and a custom module
 //! on a node.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use insta::assert_snapshot;
 use testkit::TestNode;
 
 use crate::cli::node;
 
+fn greeting_crate() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join("cli-module/greeting")
+}
+
 /// Creates the crate `greeting`, builds it to `greeting.wasm`, and returns its digest.
 ///
 /// The crate is always in the same directory, so that cargo can reuse its compiled dependencies.
 fn build_greeting(node: &TestNode) -> String {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cli-module");
-    let krate = directory.join("greeting");
+    let krate = greeting_crate();
     let _ = std::fs::remove_dir_all(&krate);
     node.run(&["module", "new", "greeting", krate.to_str().unwrap()]).success();
     // Pins the dependency versions of our workspace, so that new releases do not break this test.
@@ -22,9 +25,17 @@ fn build_greeting(node: &TestNode) -> String {
         krate.join("Cargo.lock"),
     )
     .unwrap();
-    let mut command =
-        node.command(&["module", "build", krate.to_str().unwrap(), "-o", "greeting.wasm"]);
-    command.env("CARGO_TARGET_DIR", directory.join("target"));
+    let output = run_with_compiler(
+        node,
+        &["module", "build", krate.to_str().unwrap(), "-o", "greeting.wasm"],
+    );
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+fn run_with_compiler(node: &TestNode, arguments: &[&str]) -> std::process::Output {
+    let mut command = node.command(arguments);
+    command.env("CARGO_TARGET_DIR", greeting_crate().with_file_name("target"));
     // Compilers need these variables of this computer.
     for name in [
         "PATH",
@@ -39,9 +50,7 @@ fn build_greeting(node: &TestNode) -> String {
             command.env(name, value);
         }
     }
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    command.output().unwrap()
 }
 
 #[test]
@@ -132,7 +141,7 @@ fn new_never_overwrites_crate() {
     assert_snapshot!(node.run(&["module", "new", "greeting"]), @r"
     exit 0
     --- stderr
-    wrote a crate for `greeting` to `greeting`, 106 files
+    wrote a crate for `greeting` to `greeting`, 107 files
     next: edit `src/lib.rs`, then run
       cargo test --lib --manifest-path greeting/Cargo.toml
       runtime module build greeting -o greeting.wasm
@@ -142,6 +151,12 @@ fn new_never_overwrites_crate() {
     --- stderr
     usage error: `greeting` is not an empty directory
     hint: choose another directory: `runtime module new NAME DIR`
+    ");
+    assert_snapshot!(node.run(&["module", "new", "file"]), @r"
+    exit 64
+    --- stderr
+    usage error: `file` is the name of a built-in module
+    hint: choose another one, such as `acme_file`
     ");
     assert_snapshot!(node.run(&["module", "new", "Greeting"]), @r"
     exit 64
@@ -189,7 +204,7 @@ fn new_module_runs_within_grant() {
       }
     "#);
 
-    let samples = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cli-module/greeting/samples.hcl");
+    let samples = greeting_crate().join("samples.hcl");
     let check = node
         .run(&["module", "check", "greeting.wasm", "--declaration", samples.to_str().unwrap()])
         .success();
@@ -249,6 +264,27 @@ fn new_module_runs_within_grant() {
     apply: 1 created
     "#);
     assert_eq!(node.read("root/srv/hello"), "Hello\n");
+
+    // `--dev` accepts another digest under a row, and grants no more than the row.
+    let (krate, source) = (greeting_crate(), greeting_crate().join("src/lib.rs"));
+    let edited = std::fs::read_to_string(&source).unwrap().replace("A file with", "A page with");
+    std::fs::write(source, edited).unwrap();
+    node.write("root/srv/hello", "other\n");
+    for (policy, code, text) in
+        [("empty.hcl", 4, "other\n"), ("narrow.hcl", 4, "other\n"), ("policy.hcl", 0, "Hello\n")]
+    {
+        let arguments = ["apply", "site.hcl", "--policy", policy, "--dev", krate.to_str().unwrap()];
+        let output = run_with_compiler(&node, &arguments);
+        assert_eq!(
+            (output.status.code(), &*node.read("root/srv/hello")),
+            (Some(code), text),
+            "{output:?}"
+        );
+    }
+    let rebuilt = krate.with_file_name("target/runtime/greeting.wasm");
+    let module = format!("greeting={}", rebuilt.display());
+    let refused = node.run(&["plan", "site.hcl", "--policy", "policy.hcl", "--module", &module]);
+    assert!(refused.to_string().starts_with("exit 4"), "{refused}");
 }
 
 #[test]

@@ -169,6 +169,16 @@ fn inspect_accepts_module_with_wasi() {
 
 #[test]
 #[ignore = "slow"]
+fn module_template_passes_its_trial() {
+    let module = ExternalModule::new("external-try");
+    let mut command = program();
+    command.args(["module", "try", "--image"]).arg(testkit::machine::System::Debian.root());
+    let output = run(command.current_dir(module.path()).env("CARGO_TARGET_DIR", &module.target));
+    assert!(output.stdout.ends_with(b"\n14 passed, 0 failed, 0 not tried\n"), "{output:?}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn module_template_tests_pass() {
     let module = ExternalModule::new("module-native");
     let toolchain = toolchain(Target::Bare);

@@ -151,7 +151,7 @@ fn rehearsal_names_what_a_package_adds() {
     );
     let manifest = resource("package", "cache", "name = \"memcached\"");
     let stdout = rehearse(&node, &manifest, &[]).success().stdout;
-    let version = node.machine.shell("apt-cache show memcached | grep -Pom1 '^Version: \\K.*'");
+    let version = node.machine.shell("dpkg-deb -f /srv/servers/memcached_* Version");
     insta::assert_snapshot!(stdout.replace(version.trim(), "VERSION"), @r#"
     rehearsal of site
     note: this node has no policy: manifests may change anything with the built-in resource types
@@ -338,6 +338,45 @@ fn root_in_the_copy_reaches_nothing_of_the_node() {
 }
 
 #[test]
+fn open_network_reaches_other_servers_only() {
+    let node = node().with_packages("curl mini-httpd");
+    node.machine.shell(
+        "ip netns add far; ip link add near type veth peer name far netns far
+        ip address add 198.51.100.1/24 dev near; ip link set near up
+        ip -n far address add 198.51.100.2/24 dev far; ip -n far link set far up; echo here > /srv/page
+        for place in '' 'ip netns exec far'; do $place mini_httpd -p 8099 -h 0.0.0.0 -d /srv > /dev/null 2>&1; done
+        for host in 1 2; do curl -fs --retry 9 --retry-connrefused 198.51.100.$host:8099/page; done",
+    );
+    let script = "for host in 1 2; do curl -fs 198.51.100.$host:8099/page || echo closed; done";
+    let (closed, open) = (in_copy(&node, &[], script), in_copy(&node, &["--network"], script));
+    assert!(closed.stdout.ends_with("\nclosed\nclosed\n"), "{closed}");
+    assert!(open.stdout.ends_with("\nclosed\nhere\n") && open.stdout.contains("is real"), "{open}");
+}
+
+#[test]
+fn copy_has_its_own_openrc() {
+    let node =
+        ServiceTestMachine::with(crate::with_runtime(System::Alpine).without_overlay().enter());
+    node.machine.mount_controllers();
+    node.machine
+        .write("/etc/init.d/demo", "#!/sbin/openrc-run\nstart() { grep -q good /etc/demo; }\n");
+    node.machine.shell(
+        "mkdir -p /run/openrc; touch /run/openrc/softlevel; chmod +x /etc/init.d/demo; echo good > /etc/demo; rc-service demo start",
+    );
+    let manifest = |content: &str| {
+        resource("file", "demo", &format!("path = \"/etc/demo\"; content = \"{content}\""))
+            + &resource(
+                "service",
+                "demo",
+                "name = \"demo\"; ensure = \"running\"; meta { subscribe = [file.demo] }",
+            )
+    };
+    assert_contains(&rehearse(&node, &manifest("good too"), &[]).success(), "service.demo re");
+    assert_contains(&rehearse(&node, &manifest("bad"), &[]).exits_with(1), "service.demo failed");
+    assert_eq!(node.machine.shell("rc-service -q demo status; cat /etc/demo"), "good\n");
+}
+
+#[test]
 fn killed_rehearsals_leave_nothing() {
     let node = node();
     let _ = rehearse(&node, &service("a", &listener(7000)), &[]).success();
@@ -488,7 +527,7 @@ fn roles_are_tested_on_images() {
   expect "file.motd" { contains = "tiny" }
   check "motd" {
     command  = "cat /etc/motd /etc/old"
-    contains = "tiny"
+    matches  = "^tiny$"
   }
 }
 run "registry" {
@@ -506,17 +545,17 @@ run "restless" {
 }
 "#;
     node.machine.write("/root/site/site.test.hcl", tests);
-    insta::assert_snapshot!(node.run(&["test", "/root/site"]).exits_with(1).stdout, @r"
+    insta::assert_snapshot!(node.run(&["test", "/root/site"]).exits_with(1).stdout, @r#"
     /root/site/site.test.hcl
       passed  archive
       FAILED  registry
-        /root/site/site.test.hcl:12:3: `new`: the output contains `here`
+        /root/site/site.test.hcl:12:3: `new`: expected text without "here", found "here\n"
         /root/site/site.test.hcl:16:3: `old`: expected exit code 0, found exit code 1: cat: /etc/old: No such file or directory
       FAILED  restless
         /root/site/site.test.hcl:18:1: `exec.a` never settles: a second apply changes `command` again
 
     3 tests: 1 passed, 2 failed
-    ");
+    "#);
     let booted = in_copy(&node, &["--image", "/"], "systemctl is-active multi-user.target");
     assert!(booted.success().stdout.ends_with("\nactive\n"));
 }

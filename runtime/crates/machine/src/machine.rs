@@ -77,13 +77,13 @@ impl Machine {
         self.init.load(Ordering::SeqCst)
     }
 
-    /// Returns true while process 1 of the machine exists.
+    /// Returns true while process 1 of the machine runs.
     pub fn is_running(&self) -> bool {
-        let read = |name| {
-            std::fs::read_to_string(format!("/proc/{}/{name}", self.pid())).unwrap_or_default()
-        };
+        let process = PathBuf::from(format!("/proc/{}", self.pid()));
+        let groups = std::fs::read_to_string(process.join("cgroup")).unwrap_or_default();
         let own_group = self.control_group().file_name().unwrap_or_default().to_string_lossy();
-        read("cgroup").contains(&*own_group) && !read("status").contains("\nState:\tZ")
+        // A process 1 that ends leaves its namespaces first, and only then waits for all others to end.
+        groups.contains(&*own_group) && process.join("ns/mnt").read_link().is_ok()
     }
 
     /// Returns the directory of its control group of version 2.

@@ -62,6 +62,15 @@ impl ContentMatcher {
         })
     }
 
+    /// Returns how the output of a command differs from what is expected.
+    pub(super) fn output_mismatch(&self, output: &str) -> Option<String> {
+        match self.holds(output) {
+            Ok(true) => None,
+            Ok(false) => Some(format!("expected {}, found {}", self.description(), quoted(output))),
+            Err(error) => Some(error.to_string()),
+        }
+    }
+
     fn description(&self) -> String {
         match self {
             Self::Unmanaged => "none".to_owned(),

@@ -41,7 +41,7 @@ const RUN: AllowedNames = AllowedNames {
 
 const CHECK: AllowedNames = AllowedNames {
     block: "a `check` block",
-    attributes: &["command", "exit_code", "contains", "lacks"],
+    attributes: &["command", "exit_code", "contains", "lacks", "matches"],
     blocks: &[],
     later: &[],
 };
@@ -99,18 +99,13 @@ pub struct CommandCheck {
     pub span: SourceSpan,
     pub command: String,
     pub exit_code: i32,
-    contains: Vec<String>,
-    lacks: Vec<String>,
+    stdout: Vec<ContentMatcher>,
 }
 
 impl CommandCheck {
     /// Returns how the standard output differs from what is expected.
     pub fn mismatches(&self, stdout: &str) -> Vec<String> {
-        let shown = host_access::text::truncate(stdout.trim(), 200);
-        let missing = self.contains.iter().filter(|it| !stdout.contains(*it));
-        let missing = missing.map(|text| format!("the output lacks `{text}`: `{shown}`"));
-        let unwanted = self.lacks.iter().filter(|it| stdout.contains(*it));
-        missing.chain(unwanted.map(|text| format!("the output contains `{text}`"))).collect()
+        self.stdout.iter().filter_map(|matcher| matcher.output_mismatch(stdout)).collect()
     }
 }
 
@@ -253,15 +248,14 @@ impl ManifestReader<'_> {
 
     fn command_check(&mut self, block: &Block) -> Option<CommandCheck> {
         let [name] = self.labels::<1>(block)?;
-        let (command, exit_code, contains, lacks) = Default::default();
+        let (command, exit_code, stdout) = Default::default();
         let (name, span) = (name.as_str().to_owned(), self.header(block));
-        let mut check = CommandCheck { name, span, command, exit_code, contains, lacks };
+        let mut check = CommandCheck { name, span, command, exit_code, stdout };
         for structure in block.body.iter() {
             match structure {
-                Structure::Attribute(it) if it.has_key("contains") => {
-                    check.contains = self.texts(it)
+                Structure::Attribute(it) if let Some(matcher) = matcher(it) => {
+                    check.stdout.extend(self.texts(it).into_iter().map(matcher))
                 }
-                Structure::Attribute(it) if it.has_key("lacks") => check.lacks = self.texts(it),
                 Structure::Attribute(it) if it.has_key("command") => match self.constant(it)?.0 {
                     Json::String(command) => check.command = command,
                     _ => self.wrong(it, "a shell script in a string"),
@@ -340,13 +334,17 @@ impl ManifestReader<'_> {
     }
 
     fn checks(&mut self, attribute: &Attribute, value: Json) -> Option<Vec<ExpectedProperty>> {
-        let matcher: fn(String) -> ContentMatcher = match attribute.key.as_str() {
+        if let Some(matcher) = matcher(attribute) {
+            let texts = self.texts(attribute).into_iter();
+            return Some(texts.map(|text| ExpectedProperty::Content(matcher(text))).collect());
+        }
+        match attribute.key.as_str() {
             "exists" => {
                 let exists = value.as_bool();
                 if exists.is_none() {
                     self.wrong(attribute, "`true` or `false`");
                 }
-                return Some(vec![ExpectedProperty::Exists(exists?)]);
+                Some(vec![ExpectedProperty::Exists(exists?)])
             }
             "after" => {
                 let addresses = texts(&value).and_then(|texts| {
@@ -355,18 +353,20 @@ impl ManifestReader<'_> {
                 if addresses.is_none() {
                     self.wrong(attribute, "a list of addresses, such as `[\"package.nginx\"]`");
                 }
-                return Some(addresses?.into_iter().map(ExpectedProperty::After).collect());
+                Some(addresses?.into_iter().map(ExpectedProperty::After).collect())
             }
-            "contains" => ContentMatcher::Contains,
-            "lacks" => ContentMatcher::Lacks,
-            "matches" => ContentMatcher::Matches,
-            name => return Some(vec![ExpectedProperty::Attribute(name.to_owned(), value)]),
-        };
-        let texts = texts(&value);
-        if texts.is_none() {
-            self.wrong(attribute, "a string or a list of strings");
+            name => Some(vec![ExpectedProperty::Attribute(name.to_owned(), value)]),
         }
-        Some(texts?.into_iter().map(|text| ExpectedProperty::Content(matcher(text))).collect())
+    }
+}
+
+/// Returns the kind of matcher that an attribute names.
+fn matcher(attribute: &Attribute) -> Option<fn(String) -> ContentMatcher> {
+    match attribute.key.as_str() {
+        "contains" => Some(ContentMatcher::Contains),
+        "lacks" => Some(ContentMatcher::Lacks),
+        "matches" => Some(ContentMatcher::Matches),
+        _ => None,
     }
 }
 

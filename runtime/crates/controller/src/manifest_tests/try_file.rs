@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hcl_edit::Span as _;
-use hcl_edit::structure::{Block, Structure};
+use hcl_edit::structure::{Attribute, Block, Body, Structure};
+use hcl_edit::{Ident, Span as _};
 use runtime_language::blocks::{AllowedNames, BlockReader};
 use runtime_language::diagnostic::Diagnostics;
 use runtime_language::parse;
@@ -47,6 +47,22 @@ pub struct TryStep {
     pub spoil: Vec<String>,
     /// Commands that succeed if the objects are as declared.
     pub check: Vec<String>,
+    resources: Vec<Block>,
+}
+
+impl TryStep {
+    /// Returns its manifest, with this value of `ensure` for each resource of a type.
+    pub fn manifest_with_ensure(&self, type_name: &str, ensure: &str) -> String {
+        let blocks = self.resources.iter().cloned().map(|mut block| {
+            if block.labels.first().is_some_and(|label| label.as_str() == type_name) {
+                block.body.remove_attribute("ensure");
+                block.body.push(Attribute::new(Ident::new("ensure"), ensure));
+                block.body.set_prefer_oneline(false);
+            }
+            block
+        });
+        Body::from_iter(blocks).to_string() + TRY_PREAMBLE
+    }
 }
 
 /// Parses the file. `spoil` and `check` at its top apply to all steps.
@@ -87,18 +103,18 @@ pub fn read_try_file(file: &str, text: &str) -> Result<TryFile, Diagnostics> {
 impl ManifestReader<'_> {
     fn try_step(&mut self, block: &Block, text: &str) -> Option<TryStep> {
         let [name] = self.labels::<1>(block)?;
-        let (mut step, mut ranges) =
-            (TryStep { name: name.as_str().to_owned(), ..TryStep::default() }, Vec::new());
+        let mut step = TryStep { name: name.as_str().to_owned(), ..TryStep::default() };
         for structure in block.body.iter() {
             match structure {
                 Structure::Attribute(it) if it.has_key("spoil") => step.spoil = self.texts(it),
                 Structure::Attribute(it) if it.has_key("check") => step.check = self.texts(it),
                 Structure::Block(inner) if inner.has_ident("resource") => {
-                    ranges.extend(inner.span())
+                    step.resources.push(inner.clone())
                 }
                 other => self.unknown_part(other, &STEP),
             }
         }
+        let ranges = Vec::from_iter(step.resources.iter().filter_map(|it| it.span()));
         let blanked = |(at, c): (usize, char)| {
             if c == '\n' || ranges.iter().any(|it| it.contains(&at)) { c } else { ' ' }
         };

@@ -52,7 +52,8 @@ struct Trial<'a> {
     output: &'a CommandOutput,
     /// The value of `var.secret`.
     secret: String,
-    /// The bundle of each step, and last the one that declares nothing.
+    /// The bundle of each step, then one that declares nothing, and one that declares the objects absent if the
+    /// type accepts that.
     bundles: Vec<(Bundle, Catalog)>,
     /// Numbers of the module's requests that a call has needed.
     used_requests: RefCell<BTreeSet<u64>>,
@@ -211,13 +212,14 @@ impl Trial<'_> {
                 .and_then(|bundle| bundle.catalog().map(|catalog| (bundle, catalog)))
                 .map_err(NodeError::from)?)
         };
-        self.file
-            .steps
-            .iter()
-            .map(|step| step.manifest.as_str())
-            .chain([TRY_PREAMBLE])
-            .map(compile)
-            .collect()
+        let manifests = self.file.steps.iter().map(|step| step.manifest.as_str());
+        let mut bundles: Vec<_> =
+            manifests.chain([TRY_PREAMBLE]).map(compile).collect::<Result<_, CliError>>()?;
+        let last = self.file.steps.last().expect("the file has a step");
+        bundles.extend(compile(
+            &last.manifest_with_ensure(self.description.type_name.as_str(), "absent"),
+        ));
+        Ok(bundles)
     }
 
     fn prepare(&self, copy: &NodeCopy) -> Result<(), CliError> {
@@ -405,22 +407,30 @@ impl Trial<'_> {
 
     fn try_deletion(&self, copy: &NodeCopy) -> Result<Verdict, CliError> {
         let last = self.file.steps.len() - 1;
-        let run = self.run(copy, "apply", last + 1)?;
-        if let Some(fault) = fault(&run) {
-            return Ok(Verdict::Failed(fault));
-        }
-        let deleted =
-            run.iter().flat_map(|it| &it.resources).filter(|it| it.action == Action::Delete);
-        let deleted = BTreeSet::from_iter(deleted.map(|it| &it.id));
         let mut catalog = self.bundles[last].1.clone();
-        catalog
-            .resources
-            .retain(|it| deleted.contains(&it.id) && it.id.type_name == self.description.type_name);
-        if catalog.resources.is_empty() {
-            let kept = run.iter().flat_map(|it| &it.resources).find_map(|it| it.reason.clone());
-            return Ok(Verdict::NotTried(
-                kept.unwrap_or_else(|| "the last step leaves no object to delete".to_owned()),
-            ));
+        catalog.resources.retain(|it| it.id.type_name == self.description.type_name);
+        let mut kept = BTreeSet::from_iter(catalog.resources.iter().map(|it| &it.id));
+        if kept.is_empty() {
+            return Ok(Verdict::NotTried("the last step has no object of the type".to_owned()));
+        }
+        // A removal keeps some objects, such as those with a secret. `ensure = "absent"` deletes those.
+        for index in last + 1..self.bundles.len() {
+            let run = self.run(copy, "apply", index)?;
+            if let Some(fault) = fault(&run) {
+                return Ok(Verdict::Failed(fault));
+            }
+            let is_gone = |it: &&ResourceReport| it.action == Action::Delete || index > last + 1;
+            for resource in run.iter().flat_map(|it| &it.resources).filter(is_gone) {
+                kept.remove(&resource.id);
+            }
+            if kept.is_empty() {
+                break;
+            }
+        }
+        if let Some(id) = kept.first() {
+            let reason =
+                format!("a removal keeps `{id}`, and it cannot have `ensure = \"absent\"`");
+            return Ok(Verdict::NotTried(reason));
         }
         let is_new =
             |path: &&PathBuf| !copy.origin.join(path.strip_prefix("/").unwrap_or(path)).exists();
