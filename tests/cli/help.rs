@@ -59,7 +59,7 @@ fn short_help_names_every_command() {
     Commands:
       compile   Compile a manifest to a bundle
       validate  Check whether a manifest or a bundle is valid
-      test      Test manifests, without a node
+      test      Test manifests, without a node or on throwaway machines
       fmt       Format manifests
       fetch     Fetch the roles and modules of a manifest, and pin its downloads
       lsp       Serve an editor that uses the language server protocol
@@ -68,6 +68,7 @@ fn short_help_names_every_command() {
       hosts     List the hosts that `--on` can name
       console   Evaluate expressions in a manifest, and show where their values come from
       plan      Show the changes that `apply` would make
+      rehearse  Apply to a throwaway copy of this node, and report what happens
       apply     Apply a manifest or a bundle to this node
       undo      Take back the changes of a run
       confirm   Keep a run that was applied with `--confirm`
@@ -113,7 +114,7 @@ fn missing_command_is_usage_error() {
     Commands:
       compile   Compile a manifest to a bundle
       validate  Check whether a manifest or a bundle is valid
-      test      Test manifests, without a node
+      test      Test manifests, without a node or on throwaway machines
       fmt       Format manifests
       fetch     Fetch the roles and modules of a manifest, and pin its downloads
       lsp       Serve an editor that uses the language server protocol
@@ -122,6 +123,7 @@ fn missing_command_is_usage_error() {
       hosts     List the hosts that `--on` can name
       console   Evaluate expressions in a manifest, and show where their values come from
       plan      Show the changes that `apply` would make
+      rehearse  Apply to a throwaway copy of this node, and report what happens
       apply     Apply a manifest or a bundle to this node
       undo      Take back the changes of a run
       confirm   Keep a run that was applied with `--confirm`

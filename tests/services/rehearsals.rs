@@ -138,6 +138,57 @@ fn rehearsal_finds_what_a_plan_cannot() {
     );
 }
 
+#[test]
+fn rehearsal_finds_what_only_the_node_has() {
+    let node = node();
+    let udp = listener(51820).replace("Listen => 1", "Proto => q(udp)");
+    node.unit(
+        "old.service",
+        &format!("{udp}\nExecStartPre=/usr/bin/test ! -e /srv/bad\nUser=worker"),
+    );
+    node.machine.shell(
+        "useradd -u 1500 worker; systemctl start old; mkdir /run/thing /srv/small /srv/fixed; truncate -s 9M /var/log/large
+        mount -t tmpfs -o size=1M none /srv/small; mount -t tmpfs -o ro none /srv/fixed; mount -o remount,bind,rw /srv/fixed",
+    );
+    let once = |script: &str| {
+        shell_command("a", &format!("{script}; touch /srv/a"), "creates = \"/srv/a\"")
+    };
+    let empty_file =
+        |path: &str| resource("file", "a", &format!("path = \"{path}\"; content = \"\""));
+    let bind = "path = \"/mnt\"; device = \"/no/such\"; fstype = \"none\"; options = [\"bind\"]";
+    let secret = "variable \"name\" {\n  default = \"hunter2secret\"\n  sensitive = true\n}\n"
+        .to_owned()
+        + &shell_command(
+            "a",
+            "useradd $NAME; touch /srv/a",
+            "creates = \"/srv/a\"\n  environment = { NAME = var.name }",
+        );
+    let cases = [
+        (once("touch /srv/bad; systemctl try-restart old"), 1, "unit old.service has failed"),
+        (once("systemctl stop old"), 0, "unit old.service is stopped"),
+        (service("a", &udp), 1, "port 51820/udp is opened by `a.service`, but `old.service`"),
+        (once("head -c 5M /dev/zero > /srv/small/a"), 1, "file system /srv/small grows by 5"),
+        (empty_file("/srv/fixed/a"), 1, "file.a"),
+        (empty_file("/run/thing"), 1, "file.a"),
+        (
+            once("usermod -u 1501 worker"),
+            1,
+            "user worker loses the id 1500, under which `old.service`",
+        ),
+        (once("test -s /var/log/large && exit 1"), 1, "exec.a failed"),
+        (resource("mount", "a", bind), 1, "mount.a failed"),
+        (once("echo Network is unreachable >&2; echo syntax error >&2; exit 2"), 3, "syntax error"),
+        (once("rm /usr/bin/systemctl"), 1, "cannot list the accounts and units"),
+        (secret, 0, "user (sensitive) is added"),
+    ];
+    let missed = cases.iter().filter_map(|(manifest, code, finding)| {
+        let output = rehearse(&node, manifest, &[]);
+        (output.code != Some(*code) || !output.to_string().contains(finding))
+            .then(|| format!("{finding}: {output}\n"))
+    });
+    assert_eq!(String::from_iter(missed), "");
+}
+
 fn without_files(snapshot: &str) -> &str {
     snapshot.split_once('\n').unwrap().1
 }
@@ -262,7 +313,7 @@ fn what_the_copy_cannot_do_is_not_rehearsed() {
 
       ? file.shared is not rehearsed: the copy lacks `/mnt/share`
 
-      ? exec.fetch is not rehearsed: it needs the network (the command printed: bash: connect: Network is unreachable)
+      ? exec.fetch is not rehearsed: it needs the network (the command printed: bash: connect: Network is unreachable; bash: line 1: /dev/tcp/192.0.2.1/80: Network is unreachable)
           command = "/bin/sh -c 'bash -c '\\'': > /dev/tcp/192.0.2.1/80'\\'''" (`/srv/b` does not exist)
 
       ? file.after_fetch is not rehearsed: requires `exec.fetch` (not rehearsed)
@@ -293,6 +344,7 @@ fn root_in_the_copy_reaches_nothing_of_the_node() {
         "cat /proc/sys/vm/swappiness > /tmp/a; cat /tmp/a > /proc/sys/vm/swappiness",
         "echo h > /proc/sysrq-trigger",
         "dmesg",
+        "ulimit -c 0; grep 'core file size *0' /proc/self/limits",
         "perl -e 'syscall(175, 0, 0, 0); exit $!{EPERM}'",
         "perl -e 'socket(S, 40, 1, 0) or exit 1'",
         "bash -c ': > /dev/tcp/127.0.0.1/7001'",
@@ -540,7 +592,7 @@ run "registry" {
   check "old" { command = "cat /etc/old" }
 }
 run "restless" {
-  image     = "small"
+  image     = "small.tar"
   variables = { again = true }
 }
 "#;

@@ -14,7 +14,7 @@ const HEADER_BYTES: u64 = 512;
 
 /// Returns true if `head` is the first header of a tar archive.
 pub(super) fn is_header(head: &[u8]) -> bool {
-    let Ok(bytes) = <&[u8; 512]>::try_from(head) else { return false };
+    let Some(bytes) = head.first_chunk::<512>() else { return false };
     let is_checksum = |byte: (usize, &u8)| (148..156).contains(&byte.0);
     let sum: u32 = bytes
         .iter()

@@ -212,6 +212,9 @@ impl Layers {
         // The root of an overlay has the attributes of its upper layer.
         copy_attributes(&upper)?;
         let (lower, mut flags) = (lower.join(":"), entry.flags);
+        if entry.options.split(',').any(|it| it == "ro") {
+            flags |= MountFlags::RDONLY;
+        }
         let mut options =
             format!("lowerdir={lower},upperdir={},workdir={}", upper.display(), work.display());
         if is_confined {

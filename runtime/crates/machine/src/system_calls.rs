@@ -10,6 +10,12 @@ use seccompiler::{
 
 use crate::error::{MachineError, Step as _};
 
+/// `TIOCSETD`.
+const SET_LINE_DISCIPLINE: u64 = 0x5423;
+
+/// `libc` lacks this number for some processors.
+const SYS_SETRLIMIT: c_long = if cfg!(target_arch = "x86_64") { 160 } else { 164 };
+
 /// Calls that reach beyond all namespaces, or that open much of the kernel to attacks.
 const SYSTEM_WIDE: &[c_long] = &[
     libc::SYS_acct,
@@ -90,7 +96,27 @@ pub(crate) fn restrict_machine() -> Result<(), MachineError> {
     }
     let sockets =
         BTreeMap::from([libc::SYS_socket, libc::SYS_socketpair].map(|it| (it, sockets.clone())));
-    install(system_wide(), libc::EPERM).and_then(|()| install(sockets, libc::EAFNOSUPPORT))
+    let mut denied = system_wide();
+    // The kernel would load the module of a line discipline.
+    denied
+        .insert(libc::SYS_ioctl, rule_matching_all(&[(1, SeccompCmpOp::Eq, SET_LINE_DISCIPLINE)]));
+    install(denied, libc::EPERM)?;
+    install(sockets, libc::EAFNOSUPPORT)?;
+    // Programs that guard secrets end if they cannot turn core dumps off, so these calls seem to succeed.
+    install(core_limit_changes().map_err(MachineError::new)?, 0)
+}
+
+/// Returns rules for the calls that set the limit of core dumps. With any other limit than 1, even 0, the
+/// kernel hands a dump to a program of the node.
+fn core_limit_changes() -> Result<BTreeMap<c_long, Vec<SeccompRule>>, seccompiler::BackendError> {
+    let core = u64::from(rustix::process::Resource::Core as u32);
+    let is_core =
+        |index| SeccompCondition::new(index, SeccompCmpArgLen::Dword, SeccompCmpOp::Eq, core);
+    let has_new_limit = SeccompCondition::new(2, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0)?;
+    Ok(BTreeMap::from([
+        (SYS_SETRLIMIT, vec![SeccompRule::new(vec![is_core(0)?])?]),
+        (libc::SYS_prlimit64, vec![SeccompRule::new(vec![is_core(1)?, has_new_limit])?]),
+    ]))
 }
 
 /// Installs a filter without `no_new_privs`, which would break `sudo` in the machine.

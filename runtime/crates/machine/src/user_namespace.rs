@@ -72,7 +72,16 @@ pub(crate) fn lower_priority() -> Result<(), MachineError> {
     fs::write("/proc/self/oom_score_adj", "1000").step("give way to the node")?;
     let _ = rustix::process::nice(5);
     // With this limit, the kernel hands no core dump to a program of the node.
-    let _ = setrlimit(Resource::Core, Rlimit { current: Some(1), maximum: Some(1) });
+    let has_core_limit =
+        setrlimit(Resource::Core, Rlimit { current: Some(1), maximum: Some(1) }).is_ok();
+    let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap_or_default();
+    // A socket gets dumps whatever the limit is.
+    if pattern.starts_with('@') || (pattern.starts_with('|') && !has_core_limit) {
+        let error =
+            MachineError::new("the kernel would hand its core dumps to a program of the node");
+        return Err(error
+            .needs("let `kernel.core_pattern` name a file, or a pipe with `ulimit -Hc` above 0"));
+    }
     setrlimit(Resource::Rtprio, Rlimit { current: Some(0), maximum: Some(0) })
         .step("give way to the node")
 }

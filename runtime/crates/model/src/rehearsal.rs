@@ -20,6 +20,10 @@ pub enum FindingKind {
     FailedUnit,
     /// A program listens on a port that another one has on the node.
     PortConflict,
+    /// An account is removed or gets another id, while it has a process on the node.
+    BusyUser,
+    /// More is written to a file system than it has free on the node.
+    NoSpace,
     User,
     Group,
     Port,
@@ -30,7 +34,14 @@ pub enum FindingKind {
 impl FindingKind {
     /// Returns true if the rehearsal fails because of it. The others are changes that no resource declares.
     pub fn is_problem(self) -> bool {
-        matches!(self, Self::Unsettled | Self::FailedUnit | Self::PortConflict)
+        matches!(
+            self,
+            Self::Unsettled
+                | Self::FailedUnit
+                | Self::PortConflict
+                | Self::BusyUser
+                | Self::NoSpace
+        )
     }
 
     /// Returns the word before the subject.
@@ -39,7 +50,8 @@ impl FindingKind {
             Self::Unsettled => "resource",
             Self::FailedUnit | Self::Unit => "unit",
             Self::PortConflict | Self::Port => "port",
-            Self::User => "user",
+            Self::BusyUser | Self::User => "user",
+            Self::NoSpace => "file system",
             Self::Group => "group",
             Self::File => "file",
         }

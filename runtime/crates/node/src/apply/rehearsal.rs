@@ -16,7 +16,7 @@ const SYMPTOMS: [(&str, &[&str]); 16] = [
     (KERNEL, &["modprobe", "operation not permitted"]),
     (KERNEL, &["sysctl: permission denied"]),
     (DEVICE, &["failed to setup loop device"]),
-    (DEVICE, &["special device", "does not exist"]),
+    (DEVICE, &["special device /dev/", "does not exist"]),
     (DEVICE, &["swapon failed"]),
     (NETWORK, &["could not resolve host"]),
     (NETWORK, &["could not translate host name"]),
@@ -66,7 +66,17 @@ pub(super) fn excuse(resource: &Resource, report: &mut ResourceReport) -> bool {
     };
     let reason = match SYMPTOMS.iter().find_map(|(reason, words)| Some((reason, shown(words)?))) {
         _ if is_parameter => KERNEL.to_owned(),
-        Some((reason, line)) => format!("{reason} ({})", line.trim()),
+        Some((reason, line)) => {
+            // The symptom may be a mere warning, so the operator also gets the last line.
+            let message = report.failure.as_ref().map(|it| it.message.as_str());
+            let others = text.lines().filter(|it| *it != line && Some(*it) != message);
+            let last = others.map(str::trim).rfind(|it| !it.is_empty());
+            format!(
+                "{reason} ({}{})",
+                line.trim(),
+                last.map(|it| format!("; {it}")).unwrap_or_default()
+            )
+        }
         None => return false,
     };
     *report = not_rehearsed(report.clone(), reason);

@@ -111,6 +111,10 @@ impl TrialReport {
     }
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "looks at the crate of a module, and makes an empty directory"
+)]
 pub(in crate::cli) fn run(
     args: &ModuleTryArgs,
     environment: &Environment,

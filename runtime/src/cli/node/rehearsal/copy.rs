@@ -44,6 +44,9 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(50);
 /// Bytes that are read of each stream of a command.
 const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 
+/// Lines that are read of each stream. Even an empty one takes memory of the node.
+const MAX_OUTPUT_LINES: usize = 250_000;
+
 const MIN_MEMORY_BYTES: u64 = 128 << 20;
 
 const SYSTEMD_PATHS: [&str; 2] = ["/usr/lib/systemd/systemd", "/lib/systemd/systemd"];
@@ -63,9 +66,8 @@ const SYSTEMD_FILES: [(&str, &str); 5] = [
     ("/run/systemd/system/timers.target", ""),
 ];
 
-/// Waits for the boot. A program that adds a line to a large log would copy all of it into memory.
+/// Waits for the boot.
 const BOOT_SCRIPT: &str = r#"
-find /var/log -type f -size +8192k -exec sh -c 'for log; do : > "$log"; done' - {} +
 if [ "$1" = systemd ]; then
     until [ -S /run/systemd/private ]; do sleep 0.01; done
     systemctl is-system-running --wait
@@ -542,7 +544,7 @@ fn send_lines(
 ) {
     std::thread::spawn(move || {
         let mut limited = BufReader::new(stream.take(MAX_OUTPUT_BYTES));
-        loop {
+        for _ in 0..MAX_OUTPUT_LINES {
             let mut line = Vec::new();
             let Ok(1..) = limited.read_until(b'\n', &mut line) else { break };
             let _ = sender.send((number, line));

@@ -1,6 +1,8 @@
 //! Gives the copy what the node has only in its memory: running units, kernel parameters and firewall tables.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -11,12 +13,16 @@ use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::report::{Note, Outcome, RunMode, Severity};
 use runtime_model::selection::Selection;
 use runtime_node::NodeRequest;
+use rustix::fs::{Mode, OFlags};
 
 use super::super::progress::RunProgress;
-use super::copy::NodeCopy;
+use super::copy::{COMMAND_TIMEOUT, NodeCopy};
 use super::{note, repositories};
 use crate::cli::error::CliError;
 use crate::cli::output::CommandOutput;
+
+const LIST_SERVICES: &str =
+    "systemctl list-units --type=service --state=running --plain --no-legend";
 
 /// Number of names that a note lists.
 const MAX_NAMES: usize = 8;
@@ -56,9 +62,16 @@ pub(super) fn prepare(
         (settings.settled, settings.impossible) = (settled, impossible);
         settings.parameters = values.iter().map(|(name, ..)| name.clone()).collect();
     })?;
-    let named =
-        keys(catalog, Domain::Unit).into_iter().filter(|it| copy.is_of_node && is_active(copy, it));
-    for unit in named.chain(more_units.iter().cloned()) {
+    let declarations =
+        Vec::from_iter(catalog.resources.iter().map(|it| serde_json::json!(it.state).to_string()));
+    empty_large_logs(copy, &declarations)?;
+    let mut named = BTreeSet::new();
+    if copy.is_of_node {
+        copy_run_directory(copy, catalog)?;
+        named.extend(keys(catalog, Domain::Unit).into_iter().filter(|it| is_active(copy, it)));
+        named.extend(services_in_commands(&declarations));
+    }
+    for unit in named.into_iter().chain(more_units.iter().cloned()) {
         let start = if copy.has_systemd {
             r#"systemctl start -- "$1""#
         } else {
@@ -82,6 +95,69 @@ pub(super) fn prepare(
         keys(catalog, Domain::Firewall).iter().try_for_each(|table| copy_firewall(copy, table))?;
     }
     Ok(notes)
+}
+
+/// Empties the large logs that no resource names. A program that adds a line would copy all of one into memory.
+fn empty_large_logs(copy: &NodeCopy, declarations: &[String]) -> Result<(), CliError> {
+    let logs = copy.script("find /var/log -type f -size +8192k", &[], "")?.stdout;
+    let unnamed = logs.lines().filter(|log| !declarations.iter().any(|it| it.contains(log)));
+    match String::from_iter(unnamed.map(|log| format!("{log}\n"))).as_str() {
+        "" => Ok(()),
+        names => {
+            copy.script(r#"while IFS= read -r log; do true > "$log"; done"#, &[], names).map(drop)
+        }
+    }
+}
+
+/// Copies the directories and files in `/run` that resources claim.
+fn copy_run_directory(copy: &NodeCopy, catalog: &Catalog) -> Result<(), CliError> {
+    let claims =
+        catalog.resources.iter().flat_map(Resource::all_claims).filter(|it| it.domain == PATH);
+    let paths = claims.map(|it| it.key.display().replacen("/var/run/", "/run/", 1));
+    for path in BTreeSet::from_iter(paths.filter(|it| it.starts_with("/run/"))) {
+        let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let Ok(metadata) = std::fs::symlink_metadata(&path) else { continue };
+        let create = match metadata.file_type() {
+            kind if kind.is_dir() => r#"mkdir -p "$1""#,
+            kind if kind.is_file() => r#"mkdir -p "${1%/*}"; cat > "$1""#,
+            _ => continue,
+        };
+        let Ok(content) = rustix::fs::open(&path, flags, Mode::empty()) else { continue };
+        let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
+        let script = format!(r#"{create}; chown {owner}:{group} "$1"; chmod {mode:o} "$1""#);
+        copy.run(
+            &["/bin/sh", "-c", &script, "sh", &path],
+            File::from(content),
+            COMMAND_TIMEOUT,
+            |_| {},
+        )?;
+    }
+    Ok(())
+}
+
+/// Returns the running services that a command names, as in `systemctl try-restart nginx`.
+fn services_in_commands(declarations: &[String]) -> Vec<String> {
+    let is_separator = |c: char| !c.is_alphanumeric() && !"-_.@".contains(c);
+    let words = declarations.iter().map(|it| it.replace("\\n", " "));
+    let words = words.map(|it| BTreeSet::from_iter(it.split(is_separator).map(str::to_owned)));
+    let controls = ["invoke-rc.d", "service", "systemctl"];
+    let words = BTreeSet::from_iter(
+        words.filter(|it| controls.iter().any(|word| it.contains(*word))).flatten(),
+    );
+    if words.is_empty() {
+        return Vec::new();
+    }
+    let is_named =
+        |unit: &String| words.contains(unit) || words.contains(unit.trim_end_matches(".service"));
+    running_services().into_iter().flatten().filter(is_named).collect()
+}
+
+fn running_services() -> Option<BTreeSet<String>> {
+    ask_node(&Vec::from_iter(LIST_SERVICES.split(' '))).map(|text| first_words(&text))
+}
+
+fn first_words(text: &str) -> BTreeSet<String> {
+    text.lines().filter_map(|it| Some(it.split(' ').next()?.to_owned())).collect()
 }
 
 /// Returns the objects of a domain that the effects of the catalog name.
@@ -163,18 +239,11 @@ fn obstacle(copy: &NodeCopy, resource: &Resource) -> Option<String> {
     mount.map(|mount| format!("the copy lacks `{}`", mount.point))
 }
 
-/// Names the services that run on the node only, since a resource may have failed without them.
+/// Names the services that run on the node only, since the copy cannot show how a change affects them.
 pub(super) fn note_on_stopped_units(copy: &NodeCopy) -> Option<Note> {
-    let command = "systemctl list-units --type=service --state=running --plain --no-legend";
-    let names = |text: String| {
-        BTreeSet::from_iter(text.lines().filter_map(|it| Some(it.split(' ').next()?.to_owned())))
-    };
-    let on_node = names(ask_node(&Vec::from_iter(command.split(' ')))?);
-    let in_copy = names(
-        copy.script(&command.replace("--state=running", "--state=active,failed"), &[], "")
-            .ok()?
-            .stdout,
-    );
+    let on_node = running_services()?;
+    let command = LIST_SERVICES.replace("--state=running", "--state=active,failed");
+    let in_copy = first_words(&copy.script(&command, &[], "").ok()?.stdout);
     let is_system = |name: &str| {
         ["systemd-", "dbus", "getty@", "serial-getty@", "user@"]
             .iter()
@@ -182,7 +251,7 @@ pub(super) fn note_on_stopped_units(copy: &NodeCopy) -> Option<Note> {
     };
     let stopped =
         list(on_node.difference(&in_copy).filter(|it| !is_system(it)).map(|it| format!("`{it}`")));
-    let hint = Some("if a resource needs one of them, pass `--start UNIT`");
+    let hint = Some("if a change needs or affects one of them, pass `--start UNIT`");
     (!stopped.is_empty()).then(|| {
         note(Severity::Info, format!("these run on the node, and not in the copy: {stopped}"), hint)
     })

@@ -17,6 +17,7 @@ pub(in crate::cli) mod role_test;
 mod survey;
 mod written;
 
+use host_functions::KnownSecrets;
 use runtime_bundle::Bundle;
 use runtime_model::rehearsal::{Finding, FindingKind};
 use runtime_model::report::{Note, Outcome, Report, RunMode, Severity};
@@ -117,14 +118,20 @@ fn rehearse(
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
     findings.extend(Survey::of(copy)?.changes_since(&before, copy, &catalog, options.files));
-    report.rehearsal = Some(findings);
     notes.extend(copy.relay.note());
     if report.needs_reboot {
         notes.push(note(Severity::Info, "the reboot is not rehearsed".to_owned(), None));
     }
-    if copy.is_of_node && report.summary().failed > 0 {
+    if copy.is_of_node && report.summary().failed + report.summary().changed > 0 {
         notes.extend(imitate::note_on_stopped_units(copy));
     }
+    // The copy has chosen the names of its users, files and servers.
+    let secrets = KnownSecrets::default();
+    secrets.add(bundle.secrets().values().flat_map(|it| it.texts()));
+    secrets.add(runtime_node::secrets::texts_to_mask(&request.secrets_dir));
+    let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
+    texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrets.mask(it));
+    report.rehearsal = Some(findings);
     report.notes.splice(..0, notes);
     Ok(report)
 }

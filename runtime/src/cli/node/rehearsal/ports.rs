@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// Ports from here on belong to clients, if their protocol has no connections.
+/// Ports from here on may belong to clients, if their protocol has no connections.
 const FIRST_CLIENT_PORT: u16 = 32768;
 
 /// States of the kernel's tables in which a socket waits for others.
@@ -18,9 +18,15 @@ pub(super) struct Listener {
     /// In the kernel's notation.
     address: String,
     inode: String,
+    /// True if a client may have got the port by chance.
+    pub(super) may_be_client: bool,
 }
 
 impl Listener {
+    pub(super) fn has_place_of(&self, other: &Self) -> bool {
+        self.port == other.port && self.address == other.address
+    }
+
     pub(super) fn excludes(&self, other: &Self) -> bool {
         let is_any = |it: &Self| it.address.bytes().all(|digit| digit == b'0');
         self.port == other.port && (self.address == other.address || is_any(self) || is_any(other))
@@ -35,12 +41,11 @@ pub(super) fn listeners(process: &str) -> Vec<Listener> {
             let fields = Vec::from_iter(line.split_whitespace());
             let (address, port) =
                 fields.get(1).filter(|_| fields.get(3) == Some(&state))?.split_once(':')?;
-            let port = u16::from_str_radix(port, 16)
-                .ok()
-                .filter(|it| protocol == "tcp" || *it < FIRST_CLIENT_PORT)?;
+            let port = u16::from_str_radix(port, 16).ok()?;
             Some(Listener {
                 port: format!("{port}/{protocol}"),
                 address: address.to_owned(),
+                may_be_client: protocol == "udp" && port >= FIRST_CLIENT_PORT,
                 inode: (*fields.get(9)?).to_owned(),
             })
         };
@@ -63,7 +68,7 @@ impl SocketOwners {
                     target.to_str().and_then(|it| it.strip_prefix("socket:[")?.strip_suffix(']'));
                 if let Some(listener) = listeners.iter().find(|it| Some(it.inode.as_str()) == inode)
                 {
-                    owners.insert(listener.inode.clone(), name(&process));
+                    owners.insert(listener.inode.clone(), owner_name(&process));
                 }
             }
         }
@@ -75,15 +80,15 @@ impl SocketOwners {
     }
 }
 
-fn name(process: &Path) -> String {
+/// Returns the system service of a process, or else its name.
+pub(super) fn owner_name(process: &Path) -> String {
     let read = |name| {
         String::from_utf8_lossy(&fs::read(process.join(name)).unwrap_or_default()).into_owned()
     };
     let groups = read("cgroup");
-    let service = groups
-        .lines()
-        .rev()
-        .filter_map(|line| line.rsplit('/').next())
-        .find(|it| it.ends_with(".service"));
-    service.map_or_else(|| read("comm").trim().to_owned(), str::to_owned)
+    // A user chooses the name of a process, and of the groups beneath `user@.service`.
+    let lines =
+        groups.lines().rev().filter(|it| it.starts_with("0::") || it.contains(":name=systemd:"));
+    let service = lines.flat_map(|line| line.split('/')).find(|it| it.ends_with(".service"));
+    service.map_or_else(|| read("comm").trim().replace(".service", ""), str::to_owned)
 }

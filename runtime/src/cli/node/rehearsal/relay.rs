@@ -32,6 +32,13 @@ const PASSED_HEADERS: [&str; 8] = [
     "user-agent",
 ];
 
+/// Those of Alibaba, Azure and Oracle. Other clouds use a link-local address.
+const METADATA_ADDRESSES: [[u8; 4]; 3] =
+    [[100, 100, 100, 200], [168, 63, 129, 16], [192, 0, 0, 192]];
+
+/// Those of Amazon and Google.
+const METADATA_PREFIXES: [[u16; 2]; 2] = [[0xfd00, 0xec2], [0xfd20, 0xce]];
+
 const REFUSAL: &str =
     "HTTP/1.1 403 No network in a rehearsal\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 const NO_ANSWER: &str =
@@ -46,11 +53,20 @@ pub(super) struct Relay {
     routes: Mutex<Routes>,
 }
 
+/// Who names a repository, which decides where it may lie.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NamedBy {
+    /// It may lie anywhere.
+    Node,
+    /// It must not lie on the node.
+    Manifest,
+    /// It must not lie on the node, or in a private network.
+    Image,
+}
+
 #[derive(Default)]
 struct Routes {
-    repositories: Vec<Origin>,
-    /// Repositories that only an image names. It must not reach this computer that way.
-    of_image: Vec<Origin>,
+    repositories: Vec<(NamedBy, Origin)>,
     /// Proxy through which the node downloads packages.
     proxy: Option<Url>,
     refused: BTreeSet<String>,
@@ -122,31 +138,40 @@ impl Relay {
         self.routes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn allow(&self, repositories: &[Url], of_image: &[Url], proxy: Option<Url>) {
+    pub(super) fn allow(
+        &self,
+        repositories: impl Iterator<Item = (NamedBy, Url)>,
+        proxy: Option<Url>,
+    ) {
         let mut routes = self.routes();
-        routes.repositories.extend(repositories.iter().map(Url::origin));
-        routes.of_image.extend(of_image.iter().map(Url::origin));
+        routes.repositories.extend(repositories.map(|(named_by, url)| (named_by, url.origin())));
         routes.proxy = proxy;
     }
 
     /// Returns the addresses to connect to, and whether they are those of a proxy. `None` refuses.
     fn route(&self, url: &Url) -> Option<(Vec<SocketAddr>, bool)> {
         let resolve = |url: &Url| url.socket_addrs(|| None).unwrap_or_default();
-        let (is_repository, is_of_image, proxy) = {
+        let (named_by, proxy) = {
             let routes = self.routes();
-            (
-                routes.repositories.contains(&url.origin()),
-                routes.of_image.contains(&url.origin()),
-                routes.proxy.clone(),
-            )
+            let namings = routes.repositories.iter().filter(|(_, origin)| *origin == url.origin());
+            (namings.map(|(named_by, _)| *named_by).min(), routes.proxy.clone())
         };
-        if is_repository {
+        if named_by == Some(NamedBy::Node) {
             return Some((resolve(proxy.as_ref().unwrap_or(url)), proxy.is_some()));
         }
+        let is_closed = |address: &SocketAddr| {
+            is_of_node(address)
+                || (!self.is_open && named_by == Some(NamedBy::Image) && is_private(address))
+        };
         // Even the question for a name could carry data, so a closed relay asks none.
-        let addresses = (self.is_open || is_of_image)
+        let addresses = (self.is_open || named_by.is_some())
             .then(|| resolve(url))
-            .filter(|it| !it.iter().any(is_of_node));
+            .filter(|it| !it.iter().any(is_closed));
+        if let Some(proxy) =
+            proxy.filter(|_| addresses.is_some() && named_by == Some(NamedBy::Manifest))
+        {
+            return Some((resolve(&proxy), true));
+        }
         let mut routes = self.routes();
         if addresses.is_none() && routes.refused.len() < MAX_REFUSED_NAMES {
             routes.refused.insert(url.origin().ascii_serialization());
@@ -174,14 +199,24 @@ impl Drop for Relay {
     }
 }
 
-/// Returns true for an address of the node, and for one of its link, where clouds hand out credentials.
+/// Returns true for an address of the node, and for one at which a cloud hands out its credentials.
 fn is_of_node(address: &SocketAddr) -> bool {
     let ip = address.ip().to_canonical();
-    let is_link_local = match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    let is_metadata = match ip {
+        IpAddr::V4(ip) => ip.is_link_local() || METADATA_ADDRESSES.contains(&ip.octets()),
+        IpAddr::V6(ip) => {
+            ip.is_unicast_link_local()
+                || METADATA_PREFIXES.iter().any(|it| ip.segments().starts_with(it))
+        }
     };
-    is_link_local || UdpSocket::bind((ip, 0)).is_ok()
+    is_metadata || UdpSocket::bind((ip, 0)).is_ok()
+}
+
+fn is_private(address: &SocketAddr) -> bool {
+    match address.ip().to_canonical() {
+        IpAddr::V4(ip) => ip.is_private() || matches!(ip.octets(), [100, 64..128, ..]),
+        IpAddr::V6(ip) => ip.is_unique_local(),
+    }
 }
 
 fn serve(relay: &Weak<Relay>, mut client: &TcpStream) -> io::Result<()> {
@@ -244,6 +279,23 @@ mod tests {
     }
 
     #[test]
+    fn only_the_node_names_its_own_ports() {
+        let cases = [
+            (NamedBy::Node, [true, true, true]),
+            (NamedBy::Manifest, [false, true, true]),
+            (NamedBy::Image, [false, false, true]),
+        ];
+        for (named_by, expected) in cases {
+            let relay = Relay::start(TcpListener::bind("127.0.0.1:0").unwrap(), false);
+            let urls =
+                ["https://127.0.0.1:6379", "https://10.201.8.2:5432", "https://198.51.100.7"];
+            let urls = urls.map(|it| Url::parse(it).unwrap());
+            relay.allow(urls.iter().map(|it| (named_by, it.clone())), None);
+            assert_eq!(urls.map(|it| relay.route(&it).is_some()), expected, "{named_by:?}");
+        }
+    }
+
+    #[test]
     fn open_relay_refuses_the_node() {
         let relay = Relay::start(TcpListener::bind("127.0.0.1:0").unwrap(), true);
         for address in [
@@ -251,6 +303,8 @@ mod tests {
             "http://[::ffff:127.0.0.1]/",
             "http://0.0.0.0/",
             "http://169.254.169.254/",
+            "http://100.100.100.200/",
+            "http://[fd00:ec2::254]/",
         ] {
             assert_eq!(relay.route(&address.parse().unwrap()), None, "{address}");
         }

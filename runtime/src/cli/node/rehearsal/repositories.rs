@@ -11,6 +11,7 @@ use rustix::fs::{Mode, OFlags, ResolveFlags};
 use url::Url;
 
 use super::copy::NodeCopy;
+use super::relay::NamedBy;
 use crate::cli::error::CliError;
 
 /// Files and directories in which package managers find their repositories.
@@ -36,22 +37,28 @@ const APT_PROXY_FILE: &str = "/etc/apt/apt.conf.d/zz-runtime-rehearsal";
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 pub(super) fn open(copy: &NodeCopy, bundle: &Bundle, catalog: &Catalog) -> Result<(), CliError> {
-    let of_node = SOURCES.iter().flat_map(|path| texts(Path::new("/"), path));
-    let of_image =
-        SOURCES.iter().flat_map(|path| texts(&copy.origin, path)).flat_map(|text| addresses(&text));
+    let of_root = |root| SOURCES.iter().flat_map(move |path| texts(root, path));
+    let of_node = of_root(Path::new("/")).flat_map(|text| {
+        let named_by = |part| if is_disabled(part) { NamedBy::Manifest } else { NamedBy::Node };
+        let parts = text.split("\n\n").flat_map(|it| it.split("\n["));
+        Vec::from_iter(parts.map(|part| (named_by(part), part.to_owned())))
+    });
+    let of_image = of_root(&copy.origin).map(|text| (NamedBy::Image, text));
     let of_manifest = catalog
         .resources
         .iter()
         .filter(|it| is_source(it))
         .flat_map(|it| declared_texts(it, bundle));
-    let repositories = Vec::from_iter(of_node.chain(of_manifest).flat_map(|text| addresses(&text)));
+    let sources = of_node.chain(of_manifest.map(|text| (NamedBy::Manifest, text))).chain(of_image);
+    let repositories = sources
+        .flat_map(|(named_by, text)| addresses(&text).into_iter().map(move |url| (named_by, url)));
     let settings =
         APT_SETTINGS.iter().flat_map(|path| texts(Path::new("/"), path)).collect::<String>();
     let is_proxy = |line: &&str| {
         line.to_lowercase().contains("http::proxy ") && !line.trim_start().starts_with("//")
     };
     let proxy = settings.lines().filter(is_proxy).flat_map(addresses).last();
-    copy.relay.allow(&repositories, &Vec::from_iter(of_image), proxy);
+    copy.relay.allow(repositories, proxy);
     let own = copy.settings.borrow().proxy.clone();
     let lines = format!(
         "Acquire::http::Proxy \"{own}\";\nAcquire::https::Proxy \"{own}\";\nAcquire::http::Pipeline-Depth 0;\n"
@@ -62,7 +69,24 @@ pub(super) fn open(copy: &NodeCopy, bundle: &Bundle, catalog: &Catalog) -> Resul
 fn is_source(resource: &Resource) -> bool {
     let mut paths =
         resource.claims.iter().filter(|it| it.domain == PATH).map(|it| it.key.display());
-    paths.any(|path| SOURCES.iter().any(|source| Path::new(&path).starts_with(source)))
+    paths.any(|path| {
+        is_read(Path::new(&path))
+            && SOURCES.iter().any(|source| Path::new(&path).starts_with(source))
+    })
+}
+
+/// Returns false for a file that package managers ignore, such as a backup.
+fn is_read(path: &Path) -> bool {
+    let extensions = ["conf", "d", "list", "repo", "sources"];
+    path.extension().is_none_or(|it| extensions.iter().any(|known| it == *known))
+}
+
+/// Returns true for a paragraph of apt, or a section of dnf, that is switched off. A manifest may enable it.
+fn is_disabled(source: &str) -> bool {
+    let mut lines = source.lines().map(|line| line.to_lowercase().replace(' ', ""));
+    lines.any(|line| {
+        ["enabled:no", "enabled=0", "enabled=false", "enabled=no"].contains(&line.as_str())
+    })
 }
 
 /// Returns the attributes of a resource, and its content.
@@ -94,7 +118,7 @@ fn texts(root: &Path, path: &str) -> Vec<String> {
         );
         file.metadata().ok()?.is_file().then(|| text(file))?
     };
-    let mut paths = Vec::from_iter(paths);
+    let mut paths = Vec::from_iter(paths.filter(|it| is_read(it)));
     paths.sort();
     paths.into_iter().filter_map(read).collect()
 }

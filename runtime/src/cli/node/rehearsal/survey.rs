@@ -1,6 +1,7 @@
 //! Compares the copy before and after a run: failed units, and the changes that no resource declares.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use host_access::{Domain, PATH};
@@ -11,13 +12,21 @@ use super::copy::NodeCopy;
 use super::ports::{self, Listener, SocketOwners};
 use super::written::{self, WrittenFiles};
 use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
 
-/// Prints users, groups and failed units, each line after its kind. A service that systemd starts again and
-/// again has failed too.
-const SURVEY_SCRIPT: &str = r"
-sed 's/^/user /' /etc/passwd; sed 's/^/group /' /etc/group
-[ -d /run/systemd/system ] || exit 0
-systemctl list-units --state=failed,auto-restart --plain --no-legend | sed 's/^/failed /'";
+/// Prints users, groups, and failed and running units, each line after its kind. A service that systemd starts
+/// again and again has failed too.
+const SURVEY_SCRIPT: &str = r#"set -e
+label() { while IFS= read -r line || [ -n "$line" ]; do printf '%s %s\n' "$1" "$line"; done; }
+[ ! -e /etc/passwd ] || label user < /etc/passwd
+[ ! -e /etc/group ] || label group < /etc/group
+if [ -d /run/systemd/system ]; then
+    units=$(systemctl list-units --state=failed,auto-restart --plain --no-legend)
+    printf %s "$units" | label failed
+    units=$(systemctl list-units --type=service --state=running --plain --no-legend)
+    printf %s "$units" | label running
+fi
+echo end"#;
 
 /// Files that other findings stand for, and caches.
 const IMPLIED_FILES: [&str; 11] = [
@@ -41,6 +50,7 @@ pub(super) struct Survey {
     /// Each account with the rest of its line.
     accounts: BTreeMap<(FindingKind, String), String>,
     failed_units: BTreeSet<String>,
+    running_units: BTreeSet<String>,
     listeners: Vec<Listener>,
     files: WrittenFiles,
 }
@@ -71,7 +81,13 @@ fn finding(kind: FindingKind, subject: &str, message: impl Into<String>) -> Find
 impl Survey {
     pub(super) fn of(copy: &NodeCopy) -> Result<Self, CliError> {
         let (mut accounts, mut failed_units) = (BTreeMap::new(), BTreeSet::new());
-        for line in copy.script(SURVEY_SCRIPT, &[], "")?.stdout.lines() {
+        let (end, mut running_units) = (copy.script(SURVEY_SCRIPT, &[], "")?, BTreeSet::new());
+        let Some(lines) = end.stdout.strip_suffix("end\n").filter(|_| end.status.success()) else {
+            let message =
+                format!("cannot list the accounts and units of the copy: {}", end.failure());
+            return Err(CliError::InCopy { exit: Exit::Failed, message, hint: None });
+        };
+        for line in lines.lines() {
             let (kind, rest) = line.split_once(' ').unwrap_or_default();
             let (name, rest) = rest.split_once([':', ' ']).unwrap_or_default();
             match kind {
@@ -81,11 +97,18 @@ impl Survey {
                 "group" => {
                     drop(accounts.insert((FindingKind::Group, name.to_owned()), rest.to_owned()))
                 }
+                "running" => drop(running_units.insert(name.to_owned())),
                 _ => drop(failed_units.insert(name.to_owned())),
             }
         }
         let listeners = ports::listeners(&copy.machine.pid().to_string());
-        Ok(Self { accounts, failed_units, listeners, files: written::list(&copy.machine) })
+        Ok(Self {
+            accounts,
+            failed_units,
+            running_units,
+            listeners,
+            files: written::list(&copy.machine),
+        })
     }
 
     /// With `lists_all_files`, names each written file, and not only those in `/etc`.
@@ -112,40 +135,89 @@ impl Survey {
             };
             findings.insert(finding(*kind, name, message));
         }
+        let stopped = before.running_units.difference(&self.running_units).filter(|unit| {
+            let names = [unit, unit.trim_end_matches(".service")];
+            !self.failed_units.contains(*unit)
+                && !unit.starts_with("systemd-")
+                && !names.iter().any(|name| declared.has(Domain::Unit.as_str(), name))
+        });
+        findings.extend(stopped.map(|unit| finding(FindingKind::Unit, unit, "is stopped")));
+        if copy.is_of_node {
+            findings.extend(self.busy_users(before).chain(self.full_file_systems(before, copy)));
+        }
         findings.extend(self.port_findings(before, copy));
         findings.extend(self.file_findings(before, copy, &declared, lists_all_files));
         Vec::from_iter(findings)
     }
 
+    /// Returns the accounts that `usermod` or `userdel` would refuse on the node. The copy itself has shown
+    /// that for the services that it runs.
+    fn busy_users<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Finding> + 'a {
+        let id = |line: &String| line.split(':').nth(1)?.parse::<u32>().ok();
+        let users = before.accounts.iter().filter(|((kind, _), _)| *kind == FindingKind::User);
+        users.filter_map(move |(key, line)| {
+            let old_id =
+                id(line).filter(|old| self.accounts.get(key).and_then(id) != Some(*old))?;
+            let processes = std::fs::read_dir("/proc").ok()?.flatten().map(|it| it.path());
+            let owner = processes
+                .filter(|it| {
+                    it.join("comm").exists() && it.metadata().is_ok_and(|it| it.uid() == old_id)
+                })
+                .map(|process| ports::owner_name(&process))
+                .find(|owner| !before.running_units.contains(owner))?;
+            let message = format!("loses the id {old_id}, under which `{owner}` runs on the node");
+            Some(finding(FindingKind::BusyUser, &key.1, message))
+        })
+    }
+
+    fn full_file_systems(&self, before: &Self, copy: &NodeCopy) -> Vec<Finding> {
+        let points = Vec::from_iter(copy.machine.written().map(|(point, _)| point));
+        let mut growth = BTreeMap::<&Path, i128>::new();
+        for (path, file) in written::since(&before.files, &self.files) {
+            // Parents come before their children.
+            let Some(point) = points.iter().rfind(|it| path.starts_with(it)) else { continue };
+            let replaced = path.symlink_metadata().map_or(0, |it| it.blocks() * 512);
+            *growth.entry(point).or_default() += i128::from(file.bytes) - i128::from(replaced);
+        }
+        let overflows = growth.into_iter().filter_map(|(point, bytes)| {
+            let disk = rustix::fs::statvfs(point).ok().filter(|it| it.f_blocks > 0)?;
+            let free = disk.f_bfree.saturating_mul(disk.f_frsize);
+            let bytes = u64::try_from(bytes).ok().filter(|it| *it > free)?;
+            let (bytes, free) = (runtime_report::size(bytes), runtime_report::size(free));
+            let message = format!("grows by {bytes}, but has {free} free on the node");
+            Some(finding(FindingKind::NoSpace, &point.to_string_lossy(), message))
+        });
+        overflows.collect()
+    }
+
     fn port_findings(&self, before: &Self, copy: &NodeCopy) -> Vec<Finding> {
-        let only_in = |one: &'_ [Listener], other: &[Listener]| {
-            Vec::from_iter(
-                one.iter().filter(|it| !other.iter().any(|other| other.port == it.port)).cloned(),
-            )
-        };
-        let opened = only_in(&self.listeners, &before.listeners);
+        let is_old = |it: &Listener| before.listeners.iter().any(|old| old.has_place_of(it));
+        let opened = Vec::from_iter(self.listeners.iter().filter(|it| !is_old(it)).cloned());
         let mut on_node = if copy.is_of_node { ports::listeners("self") } else { Vec::new() };
-        on_node.retain(|it| opened.iter().any(|new| new.excludes(it)));
+        // What the copy had too would have been in the way there.
+        on_node.retain(|it| !is_old(it) && opened.iter().any(|new| new.excludes(it)));
         let owners = SocketOwners::find(&Vec::from_iter(opened.iter().chain(&on_node)));
         let is_removed = |unit: &str| {
             self.files.iter().any(|(path, file)| file.is_deleted && path.ends_with(unit))
         };
-        let opened = opened.iter().map(|new| {
+        let opened = opened.iter().filter_map(|new| {
             let owner = owners.of(new);
             let mut rivals = on_node.iter().filter(|it| new.excludes(it)).map(|it| owners.of(it));
-            match rivals.find(|rival| *rival != owner && !is_removed(rival)) {
-                Some(rival) => finding(
+            let (kind, message) = match rivals.find(|rival| *rival != owner && !is_removed(rival)) {
+                Some(rival) => (
                     FindingKind::PortConflict,
-                    &new.port,
                     format!("is opened by `{owner}`, but `{rival}` has it on the node"),
                 ),
-                None => finding(FindingKind::Port, &new.port, format!("is opened by `{owner}`")),
-            }
+                None if new.may_be_client => return None,
+                None => (FindingKind::Port, format!("is opened by `{owner}`")),
+            };
+            Some(finding(kind, &new.port, message))
         });
-        let closed = only_in(&before.listeners, &self.listeners);
-        opened
-            .chain(closed.iter().map(|it| finding(FindingKind::Port, &it.port, "is closed")))
-            .collect()
+        let is_closed = |old: &&Listener| {
+            !old.may_be_client && self.listeners.iter().all(|it| it.port != old.port)
+        };
+        let closed = before.listeners.iter().filter(is_closed);
+        opened.chain(closed.map(|it| finding(FindingKind::Port, &it.port, "is closed"))).collect()
     }
 
     fn file_findings(

@@ -17,6 +17,8 @@ const MAX_PATH_BYTES: usize = 512;
 pub(super) struct WrittenFile {
     pub(super) is_deleted: bool,
     pub(super) mode: u32,
+    /// Space that it takes, in bytes.
+    pub(super) bytes: u64,
     /// Time of its last change, in seconds and nanoseconds.
     changed: (i64, u64),
 }
@@ -57,7 +59,9 @@ fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut 
         if kind != FileType::Directory {
             let (is_deleted, changed) =
                 (kind == FileType::CharacterDevice, (stat.st_ctime, stat.st_ctime_nsec));
-            files.insert(path, WrittenFile { is_deleted, mode: stat.st_mode, changed });
+            let bytes =
+                stat.st_blocks.unsigned_abs() * 512 / u64::from(stat.st_nlink as u32).max(1);
+            files.insert(path, WrittenFile { is_deleted, mode: stat.st_mode, bytes, changed });
         } else if let Ok(below) = openat(
             directory,
             name,
