@@ -14,6 +14,10 @@ fn rehearses() -> bool {
     std::env::var_os("RUNTIME_TEST_REHEARSALS").is_some()
 }
 
+fn new_node() -> ServiceTestMachine {
+    if rehearses() { ServiceTestMachine::rehearsing() } else { ServiceTestMachine::systemd() }
+}
+
 /// An example on its machine.
 struct Example {
     node: ServiceTestMachine,
@@ -24,11 +28,7 @@ impl Example {
     /// Applies the manifest to a new machine after `prepare`.
     #[track_caller]
     fn new(manifest: &str, prepare: &str) -> Self {
-        let node = if rehearses() {
-            ServiceTestMachine::rehearsing()
-        } else {
-            ServiceTestMachine::systemd()
-        };
+        let node = new_node();
         repositories::offer_servers(&node.machine);
         node.machine.shell(prepare);
         let example = Self { node, manifest: manifest.to_owned() };
@@ -264,7 +264,7 @@ fn new_site_changes_no_other() {
 
 #[test]
 fn django_application_comes_from_git() {
-    let node = ServiceTestMachine::systemd().with_packages("git curl");
+    let node = new_node().with_packages("git curl");
     node.machine.shell(include_str!("django_project.sh"));
     let manifest = include_str!("../../docs/examples/django/site.hcl")
         .replace("https://git.example.org/notes.git", "/opt/notes")

@@ -148,7 +148,10 @@ fn rehearsal_finds_what_only_the_node_has() {
     );
     node.machine.shell(
         "useradd -u 1500 worker; systemctl start old; mkdir /run/thing /srv/small /srv/fixed; truncate -s 9M /var/log/large
-        mount -t tmpfs -o size=1M none /srv/small; mount -t tmpfs -o ro none /srv/fixed; mount -o remount,bind,rw /srv/fixed",
+        mount -t tmpfs -o size=1M none /srv/small; mount -t tmpfs -o ro none /srv/fixed; mount -o remount,bind,rw /srv/fixed
+        mkdir /srv/few; mount -t tmpfs -o nr_inodes=10 none /srv/few; head -c 600K /dev/zero > /srv/small/old
+        mkdir -p '/var/log/x\n/etc'; truncate -s 9M '/var/log/x\n/etc/passwd'
+        echo hidden > /root/f; ln -s /root /run/thing/link; chown -h worker /run/thing /run/thing/link",
     );
     let once = |script: &str| {
         shell_command("a", &format!("{script}; touch /srv/a"), "creates = \"/srv/a\"")
@@ -158,28 +161,34 @@ fn rehearsal_finds_what_only_the_node_has() {
     let bind = "path = \"/mnt\"; device = \"/no/such\"; fstype = \"none\"; options = [\"bind\"]";
     let secret = "variable \"name\" {\n  default = \"hunter2secret\"\n  sensitive = true\n}\n"
         .to_owned()
-        + &shell_command(
+        + &resource(
+            "exec",
             "a",
-            "useradd $NAME; touch /srv/a",
-            "creates = \"/srv/a\"\n  environment = { NAME = var.name }",
+            "shell = \"touch /srv/a /etc/key-${var.name}\"; creates = \"/srv/a\"",
         );
     let cases = [
         (once("touch /srv/bad; systemctl try-restart old"), 1, "unit old.service has failed"),
         (once("systemctl stop old"), 0, "unit old.service is stopped"),
         (service("a", &udp), 1, "port 51820/udp is opened by `a.service`, but `old.service`"),
-        (once("head -c 5M /dev/zero > /srv/small/a"), 1, "file system /srv/small grows by 5"),
+        (once("head -c 5M /dev/zero > /srv/small/a"), 1, "file system /srv/small needs 5"),
         (empty_file("/srv/fixed/a"), 1, "file.a"),
+        (once("cd /srv/few; touch $(seq 50)"), 1, "needs 50 inodes"),
+        (once("cd /srv/small; cp old new; mv new old"), 1, "file system /srv/small needs"),
+        (once("usermod -d /srv worker"), 1, "user worker loses"),
+        (once("test -s /etc/passwd || exit 1"), 0, "exec.a"),
+        (empty_file("/run/thing/link/f"), 1, "unsafe path"),
+        (empty_file("/run/thing/new"), 0, "file.a created"),
         (empty_file("/run/thing"), 1, "file.a"),
         (
             once("usermod -u 1501 worker"),
             1,
-            "user worker loses the id 1500, under which `old.service`",
+            "user worker loses its id or home, while it runs `old.service`",
         ),
         (once("test -s /var/log/large && exit 1"), 1, "exec.a failed"),
         (resource("mount", "a", bind), 1, "mount.a failed"),
         (once("echo Network is unreachable >&2; echo syntax error >&2; exit 2"), 3, "syntax error"),
         (once("rm /usr/bin/systemctl"), 1, "cannot list the accounts and units"),
-        (secret, 0, "user (sensitive) is added"),
+        (secret, 0, "(sensitive) is added"),
     ];
     let missed = cases.iter().filter_map(|(manifest, code, finding)| {
         let output = rehearse(&node, manifest, &[]);
@@ -560,7 +569,8 @@ fn hosts_rehearse_before_any_applies() {
 #[test]
 fn roles_are_tested_on_images() {
     let node = node().with_packages("docker-registry skopeo");
-    let manifest = "variable \"again\" { default = false }\n".to_owned()
+    let manifest = "variable \"again\" { default = false }\nvariable \"key\" {\n  default = \"hunter2\"\n  sensitive = true\n}\n".to_owned()
+        + &resource("file", "key", "path = \"/etc/key\"; content = \"key=${var.key}\"")
         + &resource("file", "motd", "path = \"/etc/motd\"; content = facts.os.id")
         + &shell_command("a", "true", "always = true\n  meta {\n control { if = var.again }\n}");
     node.machine.write("/root/site/site.hcl", manifest);
@@ -590,6 +600,7 @@ run "registry" {
     lacks   = "here"
   }
   check "old" { command = "cat /etc/old" }
+  check "key" { command = "cat /etc/key; exit 1" }
 }
 run "restless" {
   image     = "small.tar"
@@ -603,8 +614,9 @@ run "restless" {
       FAILED  registry
         /root/site/site.test.hcl:12:3: `new`: expected text without "here", found "here\n"
         /root/site/site.test.hcl:16:3: `old`: expected exit code 0, found exit code 1: cat: /etc/old: No such file or directory
+        /root/site/site.test.hcl:17:3: `key`: the check fails, and its output has a sensitive value
       FAILED  restless
-        /root/site/site.test.hcl:18:1: `exec.a` never settles: a second apply changes `command` again
+        /root/site/site.test.hcl:19:1: `exec.a` never settles: a second apply changes `command` again
 
     3 tests: 1 passed, 2 failed
     "#);

@@ -256,6 +256,13 @@ impl Layers {
             mknodat(CWD, directory.join(name), kind, Mode::empty(), number)?;
             finish(name, if name == "console" { 0o600 } else { 0o666 })?;
         }
+        // Its tunnels lie in the network of the machine. The stage hides the `/dev` of this computer.
+        if owner != 0 && Path::new("/sys/class/misc/tun").exists() {
+            fs::create_dir(directory.join("net")).and_then(|()| finish("net", 0o755))?;
+            let (kind, number) = (FileType::CharacterDevice, makedev(10, 200));
+            mknodat(CWD, directory.join("net/tun"), kind, Mode::empty(), number)?;
+            finish("net/tun", 0o666)?;
+        }
         fs::create_dir(directory.join("shm")).and_then(|()| finish("shm", 0o1777))?;
         let links = [
             ("ptmx", "pts/ptmx"),

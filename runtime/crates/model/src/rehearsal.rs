@@ -20,7 +20,7 @@ pub enum FindingKind {
     FailedUnit,
     /// A program listens on a port that another one has on the node.
     PortConflict,
-    /// An account is removed or gets another id, while it has a process on the node.
+    /// An account is removed or gets another id or home, while it has a process on the node.
     BusyUser,
     /// More is written to a file system than it has free on the node.
     NoSpace,

@@ -55,8 +55,8 @@ const SYSTEMD_PATHS: [&str; 2] = ["/usr/lib/systemd/systemd", "/lib/systemd/syst
 const SYSTEMD_FILES: [(&str, &str); 5] = [
     ("/run/crond.reboot", ""),
     (
-        "/run/systemd/journald.conf.d/zz-copy.conf",
-        "[Journal]\nStorage=volatile\nRuntimeMaxUse=16M\n",
+        "/run/systemd/system/systemd-journald.service.d/zz-copy.conf",
+        "[Service]\nInaccessiblePaths=-/var/log/journal\n",
     ),
     ("/run/systemd/system/paths.target", ""),
     (

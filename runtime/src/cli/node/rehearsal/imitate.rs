@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::io::{Cursor, Read as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -13,7 +15,7 @@ use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::report::{Note, Outcome, RunMode, Severity};
 use runtime_model::selection::Selection;
 use runtime_node::NodeRequest;
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 
 use super::super::progress::RunProgress;
 use super::copy::{COMMAND_TIMEOUT, NodeCopy};
@@ -23,6 +25,9 @@ use crate::cli::output::CommandOutput;
 
 const LIST_SERVICES: &str =
     "systemctl list-units --type=service --state=running --plain --no-legend";
+
+/// Bytes that the copy gets of a file in `/run`.
+const MAX_RUN_FILE_BYTES: u64 = 1 << 20;
 
 /// Number of names that a note lists.
 const MAX_NAMES: usize = 8;
@@ -67,7 +72,7 @@ pub(super) fn prepare(
     empty_large_logs(copy, &declarations)?;
     let mut named = BTreeSet::new();
     if copy.is_of_node {
-        copy_run_directory(copy, catalog)?;
+        copy_run_directory(copy, &declarations)?;
         named.extend(keys(catalog, Domain::Unit).into_iter().filter(|it| is_active(copy, it)));
         named.extend(services_in_commands(&declarations));
     }
@@ -97,40 +102,58 @@ pub(super) fn prepare(
     Ok(notes)
 }
 
-/// Empties the large logs that no resource names. A program that adds a line would copy all of one into memory.
-fn empty_large_logs(copy: &NodeCopy, declarations: &[String]) -> Result<(), CliError> {
-    let logs = copy.script("find /var/log -type f -size +8192k", &[], "")?.stdout;
-    let unnamed = logs.lines().filter(|log| !declarations.iter().any(|it| it.contains(log)));
-    match String::from_iter(unnamed.map(|log| format!("{log}\n"))).as_str() {
-        "" => Ok(()),
-        names => {
-            copy.script(r#"while IFS= read -r log; do true > "$log"; done"#, &[], names).map(drop)
-        }
-    }
+/// Returns the paths that start with `prefix` and occur in a declaration.
+fn named_paths(declarations: &[String], prefix: &str) -> BTreeSet<String> {
+    let is_separator = |c: char| !c.is_alphanumeric() && !"/-_.@+".contains(c);
+    let words = declarations.iter().flat_map(|it| it.split(is_separator));
+    words.filter(|it| it.starts_with(prefix)).map(str::to_owned).collect()
 }
 
-/// Copies the directories and files in `/run` that resources claim.
-fn copy_run_directory(copy: &NodeCopy, catalog: &Catalog) -> Result<(), CliError> {
-    let claims =
-        catalog.resources.iter().flat_map(Resource::all_claims).filter(|it| it.domain == PATH);
-    let paths = claims.map(|it| it.key.display().replacen("/var/run/", "/run/", 1));
-    for path in BTreeSet::from_iter(paths.filter(|it| it.starts_with("/run/"))) {
-        let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let Ok(metadata) = std::fs::symlink_metadata(&path) else { continue };
-        let create = match metadata.file_type() {
-            kind if kind.is_dir() => r#"mkdir -p "$1""#,
-            kind if kind.is_file() => r#"mkdir -p "${1%/*}"; cat > "$1""#,
+/// Empties the large logs that no resource names. A program that adds a line would copy all of one into memory.
+fn empty_large_logs(copy: &NodeCopy, declarations: &[String]) -> Result<(), CliError> {
+    let script = r#"find /var/log -type f -size +8192k "$@" -exec sh -c 'for log; do true > "$log"; done' - {} +"#;
+    let named = named_paths(declarations, "/var/log/");
+    copy.script(script, &Vec::from_iter(named.iter().flat_map(|it| ["!", "-path", it])), "")
+        .map(drop)
+}
+
+/// Copies the objects in `/run` that resources name, with their parents.
+fn copy_run_directory(copy: &NodeCopy, declarations: &[String]) -> Result<(), CliError> {
+    let old_names =
+        named_paths(declarations, "/var/run/").into_iter().map(|it| it.replacen("/var", "", 1));
+    let named = Vec::from_iter(named_paths(declarations, "/run/").into_iter().chain(old_names));
+    let paths =
+        named.iter().filter(|it| !it.contains("/..")).flat_map(|it| Path::new(it).ancestors());
+    for path in BTreeSet::from_iter(paths.filter(|it| it.components().count() > 2)) {
+        // A user may own a directory on the way.
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let object =
+            rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
+        let Ok(object) = object.map(File::from) else { continue };
+        let Ok(metadata) = object.metadata() else { continue };
+        let (mut content, kind) = (Vec::new(), FileType::from_raw_mode(metadata.mode()));
+        let create = match kind {
+            FileType::Directory => r#"mkdir -p "$1""#,
+            FileType::Fifo => r#"mkfifo "$1""#,
+            FileType::Symlink => {
+                content.extend(
+                    rustix::fs::readlinkat(&object, "", []).unwrap_or_default().into_bytes(),
+                );
+                r#"ln -s -- "$(cat)" "$1""#
+            }
+            FileType::RegularFile => {
+                let file = File::open(format!("/proc/self/fd/{}", object.as_raw_fd()));
+                let _ = file.and_then(|it| it.take(MAX_RUN_FILE_BYTES).read_to_end(&mut content));
+                r#"cat > "$1""#
+            }
             _ => continue,
         };
-        let Ok(content) = rustix::fs::open(&path, flags, Mode::empty()) else { continue };
         let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
-        let script = format!(r#"{create}; chown {owner}:{group} "$1"; chmod {mode:o} "$1""#);
-        copy.run(
-            &["/bin/sh", "-c", &script, "sh", &path],
-            File::from(content),
-            COMMAND_TIMEOUT,
-            |_| {},
-        )?;
+        let script = format!(
+            r#"[ ! -L "$1" ] && {create} && chown -h {owner}:{group} "$1" && [ ! -L "$1" ] && chmod {mode:o} "$1""#
+        );
+        let command = ["/bin/sh", "-c", &script, "sh", &path.to_string_lossy()];
+        copy.run(&command, Cursor::new(content), COMMAND_TIMEOUT, |_| {})?;
     }
     Ok(())
 }

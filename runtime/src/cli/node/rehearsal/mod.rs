@@ -17,6 +17,8 @@ pub(in crate::cli) mod role_test;
 mod survey;
 mod written;
 
+use std::collections::BTreeSet;
+
 use host_functions::KnownSecrets;
 use runtime_bundle::Bundle;
 use runtime_model::rehearsal::{Finding, FindingKind};
@@ -126,14 +128,29 @@ fn rehearse(
         notes.extend(imitate::note_on_stopped_units(copy));
     }
     // The copy has chosen the names of its users, files and servers.
-    let secrets = KnownSecrets::default();
-    secrets.add(bundle.secrets().values().flat_map(|it| it.texts()));
+    let secrets = secrets_of(bundle);
     secrets.add(runtime_node::secrets::texts_to_mask(&request.secrets_dir));
     let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
     texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrets.mask(it));
     report.rehearsal = Some(findings);
     report.notes.splice(..0, notes);
     Ok(report)
+}
+
+/// Returns the sensitive values of a bundle. It has a variable only as a part of the texts that use it, so each
+/// of their words counts too, unless the catalog shows that word.
+fn secrets_of(bundle: &Bundle) -> KnownSecrets {
+    fn words(text: &str) -> impl Iterator<Item = &str> {
+        let is_delimiter = |c: char| c.is_whitespace() || "\"'=:/\\".contains(c);
+        text.split(is_delimiter).chain(text.split(|c: char| !c.is_alphanumeric()))
+    }
+    let catalog = String::from_utf8(bundle.catalog_bytes().unwrap_or_default()).unwrap_or_default();
+    let (public, secrets) = (BTreeSet::from_iter(words(&catalog)), KnownSecrets::default());
+    let texts = Vec::from_iter(bundle.secrets().values().flat_map(|it| it.texts()));
+    let parts = texts.iter().flat_map(|text| words(text)).filter(|it| !public.contains(it));
+    secrets.add(parts.map(|it| it.to_owned().into()));
+    secrets.add(texts);
+    secrets
 }
 
 /// Returns the options of `request` that the applies in the copy share.

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use host_functions::KnownSecrets;
 use runtime_bundle::Bundle;
 use runtime_controller::manifest_tests::{CommandCheck, MachineTest, TestRun};
 use runtime_controller::{TestFile, TestResult};
@@ -13,7 +14,7 @@ use runtime_node::NodeError;
 use super::super::progress::RunProgress;
 use super::copy::{COMMAND_TIMEOUT, CopyRequest, NodeCopy};
 use super::survey::Survey;
-use super::{image, imitate, unsettled};
+use super::{image, imitate, secrets_of, unsettled};
 use crate::cli::args::RehearsalOptions;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
@@ -32,12 +33,14 @@ pub(in crate::cli) fn run(
     let (mut result, bundle) = file.run(run, Some(&copy.facts()?))?;
     if let Some(bundle) = bundle.filter(|_| result.failures.is_empty()) {
         let bundle = Bundle::from_file(bundle).map_err(NodeError::from)?;
+        let secrets = secrets_of(&bundle);
         result.failures = match converge(&copy, &bundle, test, output) {
-            Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks)?,
+            Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks, &secrets)?,
             Ok(failures) => failures.into_iter().map(|it| (run.span.clone(), it)).collect(),
             Err(error @ CliError::InCopy { .. }) => vec![(run.span.clone(), error.to_string())],
             Err(error) => return Err(error),
         };
+        result.failures.iter_mut().for_each(|(_, message)| secrets.mask(message));
     }
     Ok(result)
 }
@@ -79,17 +82,24 @@ fn converge(
 fn check_all(
     copy: &NodeCopy,
     checks: &[CommandCheck],
+    secrets: &KnownSecrets,
 ) -> Result<Vec<(SourceSpan, String)>, CliError> {
     let mut failures = Vec::new();
     for check in checks {
         let end =
             copy.run(&["/bin/sh", "-ec", &check.command], io::empty(), COMMAND_TIMEOUT, |_| {})?;
-        let found = match end.status.code() == Some(check.exit_code) {
+        let mut found = match end.status.code() == Some(check.exit_code) {
             true => check.mismatches(&end.stdout),
             false => {
                 vec![format!("expected exit code {}, found {}", check.exit_code, end.failure())]
             }
         };
+        // A message may cut a secret off, so that no mask would find it.
+        if !found.is_empty()
+            && [&end.stdout, &end.stderr].iter().any(|it| secrets.occur_in(it.as_bytes()))
+        {
+            found = vec!["the check fails, and its output has a sensitive value".to_owned()];
+        }
         failures.extend(
             found.into_iter().map(|it| (check.span.clone(), format!("`{}`: {it}", check.name))),
         );

@@ -55,6 +55,15 @@ pub(super) struct Survey {
     files: WrittenFiles,
 }
 
+/// What a run adds to a file system.
+#[derive(Default)]
+struct Growth {
+    bytes: i128,
+    files: u64,
+    /// Most that a file needs besides, while its new version lies next to the old one.
+    staged_bytes: u64,
+}
+
 /// The objects that the resources of a catalog declare.
 struct DeclaredObjects<'c>(BTreeSet<(&'c str, String)>);
 
@@ -153,11 +162,13 @@ impl Survey {
     /// Returns the accounts that `usermod` or `userdel` would refuse on the node. The copy itself has shown
     /// that for the services that it runs.
     fn busy_users<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Finding> + 'a {
-        let id = |line: &String| line.split(':').nth(1)?.parse::<u32>().ok();
+        let id_and_home = |line: &'a String| {
+            Some((line.split(':').nth(1)?.parse::<u32>().ok()?, line.split(':').nth(4)?))
+        };
         let users = before.accounts.iter().filter(|((kind, _), _)| *kind == FindingKind::User);
         users.filter_map(move |(key, line)| {
-            let old_id =
-                id(line).filter(|old| self.accounts.get(key).and_then(id) != Some(*old))?;
+            let (old_id, _) = id_and_home(line)
+                .filter(|old| self.accounts.get(key).and_then(id_and_home) != Some(*old))?;
             let processes = std::fs::read_dir("/proc").ok()?.flatten().map(|it| it.path());
             let owner = processes
                 .filter(|it| {
@@ -165,26 +176,43 @@ impl Survey {
                 })
                 .map(|process| ports::owner_name(&process))
                 .find(|owner| !before.running_units.contains(owner))?;
-            let message = format!("loses the id {old_id}, under which `{owner}` runs on the node");
+            let message = format!("loses its id or home, while it runs `{owner}` on the node");
             Some(finding(FindingKind::BusyUser, &key.1, message))
         })
     }
 
     fn full_file_systems(&self, before: &Self, copy: &NodeCopy) -> Vec<Finding> {
-        let points = Vec::from_iter(copy.machine.written().map(|(point, _)| point));
-        let mut growth = BTreeMap::<&Path, i128>::new();
+        let points = copy
+            .machine
+            .written()
+            .filter_map(|(point, _)| Some((point, point.metadata().ok()?.dev())));
+        let (points, mut growths) =
+            (Vec::from_iter(points), BTreeMap::<u64, (&Path, Growth)>::new());
         for (path, file) in written::since(&before.files, &self.files) {
             // Parents come before their children.
-            let Some(point) = points.iter().rfind(|it| path.starts_with(it)) else { continue };
-            let replaced = path.symlink_metadata().map_or(0, |it| it.blocks() * 512);
-            *growth.entry(point).or_default() += i128::from(file.bytes) - i128::from(replaced);
+            let Some((point, device)) = points.iter().rfind(|(it, _)| path.starts_with(it)) else {
+                continue;
+            };
+            let (_, growth) = growths.entry(*device).or_insert((point, Growth::default()));
+            let old_bytes = path.symlink_metadata().ok().map(|it| it.blocks() * 512);
+            growth.bytes += i128::from(file.bytes) - i128::from(old_bytes.unwrap_or_default());
+            growth.files += u64::from(old_bytes.is_none());
+            growth.staged_bytes =
+                growth.staged_bytes.max(file.bytes.min(old_bytes.unwrap_or_default()));
         }
-        let overflows = growth.into_iter().filter_map(|(point, bytes)| {
+        let overflows = growths.into_values().filter_map(|(point, growth)| {
             let disk = rustix::fs::statvfs(point).ok().filter(|it| it.f_blocks > 0)?;
             let free = disk.f_bfree.saturating_mul(disk.f_frsize);
-            let bytes = u64::try_from(bytes).ok().filter(|it| *it > free)?;
-            let (bytes, free) = (runtime_report::size(bytes), runtime_report::size(free));
-            let message = format!("grows by {bytes}, but has {free} free on the node");
+            let needed =
+                u64::try_from(growth.bytes + i128::from(growth.staged_bytes)).unwrap_or_default();
+            let (needed, free) = if needed > free {
+                (runtime_report::size(needed), runtime_report::size(free))
+            } else if disk.f_files > 0 && growth.files > disk.f_ffree {
+                (format!("{} inodes", growth.files), disk.f_ffree.to_string())
+            } else {
+                return None;
+            };
+            let message = format!("needs {needed}, but has {free} free on the node");
             Some(finding(FindingKind::NoSpace, &point.to_string_lossy(), message))
         });
         overflows.collect()
