@@ -11,7 +11,7 @@ use crate::services::hosts::Hosts;
 const SNAPSHOT: &str = r"
 find / /tmp /dev -xdev ! -path '/var/cache/runtime*' ! -path '/var/log/journal/*' ! -path '/dev/pts*' -printf '%p %m %u %s %C@\n' | sort | sha256sum
 cut -d' ' -f5- /proc/self/mountinfo; find /sys/fs/cgroup /run/limits -type d | sort
-ps -eo comm,user | grep -v '^ps \|^grep \|^sort ' | sort; ip -o address; hostname
+ps -eo comm,user --sort comm,user; ip -o address; hostname
 sysctl kernel.core_pattern kernel.printk vm.swappiness net.ipv4.ip_forward fs.protected_regular";
 
 const NGINX: &str = r#"
@@ -188,6 +188,14 @@ fn rehearsal_finds_what_only_the_node_has() {
         (resource("mount", "a", bind), 1, "mount.a failed"),
         (once("echo Network is unreachable >&2; echo syntax error >&2; exit 2"), 3, "syntax error"),
         (once("rm /usr/bin/systemctl"), 1, "cannot list the accounts and units"),
+        (once("rm /etc/group; mkfifo /etc/group"), 0, "group root is removed"),
+        (
+            secret
+                .replace("hunter2secret", "ab-cd-ef")
+                .replace("/etc/key-${var.name}", "/etc/$(systemd-escape ${var.name})"),
+            0,
+            "(sensitive) is added",
+        ),
         (secret, 0, "(sensitive) is added"),
     ];
     let missed = cases.iter().filter_map(|(manifest, code, finding)| {
@@ -353,6 +361,8 @@ fn root_in_the_copy_reaches_nothing_of_the_node() {
         "cat /proc/sys/vm/swappiness > /tmp/a; cat /tmp/a > /proc/sys/vm/swappiness",
         "echo h > /proc/sysrq-trigger",
         "dmesg",
+        "perl -e '$context = q(\\0) x 8; syscall(206, 1, $context); exit $!{ENOSYS}'",
+        "perl -e '$name = q(a); exit(syscall(319, $name, 4) < 0)'",
         "ulimit -c 0; grep 'core file size *0' /proc/self/limits",
         "perl -e 'syscall(175, 0, 0, 0); exit $!{EPERM}'",
         "perl -e 'socket(S, 40, 1, 0) or exit 1'",

@@ -102,6 +102,16 @@ pub(crate) fn restrict_machine() -> Result<(), MachineError> {
         .insert(libc::SYS_ioctl, rule_matching_all(&[(1, SeccompCmpOp::Eq, SET_LINE_DISCIPLINE)]));
     install(denied, libc::EPERM)?;
     install(sockets, libc::EAFNOSUPPORT)?;
+    // The machine would take huge pages and asynchronous requests from pools of this computer. Servers do without.
+    let with_flag =
+        |index, flag: u64| rule_matching_all(&[(index, SeccompCmpOp::MaskedEq(flag), flag)]);
+    let huge_pages = [
+        (libc::SYS_mmap, with_flag(3, value(libc::MAP_HUGETLB))),
+        (libc::SYS_shmget, with_flag(2, value(libc::SHM_HUGETLB))),
+        (libc::SYS_memfd_create, with_flag(1, libc::MFD_HUGETLB.into())),
+    ];
+    install(huge_pages.into(), libc::ENOMEM)?;
+    install([(libc::SYS_io_setup, vec![])].into(), libc::ENOSYS)?;
     // Programs that guard secrets end if they cannot turn core dumps off, so these calls seem to succeed.
     install(core_limit_changes().map_err(MachineError::new)?, 0)
 }

@@ -464,7 +464,16 @@ impl NodeCopy {
         observer: &dyn RunObserver,
     ) -> Result<Report, CliError> {
         let (records, end) = self.try_converge(&[], command, arguments, bundle, observer)?;
-        report_of(records, &end, bundle)
+        let mut report = report_of(records, &end, bundle)?;
+        // A run that awaits its confirmation would block the next one.
+        if let Some(run) = report.run.as_ref().filter(|_| report.awaits_confirmation) {
+            let state_dir = self.arguments.iter().filter(|it| it.starts_with("--state-dir="));
+            let arguments = Vec::from_iter(state_dir.map(String::as_str));
+            self.script(&format!(r#"runtime confirm {run} "$@""#), &arguments, "")?;
+            report.awaits_confirmation = false;
+            report.notes.pop();
+        }
+        Ok(report)
     }
 
     /// Returns the facts of the copy.

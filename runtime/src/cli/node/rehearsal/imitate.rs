@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Cursor, Read as _};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -124,8 +124,12 @@ fn copy_run_directory(copy: &NodeCopy, declarations: &[String]) -> Result<(), Cl
     let named = Vec::from_iter(named_paths(declarations, "/run/").into_iter().chain(old_names));
     let paths =
         named.iter().filter(|it| !it.contains("/..")).flat_map(|it| Path::new(it).ancestors());
-    for path in BTreeSet::from_iter(paths.filter(|it| it.components().count() > 2)) {
-        // A user may own a directory on the way.
+    // A user may own a directory on the way, and swap it with a link at any time.
+    let mut directories = BTreeSet::from([Path::new("/run")]);
+    for path in BTreeSet::from_iter(paths) {
+        if !path.parent().is_some_and(|parent| directories.contains(parent)) {
+            continue;
+        }
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let object =
             rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
@@ -142,7 +146,10 @@ fn copy_run_directory(copy: &NodeCopy, declarations: &[String]) -> Result<(), Cl
                 r#"ln -s -- "$(cat)" "$1""#
             }
             FileType::RegularFile => {
-                let file = File::open(format!("/proc/self/fd/{}", object.as_raw_fd()));
+                let file = File::options()
+                    .read(true)
+                    .custom_flags(OFlags::NONBLOCK.bits().cast_signed())
+                    .open(format!("/proc/self/fd/{}", object.as_raw_fd()));
                 let _ = file.and_then(|it| it.take(MAX_RUN_FILE_BYTES).read_to_end(&mut content));
                 r#"cat > "$1""#
             }
@@ -153,7 +160,10 @@ fn copy_run_directory(copy: &NodeCopy, declarations: &[String]) -> Result<(), Cl
             r#"[ ! -L "$1" ] && {create} && chown -h {owner}:{group} "$1" && [ ! -L "$1" ] && chmod {mode:o} "$1""#
         );
         let command = ["/bin/sh", "-c", &script, "sh", &path.to_string_lossy()];
-        copy.run(&command, Cursor::new(content), COMMAND_TIMEOUT, |_| {})?;
+        let end = copy.run(&command, Cursor::new(content), COMMAND_TIMEOUT, |_| {})?;
+        if kind == FileType::Directory && end.status.success() {
+            directories.insert(path);
+        }
     }
     Ok(())
 }

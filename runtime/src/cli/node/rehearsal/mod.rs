@@ -18,6 +18,7 @@ mod survey;
 mod written;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use host_functions::KnownSecrets;
 use runtime_bundle::Bundle;
@@ -128,8 +129,7 @@ fn rehearse(
         notes.extend(imitate::note_on_stopped_units(copy));
     }
     // The copy has chosen the names of its users, files and servers.
-    let secrets = secrets_of(bundle);
-    secrets.add(runtime_node::secrets::texts_to_mask(&request.secrets_dir));
+    let secrets = secrets_of(bundle, &request.secrets_dir);
     let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
     texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrets.mask(it));
     report.rehearsal = Some(findings);
@@ -137,19 +137,22 @@ fn rehearse(
     Ok(report)
 }
 
-/// Returns the sensitive values of a bundle. It has a variable only as a part of the texts that use it, so each
+/// Returns the sensitive values of the node and of a bundle. That has a variable only as a part of the texts that use it, so each
 /// of their words counts too, unless the catalog shows that word.
-fn secrets_of(bundle: &Bundle) -> KnownSecrets {
+fn secrets_of(bundle: &Bundle, secrets_dir: &Path) -> KnownSecrets {
     fn words(text: &str) -> impl Iterator<Item = &str> {
-        let is_delimiter = |c: char| c.is_whitespace() || "\"'=:/\\".contains(c);
+        let is_delimiter = |c: char| c.is_whitespace() || "\"'=:/\\();`".contains(c);
         text.split(is_delimiter).chain(text.split(|c: char| !c.is_alphanumeric()))
     }
     let catalog = String::from_utf8(bundle.catalog_bytes().unwrap_or_default()).unwrap_or_default();
     let (public, secrets) = (BTreeSet::from_iter(words(&catalog)), KnownSecrets::default());
+    let of_node = runtime_node::secrets::texts_to_mask(secrets_dir);
     let texts = Vec::from_iter(bundle.secrets().values().flat_map(|it| it.texts()));
     let parts = texts.iter().flat_map(|text| words(text)).filter(|it| !public.contains(it));
-    secrets.add(parts.map(|it| it.to_owned().into()));
-    secrets.add(texts);
+    let whole = texts.iter().chain(&of_node).map(|it| it.as_str());
+    // Names of hosts and of units have their own spelling.
+    let spellings = |it: &str| [it.to_owned(), it.to_lowercase(), it.replace('-', "\\x2d")];
+    secrets.add(parts.chain(whole).flat_map(spellings).map(Into::into));
     secrets
 }
 

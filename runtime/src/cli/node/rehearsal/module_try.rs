@@ -41,8 +41,15 @@ const STATE_DIRECTORY: &str = "/var/lib/runtime-try";
 /// Number of changing host calls of one step after which a run is killed.
 const MAX_KILLS: u64 = 50;
 
-/// Prints the files that contain the text `$1`. Their names are on standard input.
-const SEARCH_SCRIPT: &str = r#"xargs -0 -r grep -l -s -F -e "$1" --; grep -r -l -s -F -D skip --exclude-dir=machine -e "$1" /run /dev/shm"#;
+/// Prints the paths that have the text `$1` in their name, content or target. It searches the paths on standard
+/// input, and all file systems in memory.
+const SEARCH_SCRIPT: &str = r#"
+export LINKS='for link; do case $(readlink "$link") in *"$0"*) echo "$link";; esac; done'
+{
+    cat
+    while read -r _ point kind _; do [ "$kind" != tmpfs ] || printf '%s\0' "$point"; done < /proc/mounts
+} | xargs -0 sh -c 'find "$@" -xdev -path /run/machine -prune -o -name "*$0*" -print \
+    -o -type f -exec grep -lsF -e "$0" {} + -o -type l -exec sh -c "$LINKS" "$0" {} +' "$1""#;
 
 struct Trial<'a> {
     file: TryFile,
@@ -98,14 +105,15 @@ pub(in crate::cli) fn run(
     trial.bundles = trial.compile(input, copy.facts()?, environment)?;
     trial.prepare(&copy)?;
     let mut report = TrialReport::with_row(trial.row.clone());
-    if trial.try_steps(&copy, &mut report)? {
+    let is_complete = trial.try_steps(&copy, &mut report)?;
+    if is_complete {
         report.add("", TrialRule::Deletes, trial.try_deletion(&copy)?);
         let requests = (0..).zip(&trial.description.capabilities);
         let unused = requests.filter(|(number, _)| !trial.used_requests.borrow().contains(number));
         report.unused =
             unused.map(|(_, it)| format!("{}.{} {}", it.interface, it.action, it.scope)).collect();
     }
-    report.add("", TrialRule::SecretStays, trial.secret_verdict());
+    report.add("", TrialRule::SecretStays, trial.secret_verdict(is_complete));
     Ok(report)
 }
 
@@ -456,10 +464,8 @@ impl Trial<'_> {
                 || self.bundles.iter().any(|(_, other)| is_claimed(other, path))
         };
         let files = written::list(&copy.machine);
-        let regular = files
-            .iter()
-            .filter(|(_, file)| rustix::fs::FileType::from_raw_mode(file.mode).is_file());
-        let names = String::from_iter(regular.map(|(path, _)| format!("{}\0", path.display())));
+        let existing = files.iter().filter(|(_, file)| !file.is_deleted);
+        let names = String::from_iter(existing.map(|(path, _)| format!("{}\0", path.display())));
         let found = copy.script(SEARCH_SCRIPT, &[&self.secret], &names)?.stdout;
         self.leaks.borrow_mut().extend(
             found.lines().filter(|it| !is_named(Path::new(it))).map(|it| format!("`{it}`")),
@@ -467,11 +473,14 @@ impl Trial<'_> {
         Ok(())
     }
 
-    fn secret_verdict(&self) -> Verdict {
+    fn secret_verdict(&self, is_complete: bool) -> Verdict {
         let leaks = imitate::list(self.leaks.borrow().iter().cloned());
         match self.description.attributes.iter().find(|it| it.sensitive) {
             Some(attribute) if !self.has_secret() => {
                 Verdict::NotTried(format!("no step sets `{}` to `var.secret`", attribute.name))
+            }
+            _ if leaks.is_empty() && !is_complete && self.has_secret() => {
+                Verdict::NotTried("not all steps have converged".to_owned())
             }
             _ => verdict((!leaks.is_empty()).then(|| format!("the secret is in {leaks}"))),
         }

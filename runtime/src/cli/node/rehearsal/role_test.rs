@@ -33,7 +33,7 @@ pub(in crate::cli) fn run(
     let (mut result, bundle) = file.run(run, Some(&copy.facts()?))?;
     if let Some(bundle) = bundle.filter(|_| result.failures.is_empty()) {
         let bundle = Bundle::from_file(bundle).map_err(NodeError::from)?;
-        let secrets = secrets_of(&bundle);
+        let secrets = secrets_of(&bundle, Path::new(""));
         result.failures = match converge(&copy, &bundle, test, output) {
             Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks, &secrets)?,
             Ok(failures) => failures.into_iter().map(|it| (run.span.clone(), it)).collect(),

@@ -18,8 +18,8 @@ use crate::cli::exit::Exit;
 /// again and again has failed too.
 const SURVEY_SCRIPT: &str = r#"set -e
 label() { while IFS= read -r line || [ -n "$line" ]; do printf '%s %s\n' "$1" "$line"; done; }
-[ ! -e /etc/passwd ] || label user < /etc/passwd
-[ ! -e /etc/group ] || label group < /etc/group
+[ ! -f /etc/passwd ] || label user < /etc/passwd
+[ ! -f /etc/group ] || label group < /etc/group
 if [ -d /run/systemd/system ]; then
     units=$(systemctl list-units --state=failed,auto-restart --plain --no-legend)
     printf %s "$units" | label failed
