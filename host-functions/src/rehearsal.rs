@@ -1,4 +1,4 @@
-//! What a run does differently inside a throwaway machine. The process that has started the machine leaves
+//! Settings of a run inside a throwaway machine. The process that has started the machine leaves
 //! its wishes in a file there.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -271,7 +271,7 @@ fn apply_has_the_outcomes_of_its_rehearsal() {
 }
 
 #[test]
-fn what_the_copy_cannot_do_is_not_rehearsed() {
+fn impossible_resources_are_not_rehearsed() {
     let node = node();
     node.machine.shell("mkdir /mnt/share; mount -t ramfs none /mnt/share");
     let swappiness = node.machine.read("/proc/sys/vm/swappiness").trim().parse::<u8>().unwrap() + 1;

@@ -27,7 +27,7 @@ pub const PROGRAM_DIRECTORY: &str = "/run/machine/bin";
 pub const SEARCH_PATH: &str =
     "/run/machine/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// A machine that runs until the value is dropped, or this process ends in whatever way.
+/// A running machine. It ends when the value is dropped, or when this process ends or is killed.
 #[derive(Debug)]
 pub struct Machine {
     keeper: Child,

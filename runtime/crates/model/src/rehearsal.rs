@@ -1,4 +1,4 @@
-//! What a rehearsal has found, besides the outcomes of its first apply.
+//! The findings of a rehearsal, besides the outcomes of its first apply.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ pub struct Finding {
     pub kind: FindingKind,
     /// Address of the resource, or name of the object.
     pub subject: String,
-    /// What has happened to it, in words that follow the subject.
+    /// Rest of the sentence after the subject, such as `is added`.
     pub message: String,
 }
 

@@ -47,7 +47,7 @@ pub struct NodeRequest {
     pub policy: Option<PathBuf>,
     /// True to accept that the policy file of earlier runs is missing.
     pub without_policy: bool,
-    /// Components that run under the rows of their names, whatever digest those have.
+    /// Components built by `--dev`. The policy row with the same name accepts their digest.
     pub rebuilt_modules: Vec<(TypeName, ComponentDigest)>,
     /// Directory of the node's secrets.
     pub secrets_dir: PathBuf,

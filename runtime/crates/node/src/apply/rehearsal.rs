@@ -1,4 +1,4 @@
-//! Tells the resources that a copy of the node cannot run from those that are wrong.
+//! Marks a resource as not rehearsed if a copy of the node cannot run it.
 
 use host_access::Domain;
 use host_functions::kernel::ParameterName;

@@ -15,7 +15,7 @@ use crate::cli::exit::Exit;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::stdin;
 
-/// What the machine that runs the trial gets.
+/// Input for the machine that runs the trial.
 #[derive(Serialize, Deserialize)]
 pub(in crate::cli) struct TrialInput {
     pub(in crate::cli) component: Vec<u8>,

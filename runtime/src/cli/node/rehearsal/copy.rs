@@ -76,7 +76,7 @@ elif [ -x /sbin/openrc ]; then
 fi
 true"#;
 
-/// What a copy is made of.
+/// Source, limits and directories of a copy.
 #[derive(Clone, Default)]
 pub(super) struct CopyRequest {
     /// Root directory. `None` copies this node.

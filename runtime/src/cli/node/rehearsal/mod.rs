@@ -137,8 +137,8 @@ fn rehearse(
     Ok(report)
 }
 
-/// Returns the sensitive values of the node and of a bundle. That has a variable only as a part of the texts that use it, so each
-/// of their words counts too, unless the catalog shows that word.
+/// Returns the sensitive values of the node and of a bundle, and each word of the latter that the catalog lacks.
+/// A bundle holds a sensitive variable only inside the texts that use it.
 fn secrets_of(bundle: &Bundle, secrets_dir: &Path) -> KnownSecrets {
     fn words(text: &str) -> impl Iterator<Item = &str> {
         let is_delimiter = |c: char| c.is_whitespace() || "\"'=:/\\();`".contains(c);

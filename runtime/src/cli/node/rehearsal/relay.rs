@@ -53,7 +53,7 @@ pub(super) struct Relay {
     routes: Mutex<Routes>,
 }
 
-/// Who names a repository, which decides where it may lie.
+/// Source of a repository's address. It limits where the repository may lie.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum NamedBy {
     /// It may lie anywhere.

@@ -55,7 +55,7 @@ pub(super) struct Survey {
     files: WrittenFiles,
 }
 
-/// What a run adds to a file system.
+/// Bytes and files that a run adds to a file system.
 #[derive(Default)]
 struct Growth {
     bytes: i128,

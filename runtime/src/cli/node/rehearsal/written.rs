@@ -45,7 +45,7 @@ pub(super) fn since<'a>(
     after.iter().filter(|(path, file)| before.get(*path) != Some(file))
 }
 
-/// Follows no link, although the copy may replace any entry meanwhile.
+/// Adds the files beneath `directory`. Follows no link, because the copy may replace any entry.
 fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut usize) {
     for entry in Dir::read_from(directory).into_iter().flatten().map_while(Result::ok) {
         let (name, Some(rest)) = (entry.file_name(), budget.checked_sub(1)) else { return };
