@@ -1,5 +1,5 @@
-//! Settings of a run inside a throwaway machine. The process that has started the machine leaves
-//! its wishes in a file there.
+//! Settings of a run inside a throwaway machine. The process that has started the machine writes
+//! them to a file there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;

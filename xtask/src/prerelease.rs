@@ -24,6 +24,8 @@ const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tes
 
 const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_architectures)";
 
+const KERNEL_FILTER: &str = "test(=services::rehearsals::barriers::real_kernel_stays_as_it_is)";
+
 /// Selects the modules with property tests.
 const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | package(runtime-model) \
     | package(runtime-policy) | package(host-access) & test(/^path_pattern::/) | package(runtime-bundle) & test(/^attacks::/) \
@@ -52,10 +54,11 @@ fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
     Ok(PARTS.into_iter().filter(|(name, _)| names.is_empty() || names.contains(name)).collect())
 }
 
-/// Rehearses each apply of each example, and compares the outcomes.
+/// Rehearses each apply of each example, and compares the outcomes. Attacks a real kernel from a copy.
 fn rehearsals() -> Result<(), Failure> {
     test::build()?;
-    let arguments = ["--run-ignored=all", "--success-output=final", "services::examples::"];
+    let filter = format!("test(/^services::examples::/) | {KERNEL_FILTER}");
+    let arguments = ["--run-ignored=all", "--success-output=final", "--filterset", &filter];
     test::run_long(&arguments, &[("RUNTIME_TEST_REHEARSALS", "1")])
 }
 
@@ -78,8 +81,10 @@ fn arm64() -> Result<(), Failure> {
 fn slow_tests() -> Result<(), Failure> {
     install(&[FOR_SLOW_TESTS])?;
     test::build()?;
-    let filter =
-        format!("not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {}", test::GUIDE_FILTER);
+    let filter = format!(
+        "not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {KERNEL_FILTER} & not {}",
+        test::GUIDE_FILTER
+    );
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
 }
 

@@ -22,6 +22,7 @@ pub use system::System;
 
 mod alpine;
 mod debian;
+mod emulator;
 mod machine;
 mod output;
 mod program;

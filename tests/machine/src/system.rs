@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use crate::{alpine, debian};
+use crate::{alpine, debian, emulator};
 
 /// Operating system of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,6 +16,8 @@ pub enum System {
     /// Alpine with apk, OpenRC and busybox. It also has the GNU C library, so that programs of
     /// this computer run.
     Alpine,
+    /// Debian 12 with its kernel and QEMU, for [`crate::Machine::shell_in_virtual_machine`].
+    Emulator,
 }
 
 impl System {
@@ -50,6 +52,7 @@ impl System {
         match self {
             System::Debian => "debian-12-8",
             System::Alpine => "alpine-3.23-1",
+            System::Emulator => "emulator-12-1",
         }
     }
 
@@ -57,6 +60,7 @@ impl System {
         match self {
             System::Debian => debian::make(directory),
             System::Alpine => alpine::make(directory),
+            System::Emulator => emulator::make(directory),
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
 use serde::{Deserialize, Serialize};
 
-use crate::error::{MachineError, Step as _};
+use crate::error::{MachineError, StepContext as _};
 use crate::mount_table::{self, MountEntry};
 use crate::spec::Isolation;
 use crate::user_namespace::FIRST_ID;
@@ -63,7 +63,7 @@ impl ControlGroups {
         let unified = groups.add(&top, &name)?;
         fs::create_dir_all(unified.join(COMMANDS_GROUP)).step("create a control group")?;
         groups.paths.unified = unified;
-        if let Isolation::Confined { memory_bytes } = isolation {
+        if let Isolation::Confined { memory_bytes, .. } = isolation {
             groups.paths.memory = Some(groups.with_controller("memory", &table, &name)?);
             groups.paths.pids = Some(groups.with_controller("pids", &table, &name)?);
             groups.paths.limit(memory_bytes).step("set the limits of the machine")?;

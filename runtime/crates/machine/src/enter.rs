@@ -12,7 +12,7 @@ use rustix::process::{DumpableBehavior, Pid, PidfdFlags, pidfd_open};
 use serde::{Deserialize, Serialize};
 
 use crate::control_groups::{self, GroupPaths};
-use crate::error::{MachineError, Step as _};
+use crate::error::{MachineError, StepContext as _};
 use crate::user_namespace::{self, FIRST_ID};
 use crate::{keeper, system_calls, terminal};
 

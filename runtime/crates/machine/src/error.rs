@@ -25,11 +25,11 @@ impl MachineError {
 }
 
 /// Names the step that has failed.
-pub(crate) trait Step<T> {
+pub(crate) trait StepContext<T> {
     fn step(self, action: impl Display) -> Result<T, MachineError>;
 }
 
-impl<T, E: Into<io::Error>> Step<T> for Result<T, E> {
+impl<T, E: Into<io::Error>> StepContext<T> for Result<T, E> {
     fn step(self, action: impl Display) -> Result<T, MachineError> {
         self.map_err(|error| MachineError::new(format!("cannot {action}: {}", error.into())))
     }

@@ -10,8 +10,9 @@ use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::control_groups::ControlGroups;
-use crate::error::{MachineError, Step as _};
+use crate::error::{MachineError, StepContext as _};
 use crate::keeper::{outer_pid, spawn, wait_for};
+use crate::kernel_modules::ModuleBarrier;
 use crate::layers::{Layers, ProgramSource};
 use crate::spec::{Boot, Isolation, MachineSpec};
 use crate::{init, network, user_namespace};
@@ -24,6 +25,7 @@ pub(crate) fn run(
     users: Option<BorrowedFd<'_>>,
     programs: &[ProgramSource],
     groups: &ControlGroups,
+    barrier: Option<&ModuleBarrier>,
     keeper_end: BorrowedFd<'_>,
 ) -> Result<(), MachineError> {
     end_with_keeper(keeper_end)?;
@@ -37,6 +39,7 @@ pub(crate) fn run(
         groups: groups.paths.clone(),
         overlays: layers.overlays.clone(),
         left_out: layers.left_out.clone(),
+        module_counter: barrier.map(ModuleBarrier::counter),
     };
     if let Some(users) = users {
         user_namespace::lower_priority()?;

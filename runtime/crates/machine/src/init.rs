@@ -14,7 +14,7 @@ use rustix::mount::{
     fsopen, mount, mount_bind, mount_remount, unmount,
 };
 
-use crate::error::{MachineError, Step as _};
+use crate::error::{MachineError, StepContext as _};
 use crate::keeper::{open_path, outer_pid, report};
 use crate::layers::{Layers, attach, clone_mount, mount_tmpfs};
 use crate::spec::{AddedFile, Boot, MachineSpec};

@@ -14,7 +14,7 @@ use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, mount, move_mount, open_tree};
 
-use crate::error::{MachineError, Step as _};
+use crate::error::{MachineError, StepContext as _};
 use crate::keeper::open_path;
 use crate::machine::PROGRAM_DIRECTORY;
 use crate::mount_table::{self, MountEntry};
@@ -100,7 +100,7 @@ impl Layers {
         // The stage may hide a source.
         let sources = layers.clone_sources(&spec.root, users)?;
         let (bytes, owner) = match spec.isolation {
-            Isolation::Confined { memory_bytes } => (memory_bytes, FIRST_ID),
+            Isolation::Confined { memory_bytes, .. } => (memory_bytes, FIRST_ID),
             Isolation::Trusted { .. } => (TRUSTED_STORAGE_BYTES, 0),
         };
         mount_tmpfs(Path::new(STAGE), MountFlags::empty(), &format!("size={bytes},mode=755"))

@@ -8,7 +8,7 @@ use seccompiler::{
     SeccompRule, TargetArch, sock_filter,
 };
 
-use crate::error::{MachineError, Step as _};
+use crate::error::{MachineError, StepContext as _};
 
 /// `TIOCSETD`.
 const SET_LINE_DISCIPLINE: u64 = 0x5423;

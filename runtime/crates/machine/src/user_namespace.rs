@@ -12,7 +12,7 @@ use rustix::thread::{
     set_thread_res_uid,
 };
 
-use crate::error::{MachineError, Step as _};
+use crate::error::{MachineError, StepContext as _};
 use crate::keeper::{spawn, wait_for};
 
 /// Id that root of the machine has on this computer. No system gives an account an id from here on.

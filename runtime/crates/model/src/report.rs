@@ -80,6 +80,8 @@ pub struct Report {
     pub resources: Vec<ResourceReport>,
 }
 
+const CONFIRMATION_NOTE: &str = "the node takes this run back unless it is confirmed within";
+
 impl Report {
     /// Puts the resources in the order of the catalog. Records come in the order in which they have ended.
     pub fn sort_like(&mut self, catalog: &super::catalog::Catalog) {
@@ -87,6 +89,25 @@ impl Report {
         self.resources.sort_by_cached_key(|it| {
             (positions.get(&it.id).copied().unwrap_or(usize::MAX), it.id.clone())
         });
+    }
+
+    /// Lets the run await its confirmation for this many seconds, with a note that says so.
+    pub fn await_confirmation(&mut self, seconds: u64) {
+        self.awaits_confirmation = true;
+        self.notes.push(Note {
+            severity: Severity::Info,
+            message: format!("{CONFIRMATION_NOTE} {seconds} s"),
+            hint: self
+                .run
+                .as_ref()
+                .map(|id| format!("log in again, and run `runtime confirm {id}`")),
+        });
+    }
+
+    /// Takes [`Self::await_confirmation`] back.
+    pub fn mark_confirmed(&mut self) {
+        self.awaits_confirmation = false;
+        self.notes.retain(|note| !note.message.starts_with(CONFIRMATION_NOTE));
     }
 
     /// Returns the number of findings because of which a rehearsal fails.

@@ -275,17 +275,10 @@ impl Work for Convergence<'_> {
         if !has_failed {
             self.admitted.signed.record_versions(self.request)?;
         }
-        report.awaits_confirmation =
-            self.confirmation.time_limit().is_some() && self.has_changes && !is_undone;
         match self.confirmation.time_limit() {
-            Some(within) if report.awaits_confirmation => report.notes.push(Note {
-                severity: Severity::Info,
-                message: format!(
-                    "the node takes this run back unless it is confirmed within {} s",
-                    within.as_secs()
-                ),
-                hint: Some(format!("log in again, and run `runtime confirm {id}`")),
-            }),
+            Some(within) if self.has_changes && !is_undone => {
+                report.await_confirmation(within.as_secs())
+            }
             Some(_) => drop(confirm::confirm_run(self.request, id.as_str())?),
             None => {}
         }

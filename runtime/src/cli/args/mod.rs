@@ -25,8 +25,8 @@ pub use module::{
 };
 pub use node::{
     AcceptArgs, ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs,
-    HostOptions, HostsArgs, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RehearsalOptions,
-    RehearseArgs, RunArgs, StateOptions, UndoArgs,
+    HostOptions, HostsArgs, MachineOptions, NodeOptions, PlanArgs, QueryOptions, RecoverArgs,
+    RehearsalOptions, RehearseArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use publish::{

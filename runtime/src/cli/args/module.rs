@@ -152,7 +152,7 @@ pub struct ModuleTryArgs {
     #[arg(long, hide = true)]
     pub received: bool,
     #[command(flatten)]
-    pub options: super::RehearsalOptions,
+    pub options: super::MachineOptions,
     #[command(flatten)]
     pub connection: super::ConnectionOptions,
 }

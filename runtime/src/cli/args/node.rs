@@ -143,7 +143,7 @@ pub struct RehearseArgs {
 /// Options for a throwaway machine.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "Rehearsal")]
-pub struct RehearsalOptions {
+pub struct MachineOptions {
     /// Also start this unit in the copy; can be repeated
     ///
     /// By default, the copy runs only the units that the manifest names and the node runs.
@@ -154,20 +154,45 @@ pub struct RehearsalOptions {
     /// What they ask of those servers is real. They must follow $http_proxy and $https_proxy.
     #[arg(long)]
     pub network: bool,
+    /// Let the kernel load the modules that the copy needs, as for a firewall
+    ///
+    /// They stay loaded on the node.
+    #[arg(long)]
+    pub load_modules: bool,
     /// Limit for the memory and the written files of the copy [default: half of the available memory]
     #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     pub memory: Option<u64>,
+}
+
+/// Options for a rehearsal and its report.
+#[derive(Debug, Clone, Default, PartialEq, Args)]
+#[command(next_help_heading = "Rehearsal")]
+pub struct RehearsalOptions {
+    #[command(flatten)]
+    pub machine: MachineOptions,
     /// List every written file that no resource declares
     #[arg(long)]
     pub files: bool,
+    /// Show the names of new files, users and units, although the manifest has a sensitive value
+    #[arg(long)]
+    pub reveal: bool,
+}
+
+impl MachineOptions {
+    /// Returns the arguments for another run of this program.
+    pub fn arguments(&self) -> Vec<String> {
+        let flags =
+            super::set_flags([("--network", self.network), ("--load-modules", self.load_modules)]);
+        let memory = self.memory.map(|bytes| format!("--memory={}KiB", bytes >> 10));
+        self.start.iter().map(|unit| format!("--start={unit}")).chain(flags).chain(memory).collect()
+    }
 }
 
 impl RehearsalOptions {
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> Vec<String> {
-        let flags = super::set_flags([("--network", self.network), ("--files", self.files)]);
-        let memory = self.memory.map(|bytes| format!("--memory={}KiB", bytes >> 10));
-        self.start.iter().map(|unit| format!("--start={unit}")).chain(flags).chain(memory).collect()
+        let flags = super::set_flags([("--files", self.files), ("--reveal", self.reveal)]);
+        self.machine.arguments().into_iter().chain(flags).collect()
     }
 }
 

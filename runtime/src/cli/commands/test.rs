@@ -50,6 +50,7 @@ pub(super) fn run(
                 run_on_machine(
                     (&tests_of_file, run, machine),
                     args.image.as_ref().unwrap_or(&named),
+                    args,
                     environment,
                     output,
                 )
@@ -86,6 +87,7 @@ pub(super) fn run(
 fn run_on_machine<T>(
     _: T,
     _: &Path,
+    _: &TestArgs,
     _: &Environment,
     _: &CommandOutput,
 ) -> Result<TestResult, CliError> {

@@ -63,6 +63,12 @@ impl Simple for Flawed {
             ("secret-stays", Some(secret)) => {
                 SHELL.with(["cat > /var/log/flawed"]).stdin(secret).run()
             }
+            ("secret-in-link", Some(secret)) => {
+                SHELL.with(["ln -sf \"$(cat)\" /var/log/flawed"]).stdin(secret).run()
+            }
+            ("secret-in-name", Some(secret)) => {
+                SHELL.with(["touch \"/dev/shm/$(cat)\""]).stdin(secret).run()
+            }
             _ => Ok(()),
         }
     }

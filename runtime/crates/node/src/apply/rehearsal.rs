@@ -7,14 +7,18 @@ use runtime_model::catalog::Resource;
 use runtime_model::report::{Action, Outcome, ResourceReport};
 
 const KERNEL: &str = "it changes the kernel, which the copy shares with the node";
+const MODULE: &str = "it needs a kernel module that is not loaded";
 const DEVICE: &str = "it needs a block device";
 const NETWORK: &str = "it needs the network";
 
 /// Words with which programs fail because of the walls of the copy, in lower case. A failure without such words
 /// counts as a failure.
-const SYMPTOMS: [(&str, &[&str]); 16] = [
+const SYMPTOMS: [(&str, &[&str]); 19] = [
     (KERNEL, &["modprobe", "operation not permitted"]),
     (KERNEL, &["sysctl: permission denied"]),
+    (MODULE, &["error: unknown device type"]),
+    (MODULE, &["failed to initialize nft: protocol not supported"]),
+    (MODULE, &["unable to initialize netlink socket: protocol not supported"]),
     (DEVICE, &["failed to setup loop device"]),
     (DEVICE, &["special device /dev/", "does not exist"]),
     (DEVICE, &["swapon failed"]),
@@ -61,10 +65,11 @@ pub(super) fn excuse(resource: &Resource, report: &mut ResourceReport) -> bool {
             && settings.parameters.contains(&name)
             && ParameterName::parse(&name).is_ok_and(|it| !it.is_writable())
     });
-    let shown = |words: &[&str]| {
+    let line_with = |words: &[&str]| {
         text.lines().find(|line| words.iter().all(|word| line.to_lowercase().contains(word)))
     };
-    let reason = match SYMPTOMS.iter().find_map(|(reason, words)| Some((reason, shown(words)?))) {
+    let reason = match SYMPTOMS.iter().find_map(|(reason, words)| Some((reason, line_with(words)?)))
+    {
         _ if is_parameter => KERNEL.to_owned(),
         Some((reason, line)) => {
             // The symptom may be a mere warning, so the operator also gets the last line.

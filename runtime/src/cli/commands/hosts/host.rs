@@ -567,8 +567,7 @@ impl HostRun<'_> {
                 return Err(unconfirmed(RemoteError::Failed(last_error(&end.stderr).to_owned())));
             }
         }
-        report.awaits_confirmation = false;
-        report.notes.pop();
+        report.mark_confirmed();
         Ok(())
     }
 

@@ -23,7 +23,7 @@ use serde_json::Value as Json;
 
 use super::super::manifest::LocalManifest;
 use super::relay::Relay;
-use crate::cli::args::{RehearsalOptions, RunArgs};
+use crate::cli::args::{MachineOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
@@ -81,7 +81,7 @@ true"#;
 pub(super) struct CopyRequest {
     /// Root directory. `None` copies this node.
     pub(super) image: Option<PathBuf>,
-    pub(super) options: RehearsalOptions,
+    pub(super) options: MachineOptions,
     pub(super) policy: Option<PathBuf>,
     /// Empty for the default of the copy.
     pub(super) secrets_dir: PathBuf,
@@ -94,7 +94,7 @@ impl CopyRequest {
     /// If the request is for another root, or this user cannot make a copy.
     pub(super) fn of(
         request: &NodeRequest,
-        options: &RehearsalOptions,
+        options: &MachineOptions,
         environment: &Environment,
     ) -> Result<Self, CliError> {
         if request.root != Path::new("/") {
@@ -121,7 +121,7 @@ impl CopyRequest {
 
     /// Returns a copy of this node, with the usual directories and no policy.
     pub(super) fn plain(
-        options: &RehearsalOptions,
+        options: &MachineOptions,
         environment: &Environment,
     ) -> Result<Self, CliError> {
         if !environment.is_root {
@@ -145,7 +145,8 @@ impl CopyRequest {
 
     fn spec(&self, memory_bytes: u64, facts: &Json) -> Result<MachineSpec, CliError> {
         let root = self.image.clone().map_or(MachineRoot::Node, |it| MachineRoot::Layers(vec![it]));
-        let mut spec = MachineSpec::new(root, Isolation::Confined { memory_bytes });
+        let loads_modules = self.options.load_modules;
+        let mut spec = MachineSpec::new(root, Isolation::Confined { memory_bytes, loads_modules });
         spec.programs.push(("/proc/self/exe".into(), "runtime".to_owned()));
         if let Some(systemd) = self.has_systemd() {
             let target = self.image.is_none().then_some("--unit=basic.target");
@@ -469,9 +470,12 @@ impl NodeCopy {
         if let Some(run) = report.run.as_ref().filter(|_| report.awaits_confirmation) {
             let state_dir = self.arguments.iter().filter(|it| it.starts_with("--state-dir="));
             let arguments = Vec::from_iter(state_dir.map(String::as_str));
-            self.script(&format!(r#"runtime confirm {run} "$@""#), &arguments, "")?;
-            report.awaits_confirmation = false;
-            report.notes.pop();
+            let end = self.script(&format!(r#"runtime confirm {run} "$@""#), &arguments, "")?;
+            if !end.status.success() {
+                let message = format!("cannot confirm the run in the copy: {}", end.failure());
+                return Err(ended(Exit::Failed, message, ""));
+            }
+            report.mark_confirmed();
         }
         Ok(report)
     }
@@ -505,11 +509,8 @@ impl NodeCopy {
         let command = ["/bin/sh", "-c", "[ -x /bin/bash ] && exec /bin/bash; exec /bin/sh"];
         if io::stdin().is_terminal() {
             let terminal_type = environment.variable(&["TERM"]).unwrap_or_default();
-            return self
-                .machine
-                .run_on_terminal(&command, &terminal_type)
-                .map(drop)
-                .map_err(CliError::Output);
+            self.machine.run_on_terminal(&command, &terminal_type).map_err(CliError::Output)?;
+            return self.check_alive();
         }
         let end = self.run(&command, io::stdin(), APPLY_TIMEOUT, |_| {})?;
         let escaped = |text: &str| {

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{Cursor, Read as _};
+use std::io::{self, Cursor, Read as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use host_access::{Domain, PATH};
 use host_functions::kernel::ParameterName;
-use runtime_bundle::Bundle;
 use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::report::{Note, Outcome, RunMode, Severity};
 use runtime_model::selection::Selection;
@@ -19,7 +18,7 @@ use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
 
 use super::super::progress::RunProgress;
 use super::copy::{COMMAND_TIMEOUT, NodeCopy};
-use super::{note, repositories};
+use super::note;
 use crate::cli::error::CliError;
 use crate::cli::output::CommandOutput;
 
@@ -32,15 +31,36 @@ const MAX_RUN_FILE_BYTES: u64 = 1 << 20;
 /// Number of names that a note lists.
 const MAX_NAMES: usize = 8;
 
-/// Prepares the copy for this bundle. Returns notes on how it differs from the node.
+type Words = BTreeSet<String>;
+
+/// Something of the node's files that the copy lacks.
+enum Lack {
+    /// An object, with everything beneath it.
+    Tree(PathBuf),
+    /// The entries of a directory that no resource names.
+    Entries(PathBuf),
+}
+
+impl Lack {
+    /// Returns why a resource with a claim on `key` cannot run, if this is the cause.
+    fn obstacle(&self, key: &Path) -> Option<String> {
+        match self {
+            Self::Tree(path) => {
+                key.starts_with(path).then(|| format!("the copy lacks `{}`", path.display()))
+            }
+            Self::Entries(path) => (key == path.join("**"))
+                .then(|| format!("the copy lacks the entries of `{}`", path.display())),
+        }
+    }
+}
+
+/// Prepares the copy for this catalog. Returns notes on how it differs from the node.
 pub(super) fn prepare(
     copy: &NodeCopy,
-    bundle: &Bundle,
     catalog: &Catalog,
     request: Option<&NodeRequest>,
     more_units: &[String],
 ) -> Result<Vec<Note>, CliError> {
-    repositories::open(copy, bundle, catalog)?;
     let mut notes = Vec::new();
     let left_out = copy.machine.left_out();
     if !left_out.is_empty() {
@@ -55,9 +75,15 @@ pub(super) fn prepare(
         Some(request) => settled_mounts(request, catalog)?,
         None => BTreeSet::new(),
     };
+    let declarations = Vec::from_iter(catalog.resources.iter().map(words));
+    empty_large_logs(copy, &declarations)?;
+    let mut lacking = Vec::from_iter(left_out.iter().map(|it| Lack::Tree(it.point.clone().into())));
+    if copy.is_of_node {
+        lacking.extend(copy_run_directory(copy, &declarations)?);
+    }
     let impossible = catalog.resources.iter().filter(|it| !settled.contains(&it.id.to_string()));
     let impossible =
-        impossible.filter_map(|it| Some((it.id.to_string(), obstacle(copy, it)?))).collect();
+        impossible.filter_map(|it| Some((it.id.to_string(), obstacle(it, &lacking)?))).collect();
     let values = keys(catalog, Domain::Parameter).into_iter().filter_map(|name| {
         let path = ParameterName::parse(&name).ok()?.path().display().to_string();
         Path::new(&path).exists().then(|| (name, std::fs::read_to_string(&path).ok(), path))
@@ -67,12 +93,8 @@ pub(super) fn prepare(
         (settings.settled, settings.impossible) = (settled, impossible);
         settings.parameters = values.iter().map(|(name, ..)| name.clone()).collect();
     })?;
-    let declarations =
-        Vec::from_iter(catalog.resources.iter().map(|it| serde_json::json!(it.state).to_string()));
-    empty_large_logs(copy, &declarations)?;
     let mut named = BTreeSet::new();
     if copy.is_of_node {
-        copy_run_directory(copy, &declarations)?;
         named.extend(keys(catalog, Domain::Unit).into_iter().filter(|it| is_active(copy, it)));
         named.extend(services_in_commands(&declarations));
     }
@@ -102,86 +124,109 @@ pub(super) fn prepare(
     Ok(notes)
 }
 
+/// Returns the names and paths that occur in the declaration of a resource.
+fn words(resource: &Resource) -> Words {
+    let text =
+        serde_json::json!(resource.state).to_string().replace("\\n", " ").replace("\\t", " ");
+    text.split(|c: char| !c.is_alphanumeric() && !"/-_.@+".contains(c)).map(str::to_owned).collect()
+}
+
 /// Returns the paths that start with `prefix` and occur in a declaration.
-fn named_paths(declarations: &[String], prefix: &str) -> BTreeSet<String> {
-    let is_separator = |c: char| !c.is_alphanumeric() && !"/-_.@+".contains(c);
-    let words = declarations.iter().flat_map(|it| it.split(is_separator));
-    words.filter(|it| it.starts_with(prefix)).map(str::to_owned).collect()
+fn named_paths(declarations: &[Words], prefix: &str) -> Words {
+    declarations.iter().flatten().filter(|it| it.starts_with(prefix)).cloned().collect()
 }
 
 /// Empties the large logs that no resource names. A program that adds a line would copy all of one into memory.
-fn empty_large_logs(copy: &NodeCopy, declarations: &[String]) -> Result<(), CliError> {
+fn empty_large_logs(copy: &NodeCopy, declarations: &[Words]) -> Result<(), CliError> {
     let script = r#"find /var/log -type f -size +8192k "$@" -exec sh -c 'for log; do true > "$log"; done' - {} +"#;
     let named = named_paths(declarations, "/var/log/");
     copy.script(script, &Vec::from_iter(named.iter().flat_map(|it| ["!", "-path", it])), "")
         .map(drop)
 }
 
-/// Copies the objects in `/run` that resources name, with their parents.
-fn copy_run_directory(copy: &NodeCopy, declarations: &[String]) -> Result<(), CliError> {
+/// Copies the objects in `/run` that resources name, with their parents. Returns what it has left out of them.
+fn copy_run_directory(copy: &NodeCopy, declarations: &[Words]) -> Result<Vec<Lack>, CliError> {
     let old_names =
         named_paths(declarations, "/var/run/").into_iter().map(|it| it.replacen("/var", "", 1));
     let named = Vec::from_iter(named_paths(declarations, "/run/").into_iter().chain(old_names));
     let paths =
         named.iter().filter(|it| !it.contains("/..")).flat_map(|it| Path::new(it).ancestors());
-    // A user may own a directory on the way, and swap it with a link at any time.
-    let mut directories = BTreeSet::from([Path::new("/run")]);
+    let (mut directories, mut lacking) = (BTreeSet::from([Path::new("/run")]), Vec::new());
     for path in BTreeSet::from_iter(paths) {
         if !path.parent().is_some_and(|parent| directories.contains(parent)) {
             continue;
         }
+        // A user may own a directory on the way, and swap it with a link at any time.
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let object =
             rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
         let Ok(object) = object.map(File::from) else { continue };
-        let Ok(metadata) = object.metadata() else { continue };
-        let (mut content, kind) = (Vec::new(), FileType::from_raw_mode(metadata.mode()));
-        let create = match kind {
-            FileType::Directory => r#"mkdir -p "$1""#,
-            FileType::Fifo => r#"mkfifo "$1""#,
-            FileType::Symlink => {
-                content.extend(
-                    rustix::fs::readlinkat(&object, "", []).unwrap_or_default().into_bytes(),
-                );
-                r#"ln -s -- "$(cat)" "$1""#
+        let is_copied = match creation(&object) {
+            Ok((script, input)) => {
+                let command = ["/bin/sh", "-c", &script, "sh", &path.to_string_lossy()];
+                copy.run(&command, Cursor::new(input), COMMAND_TIMEOUT, |_| {})?.status.success()
             }
-            FileType::RegularFile => {
-                let file = File::options()
-                    .read(true)
-                    .custom_flags(OFlags::NONBLOCK.bits().cast_signed())
-                    .open(format!("/proc/self/fd/{}", object.as_raw_fd()));
-                let _ = file.and_then(|it| it.take(MAX_RUN_FILE_BYTES).read_to_end(&mut content));
-                r#"cat > "$1""#
-            }
-            _ => continue,
+            Err(_) => false,
         };
-        let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
-        let script = format!(
-            r#"[ ! -L "$1" ] && {create} && chown -h {owner}:{group} "$1" && [ ! -L "$1" ] && chmod {mode:o} "$1""#
-        );
-        let command = ["/bin/sh", "-c", &script, "sh", &path.to_string_lossy()];
-        let end = copy.run(&command, Cursor::new(content), COMMAND_TIMEOUT, |_| {})?;
-        if kind == FileType::Directory && end.status.success() {
+        if !is_copied {
+            lacking.push(Lack::Tree(path.to_owned()));
+        } else if object.metadata().is_ok_and(|it| it.is_dir()) {
             directories.insert(path);
+            let entry = std::fs::read_dir(path_of(&object)).into_iter().flatten().next();
+            lacking.extend(entry.map(|_| Lack::Entries(path.to_owned())));
         }
     }
-    Ok(())
+    Ok(lacking)
+}
+
+/// Returns a script that creates the like of `object` at the path `$1`, and its input.
+///
+/// # Errors
+/// For a socket, a device, and a file that is large or that its owner holds back with a lease.
+fn creation(object: &File) -> io::Result<(String, Vec<u8>)> {
+    let (metadata, mut content) = (object.metadata()?, Vec::new());
+    let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
+    let create = match FileType::from_raw_mode(metadata.mode()) {
+        FileType::Directory => r#"mkdir -p "$1""#,
+        FileType::Fifo => r#"{ [ -p "$1" ] || mkfifo "$1"; }"#,
+        FileType::Symlink => {
+            let script =
+                format!(r#"rm -f "$1" && ln -s -- "$(cat)" "$1" && chown -h {owner}:{group} "$1""#);
+            return Ok((script, rustix::fs::readlinkat(object, "", [])?.into_bytes()));
+        }
+        FileType::RegularFile if metadata.len() <= MAX_RUN_FILE_BYTES => {
+            let mut options = File::options();
+            options.read(true).custom_flags(OFlags::NONBLOCK.bits().cast_signed());
+            options.open(path_of(object))?.take(MAX_RUN_FILE_BYTES).read_to_end(&mut content)?;
+            r#"cat > "$1""#
+        }
+        _ => return Err(io::ErrorKind::Unsupported.into()),
+    };
+    Ok((
+        format!(
+            r#"[ ! -L "$1" ] && {create} && chown {owner}:{group} "$1" && chmod {mode:o} "$1""#
+        ),
+        content,
+    ))
+}
+
+fn path_of(object: &File) -> String {
+    format!("/proc/self/fd/{}", object.as_raw_fd())
 }
 
 /// Returns the running services that a command names, as in `systemctl try-restart nginx`.
-fn services_in_commands(declarations: &[String]) -> Vec<String> {
-    let is_separator = |c: char| !c.is_alphanumeric() && !"-_.@".contains(c);
-    let words = declarations.iter().map(|it| it.replace("\\n", " "));
-    let words = words.map(|it| BTreeSet::from_iter(it.split(is_separator).map(str::to_owned)));
-    let controls = ["invoke-rc.d", "service", "systemctl"];
-    let words = BTreeSet::from_iter(
-        words.filter(|it| controls.iter().any(|word| it.contains(*word))).flatten(),
-    );
+fn services_in_commands(declarations: &[Words]) -> Vec<String> {
+    let is_control = |word: &String| {
+        ["invoke-rc.d", "service", "systemctl"].iter().any(|it| Path::new(word).ends_with(it))
+    };
+    let commands = declarations.iter().filter(|words| words.iter().any(is_control));
+    let words = BTreeSet::from_iter(commands.flatten().map(String::as_str));
     if words.is_empty() {
         return Vec::new();
     }
-    let is_named =
-        |unit: &String| words.contains(unit) || words.contains(unit.trim_end_matches(".service"));
+    let is_named = |unit: &String| {
+        words.contains(unit.as_str()) || words.contains(unit.trim_end_matches(".service"))
+    };
     running_services().into_iter().flatten().filter(is_named).collect()
 }
 
@@ -252,7 +297,7 @@ fn settled_mounts(request: &NodeRequest, catalog: &Catalog) -> Result<BTreeSet<S
 }
 
 /// Returns why a resource cannot run in the copy.
-fn obstacle(copy: &NodeCopy, resource: &Resource) -> Option<String> {
+fn obstacle(resource: &Resource, lacking: &[Lack]) -> Option<String> {
     let is_virtual = match &resource.state {
         CatalogState::Compiled { desired, .. } => {
             ["\"tmpfs\"", "bind\""].iter().any(|it| desired.text().contains(it))
@@ -266,10 +311,7 @@ fn obstacle(copy: &NodeCopy, resource: &Resource) -> Option<String> {
     }
     let mut paths =
         resource.claims.iter().filter(|it| it.domain == PATH).map(|it| it.key.display());
-    let mount = paths.find_map(|path| {
-        copy.machine.left_out().iter().find(|it| Path::new(&path).starts_with(&it.point))
-    });
-    mount.map(|mount| format!("the copy lacks `{}`", mount.point))
+    paths.find_map(|key| lacking.iter().find_map(|lack| lack.obstacle(Path::new(&key))))
 }
 
 /// Names the services that run on the node only, since the copy cannot show how a change affects them.

@@ -14,13 +14,10 @@ mod ports;
 mod relay;
 mod repositories;
 pub(in crate::cli) mod role_test;
+mod secrecy;
 mod survey;
 mod written;
 
-use std::collections::BTreeSet;
-use std::path::Path;
-
-use host_functions::KnownSecrets;
 use runtime_bundle::Bundle;
 use runtime_model::rehearsal::{Finding, FindingKind};
 use runtime_model::report::{Note, Outcome, Report, RunMode, Severity};
@@ -28,6 +25,7 @@ use runtime_node::NodeRequest;
 use runtime_report::ReportStyle;
 
 use self::copy::{CopyRequest, NodeCopy};
+use self::secrecy::Secrecy;
 use self::survey::Survey;
 use super::apply;
 use super::progress::RunProgress;
@@ -51,7 +49,7 @@ pub(super) fn run(
             let image = Some(image::directory(image, environment)?);
             let copy = NodeCopy::start(&CopyRequest {
                 image,
-                ..CopyRequest::of(&request, &args.options, environment)?
+                ..CopyRequest::of(&request, &args.options.machine, environment)?
             })?;
             if is_manifest(&args.run.subject) {
                 request.manifest = Some(copy.manifest_compiler(&args.run, environment, output)?);
@@ -92,7 +90,7 @@ fn copy_node(
     options: &RehearsalOptions,
     environment: &Environment,
 ) -> Result<(NodeCopy, Bundle), CliError> {
-    let copy_request = CopyRequest::of(request, options, environment)?;
+    let copy_request = CopyRequest::of(request, &options.machine, environment)?;
     let bundle = request.open_bundle()?;
     // This also fails while another run changes the node.
     request.check_policy()?;
@@ -108,8 +106,10 @@ fn rehearse(
     output: &CommandOutput,
 ) -> Result<Report, CliError> {
     let catalog = bundle.catalog().map_err(runtime_node::NodeError::from)?;
-    let mut notes = imitate::prepare(copy, bundle, &catalog, Some(request), &options.start)?;
-    let before = Survey::of(copy)?;
+    let secrecy = Secrecy::of(bundle, &catalog, &request.secrets_dir, options.reveal);
+    repositories::open(copy, bundle, &catalog, &request.selection)?;
+    let mut notes = imitate::prepare(copy, &catalog, Some(request), &options.machine.start)?;
+    let (before, denied_before) = (Survey::of(copy)?, copy.machine.denied_module_requests());
     let mut arguments = run_arguments(request);
     let progress = |name| RunProgress::new(output, name).without_records();
     let mut report = copy.converge("apply", &arguments, bundle, &progress("rehearse"))?;
@@ -120,40 +120,38 @@ fn rehearse(
         arguments.extend(set_flags([("--full", !request.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
-    findings.extend(Survey::of(copy)?.changes_since(&before, copy, &catalog, options.files));
-    notes.extend(copy.relay.note());
+    findings.extend(Survey::of(copy)?.changes_since(
+        &before,
+        copy,
+        &catalog,
+        &secrecy,
+        options.files,
+    ));
+    notes.extend(copy.relay.note(&secrecy).into_iter().chain(secrecy.note()));
+    if findings.iter().any(|it| it.kind.is_problem())
+        || report.resources.iter().any(|it| !it.outcome.meets_requirement())
+    {
+        notes.extend(note_on_kernel_modules(copy, denied_before));
+    }
     if report.needs_reboot {
         notes.push(note(Severity::Info, "the reboot is not rehearsed".to_owned(), None));
     }
     if copy.is_of_node && report.summary().failed + report.summary().changed > 0 {
         notes.extend(imitate::note_on_stopped_units(copy));
     }
-    // The copy has chosen the names of its users, files and servers.
-    let secrets = secrets_of(bundle, &request.secrets_dir);
     let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
-    texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrets.mask(it));
+    texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrecy.secrets.mask(it));
     report.rehearsal = Some(findings);
     report.notes.splice(..0, notes);
     Ok(report)
 }
 
-/// Returns the sensitive values of the node and of a bundle, and each word of the latter that the catalog lacks.
-/// A bundle holds a sensitive variable only inside the texts that use it.
-fn secrets_of(bundle: &Bundle, secrets_dir: &Path) -> KnownSecrets {
-    fn words(text: &str) -> impl Iterator<Item = &str> {
-        let is_delimiter = |c: char| c.is_whitespace() || "\"'=:/\\();`".contains(c);
-        text.split(is_delimiter).chain(text.split(|c: char| !c.is_alphanumeric()))
-    }
-    let catalog = String::from_utf8(bundle.catalog_bytes().unwrap_or_default()).unwrap_or_default();
-    let (public, secrets) = (BTreeSet::from_iter(words(&catalog)), KnownSecrets::default());
-    let of_node = runtime_node::secrets::texts_to_mask(secrets_dir);
-    let texts = Vec::from_iter(bundle.secrets().values().flat_map(|it| it.texts()));
-    let parts = texts.iter().flat_map(|text| words(text)).filter(|it| !public.contains(it));
-    let whole = texts.iter().chain(&of_node).map(|it| it.as_str());
-    // Names of hosts and of units have their own spelling.
-    let spellings = |it: &str| [it.to_owned(), it.to_lowercase(), it.replace('-', "\\x2d")];
-    secrets.add(parts.chain(whole).flat_map(spellings).map(Into::into));
-    secrets
+/// Says that the kernel has denied modules since it had denied `before`. A failure may come from that.
+fn note_on_kernel_modules(copy: &NodeCopy, before: u64) -> Option<Note> {
+    let message = "the copy has asked for a kernel module that is not loaded";
+    let hint = Some("if a resource needs it, pass `--load-modules`: the module then stays loaded");
+    (copy.machine.denied_module_requests() > before)
+        .then(|| note(Severity::Warning, message.to_owned(), hint))
 }
 
 /// Returns the options of `request` that the applies in the copy share.

@@ -23,7 +23,7 @@ use serde_json::Value as Json;
 use super::super::progress::RunProgress;
 use super::copy::{CopyRequest, NodeCopy, report_of};
 use super::written::{self, WrittenFiles};
-use super::{image, imitate, unsettled};
+use super::{image, imitate, repositories, unsettled};
 use crate::cli::args::{ModuleTryArgs, RunArgs};
 use crate::cli::commands::module::trial::{TrialInput, TrialReport, TrialRule, Verdict};
 use crate::cli::context::{self, Environment};
@@ -51,6 +51,20 @@ export LINKS='for link; do case $(readlink "$link") in *"$0"*) echo "$link";; es
 } | xargs -0 sh -c 'find "$@" -xdev -path /run/machine -prune -o -name "*$0*" -print \
     -o -type f -exec grep -lsF -e "$0" {} + -o -type l -exec sh -c "$LINKS" "$0" {} +' "$1""#;
 
+/// A compiled manifest.
+struct Declarations {
+    bundle: Bundle,
+    catalog: Catalog,
+}
+
+/// The manifests that delete the objects of the last step.
+struct Deletions {
+    /// It declares nothing.
+    removal: Declarations,
+    /// It declares the objects absent. Not every type accepts that.
+    absence: Result<Declarations, CliError>,
+}
+
 struct Trial<'a> {
     file: TryFile,
     description: Description,
@@ -59,9 +73,8 @@ struct Trial<'a> {
     output: &'a CommandOutput,
     /// The value of `var.secret`.
     secret: String,
-    /// The bundle of each step, then one that declares nothing, and one that declares the objects absent if the
-    /// type accepts that.
-    bundles: Vec<(Bundle, Catalog)>,
+    /// What each step declares.
+    steps: Vec<Declarations>,
     /// Numbers of the module's requests that a call has needed.
     used_requests: RefCell<BTreeSet<u64>>,
     /// Places where the secret was seen.
@@ -97,17 +110,18 @@ pub(in crate::cli) fn run(
         },
         output,
         secret: format!("marked{}", runtime_controller::remote::random_run_id()),
-        bundles: Vec::new(),
+        steps: Vec::new(),
         used_requests: RefCell::default(),
         leaks: RefCell::default(),
     };
     let copy = NodeCopy::start(&trial.request)?;
-    trial.bundles = trial.compile(input, copy.facts()?, environment)?;
+    let deletions;
+    (trial.steps, deletions) = trial.compile(input, copy.facts()?, environment)?;
     trial.prepare(&copy)?;
     let mut report = TrialReport::with_row(trial.row.clone());
     let is_complete = trial.try_steps(&copy, &mut report)?;
     if is_complete {
-        report.add("", TrialRule::Deletes, trial.try_deletion(&copy)?);
+        report.add("", TrialRule::Deletes, trial.try_deletion(&copy, &deletions)?);
         let requests = (0..).zip(&trial.description.capabilities);
         let unused = requests.filter(|(number, _)| !trial.used_requests.borrow().contains(number));
         report.unused =
@@ -190,7 +204,7 @@ impl Trial<'_> {
         input: &TrialInput,
         facts: Json,
         environment: &Environment,
-    ) -> Result<Vec<(Bundle, Catalog)>, CliError> {
+    ) -> Result<(Vec<Declarations>, Deletions), CliError> {
         let component =
             memfd_create("module", MemfdFlags::CLOEXEC).map(File::from).map_err(Into::into);
         let component = component
@@ -217,22 +231,21 @@ impl Trial<'_> {
             )?;
             Ok(file
                 .open()
-                .and_then(|bundle| bundle.catalog().map(|catalog| (bundle, catalog)))
+                .and_then(|bundle| bundle.catalog().map(|catalog| Declarations { bundle, catalog }))
                 .map_err(NodeError::from)?)
         };
-        let manifests = self.file.steps.iter().map(|step| step.manifest.as_str());
-        let mut bundles: Vec<_> =
-            manifests.chain([TRY_PREAMBLE]).map(compile).collect::<Result<_, CliError>>()?;
+        let steps = self.file.steps.iter().map(|step| compile(&step.manifest));
+        let steps = steps.collect::<Result<_, CliError>>()?;
         let last = self.file.steps.last().expect("the file has a step");
-        bundles.extend(compile(
-            &last.manifest_with_ensure(self.description.type_name.as_str(), "absent"),
-        ));
-        Ok(bundles)
+        let absence =
+            compile(&last.manifest_with_ensure(self.description.type_name.as_str(), "absent"));
+        Ok((steps, Deletions { removal: compile(TRY_PREAMBLE)?, absence }))
     }
 
     fn prepare(&self, copy: &NodeCopy) -> Result<(), CliError> {
-        let (bundle, catalog) = &self.bundles[0];
-        imitate::prepare(copy, bundle, catalog, None, &self.request.options.start)?;
+        let Declarations { bundle, catalog } = &self.steps[0];
+        repositories::open(copy, bundle, catalog, &Default::default())?;
+        imitate::prepare(copy, catalog, None, &self.request.options.start)?;
         copy.configure(|settings| settings.logs_requests = true)?;
         copy.write(POLICY_PATH, &self.row)?;
         let hint = Some("`setup` prepares each machine, so mend it in `try.hcl`".to_owned());
@@ -241,14 +254,13 @@ impl Trial<'_> {
             .map_or(Ok(()), |message| Err(CliError::InCopy { exit: Exit::Failed, message, hint }))
     }
 
-    /// Runs `plan` or `apply` for the step with this index. `None` if the run was killed.
+    /// Runs `plan` or `apply`. `None` if the run was killed.
     fn try_run(
         &self,
         copy: &NodeCopy,
         command: &str,
-        index: usize,
+        Declarations { bundle, catalog }: &Declarations,
     ) -> Result<Option<RunResult>, CliError> {
-        let (bundle, catalog) = &self.bundles[index];
         let arguments =
             [format!("--policy={POLICY_PATH}"), "--allow-removals".to_owned(), "--full".to_owned()];
         let progress = RunProgress::new(self.output, command).without_records();
@@ -271,13 +283,18 @@ impl Trial<'_> {
             .then(|| report_of(records, &end, bundle).map_err(|error| error.to_string())))
     }
 
-    fn run(&self, copy: &NodeCopy, command: &str, index: usize) -> Result<RunResult, CliError> {
-        Ok(self.try_run(copy, command, index)?.expect("no kill is due"))
+    fn run(
+        &self,
+        copy: &NodeCopy,
+        command: &str,
+        declarations: &Declarations,
+    ) -> Result<RunResult, CliError> {
+        Ok(self.try_run(copy, command, declarations)?.expect("no kill is due"))
     }
 
     /// Applies a step. Returns why that has failed, or why the commands of `check` disagree.
     fn converge(&self, copy: &NodeCopy, index: usize) -> Result<RunResult, CliError> {
-        let run = self.run(copy, "apply", index)?;
+        let run = self.run(copy, "apply", &self.steps[index])?;
         Ok(match fault(&run) {
             Some(fault) => Err(fault),
             None => copy
@@ -306,8 +323,8 @@ impl Trial<'_> {
                 format!("`{}`: the plan says {planned}, and the apply {done}", it.id)
             });
             passes(TrialRule::PlanWasTrue, verdict(untruth.or(plan.err())));
-            let files = claimed_files(copy, &self.bundles[index].1);
-            let second = self.run(copy, "apply", index)?;
+            let files = claimed_files(copy, &self.steps[index].catalog);
+            let second = self.run(copy, "apply", &self.steps[index])?;
             let change = second
                 .iter()
                 .flat_map(unsettled)
@@ -331,8 +348,11 @@ impl Trial<'_> {
         copy: &NodeCopy,
         index: usize,
     ) -> Result<(RunResult, Option<String>), CliError> {
-        let before = claimed_files(copy, &self.bundles[index].1);
-        let (first, second) = (self.run(copy, "plan", index)?, self.run(copy, "plan", index)?);
+        let before = claimed_files(copy, &self.steps[index].catalog);
+        let (first, second) = (
+            self.run(copy, "plan", &self.steps[index])?,
+            self.run(copy, "plan", &self.steps[index])?,
+        );
         let (Ok(plan), Ok(again)) = (&first, &second) else { return Ok((first, None)) };
         let is_change = |it: &&ResourceReport| {
             runtime_report::failure_text(it).contains("phase does not allow")
@@ -342,7 +362,7 @@ impl Trial<'_> {
             .iter()
             .find(is_change)
             .map(|it| format!("`{}`: {}", it.id, runtime_report::failure_text(it)));
-        let after = claimed_files(copy, &self.bundles[index].1);
+        let after = claimed_files(copy, &self.steps[index].catalog);
         let written = written::since(&before, &after)
             .next()
             .map(|(path, _)| format!("the plan has written `{}`", path.display()));
@@ -389,14 +409,15 @@ impl Trial<'_> {
         for count in 1..=MAX_KILLS {
             let copy = NodeCopy::start(&self.request)?;
             self.prepare(&copy)?;
-            (0..index).try_for_each(|earlier| self.run(&copy, "apply", earlier).map(drop))?;
+            (0..index)
+                .try_for_each(|earlier| self.run(&copy, "apply", &self.steps[earlier]).map(drop))?;
             copy.configure(|settings| settings.kill_after_changes = Some(count))?;
-            if self.try_run(&copy, "apply", index)?.is_some() {
+            if self.try_run(&copy, "apply", &self.steps[index])?.is_some() {
                 return Ok(Verdict::Passed);
             }
             copy.configure(|settings| settings.kill_after_changes = None)?;
             let fault = self.converge(&copy, index)?.err();
-            let found = claimed_files(&copy, &self.bundles[index].1);
+            let found = claimed_files(&copy, &self.steps[index].catalog);
             let lost = expected
                 .iter()
                 .find(|(path, file)| found.get(*path).is_none_or(|it| it.mode != file.mode));
@@ -413,32 +434,34 @@ impl Trial<'_> {
         Ok(Verdict::NotTried(format!("only the first {MAX_KILLS} changes were tried")))
     }
 
-    fn try_deletion(&self, copy: &NodeCopy) -> Result<Verdict, CliError> {
-        let last = self.file.steps.len() - 1;
-        let mut catalog = self.bundles[last].1.clone();
+    fn try_deletion(&self, copy: &NodeCopy, deletions: &Deletions) -> Result<Verdict, CliError> {
+        let mut catalog = self.steps.last().expect("the file has a step").catalog.clone();
         catalog.resources.retain(|it| it.id.type_name == self.description.type_name);
-        let mut kept = BTreeSet::from_iter(catalog.resources.iter().map(|it| &it.id));
-        if kept.is_empty() {
+        if catalog.resources.is_empty() {
             return Ok(Verdict::NotTried("the last step has no object of the type".to_owned()));
         }
-        // A removal keeps some objects, such as those with a secret. `ensure = "absent"` deletes those.
-        for index in last + 1..self.bundles.len() {
-            let run = self.run(copy, "apply", index)?;
-            if let Some(fault) = fault(&run) {
+        let removal = self.run(copy, "apply", &deletions.removal)?;
+        if let Some(fault) = fault(&removal) {
+            return Ok(Verdict::Failed(fault));
+        }
+        let deleted =
+            removal.iter().flat_map(|it| &it.resources).filter(|it| it.action == Action::Delete);
+        let deleted = BTreeSet::from_iter(deleted.map(|it| &it.id));
+        // A removal keeps some objects, such as those with a secret.
+        if let Some(remaining) = catalog.resources.iter().find(|it| !deleted.contains(&it.id)) {
+            let absence = match &deletions.absence {
+                Ok(absence) => absence,
+                Err(error) => {
+                    return Ok(Verdict::NotTried(format!(
+                        "a removal keeps `{}`, and `ensure = \"absent\"` is refused: {}",
+                        remaining.id,
+                        error.to_string().lines().next().unwrap_or_default()
+                    )));
+                }
+            };
+            if let Some(fault) = fault(&self.run(copy, "apply", absence)?) {
                 return Ok(Verdict::Failed(fault));
             }
-            let is_gone = |it: &&ResourceReport| it.action == Action::Delete || index > last + 1;
-            for resource in run.iter().flat_map(|it| &it.resources).filter(is_gone) {
-                kept.remove(&resource.id);
-            }
-            if kept.is_empty() {
-                break;
-            }
-        }
-        if let Some(id) = kept.first() {
-            let reason =
-                format!("a removal keeps `{id}`, and it cannot have `ensure = \"absent\"`");
-            return Ok(Verdict::NotTried(reason));
         }
         let is_new =
             |path: &&PathBuf| !copy.origin.join(path.strip_prefix("/").unwrap_or(path)).exists();
@@ -461,7 +484,7 @@ impl Trial<'_> {
             path.starts_with(&undo_logs)
                 || self.file.secret_paths.iter().any(|it| path.starts_with(it))
                 || is_claimed(catalog, path)
-                || self.bundles.iter().any(|(_, other)| is_claimed(other, path))
+                || self.steps.iter().any(|step| is_claimed(&step.catalog, path))
         };
         let files = written::list(&copy.machine);
         let existing = files.iter().filter(|(_, file)| !file.is_deleted);

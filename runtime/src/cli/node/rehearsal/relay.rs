@@ -13,6 +13,7 @@ use url::{Origin, Position, Url};
 
 use super::imitate::list;
 use super::note;
+use super::secrecy::Secrecy;
 
 const MAX_CONNECTIONS: usize = 64;
 const MAX_HEAD_BYTES: u64 = 16 << 10;
@@ -180,12 +181,14 @@ impl Relay {
     }
 
     /// Returns a note on what the copy has reached, or has tried in vain.
-    pub(super) fn note(&self) -> Option<Note> {
-        let refused = list(self.routes().refused.iter().map(|it| format!("`{it}`")));
+    pub(super) fn note(&self, secrecy: &Secrecy) -> Option<Note> {
         if self.is_open {
             let message = "with `--network`, what the copy has asked of other servers is real";
             return Some(note(Severity::Warning, message.to_owned(), None));
         }
+        let routes = self.routes();
+        let refused = BTreeSet::from_iter(routes.refused.iter().map(|it| secrecy.new_name(it)));
+        let refused = list(refused.iter().map(|it| format!("`{it}`")));
         let hint = Some("`--network` lets it download from any server");
         (!refused.is_empty())
             .then(|| note(Severity::Warning, format!("the copy could not reach {refused}"), hint))

@@ -7,6 +7,7 @@ use std::path::Path;
 use host_access::PATH;
 use runtime_bundle::Bundle;
 use runtime_model::catalog::{Catalog, CatalogState, Resource};
+use runtime_model::selection::Selection;
 use rustix::fs::{Mode, OFlags, ResolveFlags};
 use url::Url;
 
@@ -36,7 +37,13 @@ const APT_PROXY_FILE: &str = "/etc/apt/apt.conf.d/zz-runtime-rehearsal";
 /// Bytes that are read of each file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-pub(super) fn open(copy: &NodeCopy, bundle: &Bundle, catalog: &Catalog) -> Result<(), CliError> {
+pub(super) fn open(
+    copy: &NodeCopy,
+    bundle: &Bundle,
+    catalog: &Catalog,
+    selection: &Selection,
+) -> Result<(), CliError> {
+    let left_out = selection.left_out(catalog);
     let of_root = |root| SOURCES.iter().flat_map(move |path| texts(root, path));
     let of_node = of_root(Path::new("/")).flat_map(|text| {
         let named_by = |part| if is_disabled(part) { NamedBy::Manifest } else { NamedBy::Node };
@@ -47,7 +54,7 @@ pub(super) fn open(copy: &NodeCopy, bundle: &Bundle, catalog: &Catalog) -> Resul
     let of_manifest = catalog
         .resources
         .iter()
-        .filter(|it| is_source(it))
+        .filter(|it| is_source(it) && !left_out.contains_key(&it.id))
         .flat_map(|it| declared_texts(it, bundle));
     let sources = of_node.chain(of_manifest.map(|text| (NamedBy::Manifest, text))).chain(of_image);
     let repositories = sources

@@ -3,19 +3,21 @@
 use std::io;
 use std::path::Path;
 
-use host_functions::KnownSecrets;
 use runtime_bundle::Bundle;
 use runtime_controller::manifest_tests::{CommandCheck, MachineTest, TestRun};
 use runtime_controller::{TestFile, TestResult};
+use runtime_model::catalog::Catalog;
 use runtime_model::expression::SourceSpan;
-use runtime_model::report::Outcome;
+use runtime_model::report::{Note, Outcome};
+use runtime_model::selection::Selection;
 use runtime_node::NodeError;
 
 use super::super::progress::RunProgress;
 use super::copy::{COMMAND_TIMEOUT, CopyRequest, NodeCopy};
+use super::secrecy::Secrecy;
 use super::survey::Survey;
-use super::{image, imitate, secrets_of, unsettled};
-use crate::cli::args::RehearsalOptions;
+use super::{image, imitate, note_on_kernel_modules, repositories, unsettled};
+use crate::cli::args::{MachineOptions, TestArgs};
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::CommandOutput;
@@ -23,24 +25,37 @@ use crate::cli::output::CommandOutput;
 pub(in crate::cli) fn run(
     (file, run, test): (&TestFile, &TestRun, &MachineTest),
     image: &Path,
+    args: &TestArgs,
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<TestResult, CliError> {
-    let options = RehearsalOptions { network: test.has_network, ..RehearsalOptions::default() };
+    let options = MachineOptions {
+        network: test.has_network,
+        load_modules: args.load_modules,
+        ..MachineOptions::default()
+    };
     let image = Some(image::directory(image, environment)?);
     let copy =
         NodeCopy::start(&CopyRequest { image, ..CopyRequest::plain(&options, environment)? })?;
     let (mut result, bundle) = file.run(run, Some(&copy.facts()?))?;
     if let Some(bundle) = bundle.filter(|_| result.failures.is_empty()) {
         let bundle = Bundle::from_file(bundle).map_err(NodeError::from)?;
-        let secrets = secrets_of(&bundle, Path::new(""));
-        result.failures = match converge(&copy, &bundle, test, output) {
-            Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks, &secrets)?,
+        let catalog = bundle.catalog().map_err(NodeError::from)?;
+        let secrecy = Secrecy::of(&bundle, &catalog, Path::new(""), args.reveal);
+        let denied_before = copy.machine.denied_module_requests();
+        result.failures = match converge(&copy, (&bundle, &catalog), test, &secrecy, output) {
+            Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks, &secrecy)?,
             Ok(failures) => failures.into_iter().map(|it| (run.span.clone(), it)).collect(),
             Err(error @ CliError::InCopy { .. }) => vec![(run.span.clone(), error.to_string())],
             Err(error) => return Err(error),
         };
-        result.failures.iter_mut().for_each(|(_, message)| secrets.mask(message));
+        if !result.failures.is_empty() {
+            let notes =
+                secrecy.note().into_iter().chain(note_on_kernel_modules(&copy, denied_before));
+            let text = |note: Note| format!("{}; {}", note.message, note.hint.unwrap_or_default());
+            result.failures.extend(notes.map(|note| (run.span.clone(), text(note))));
+        }
+        result.failures.iter_mut().for_each(|(_, message)| secrecy.secrets.mask(message));
     }
     Ok(result)
 }
@@ -48,12 +63,14 @@ pub(in crate::cli) fn run(
 /// Returns what is wrong. A resource that cannot run in the machine has not passed.
 fn converge(
     copy: &NodeCopy,
-    bundle: &Bundle,
+    (bundle, catalog): (&Bundle, &Catalog),
     test: &MachineTest,
+    secrecy: &Secrecy,
     output: &CommandOutput,
 ) -> Result<Vec<String>, CliError> {
-    let catalog = bundle.catalog().map_err(NodeError::from)?;
-    imitate::prepare(copy, bundle, &catalog, None, &[])?;
+    let selection = Selection { skip: test.skip.clone(), ..Selection::default() };
+    repositories::open(copy, bundle, catalog, &selection)?;
+    imitate::prepare(copy, catalog, None, &[])?;
     if let Some(failure) = copy.first_failure(&test.setup)? {
         return Ok(vec![format!("`setup`: {failure}")]);
     }
@@ -74,7 +91,7 @@ fn converge(
     }
     arguments.push("--full".to_owned());
     let mut findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress())?);
-    findings.extend(Survey::of(copy)?.changes_since(&before, copy, &catalog, false));
+    findings.extend(Survey::of(copy)?.changes_since(&before, copy, catalog, secrecy, false));
     let problems = findings.iter().filter(|it| it.kind.is_problem());
     Ok(problems.map(|it| format!("`{}` {}", it.subject, it.message)).collect())
 }
@@ -82,7 +99,7 @@ fn converge(
 fn check_all(
     copy: &NodeCopy,
     checks: &[CommandCheck],
-    secrets: &KnownSecrets,
+    secrecy: &Secrecy,
 ) -> Result<Vec<(SourceSpan, String)>, CliError> {
     let mut failures = Vec::new();
     for check in checks {
@@ -94,11 +111,10 @@ fn check_all(
                 vec![format!("expected exit code {}, found {}", check.exit_code, end.failure())]
             }
         };
-        // A message may cut a secret off, so that no mask would find it.
-        if !found.is_empty()
-            && [&end.stdout, &end.stderr].iter().any(|it| secrets.occur_in(it.as_bytes()))
-        {
-            found = vec!["the check fails, and its output has a sensitive value".to_owned()];
+        if !found.is_empty() && secrecy.withholds {
+            let message =
+                "the check fails. Its output may contain a sensitive value: `--reveal` shows it";
+            found = vec![message.to_owned()];
         }
         failures.extend(
             found.into_iter().map(|it| (check.span.clone(), format!("`{}`: {it}", check.name))),

@@ -10,6 +10,7 @@ use runtime_model::rehearsal::{Finding, FindingKind};
 
 use super::copy::NodeCopy;
 use super::ports::{self, Listener, SocketOwners};
+use super::secrecy::Secrecy;
 use super::written::{self, WrittenFiles};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
@@ -77,6 +78,11 @@ impl<'c> DeclaredObjects<'c> {
         self.0.contains(&(domain, name.to_owned()))
     }
 
+    fn has_unit(&self, unit: &str) -> bool {
+        let names = [unit, unit.trim_end_matches(".service"), &format!("{unit}.service")];
+        names.iter().any(|name| self.has(Domain::Unit.as_str(), name))
+    }
+
     fn has_path(&self, path: &Path) -> bool {
         self.has(PATH, &path.to_string_lossy())
             || path.ancestors().any(|above| self.has(PATH, &above.join("**").to_string_lossy()))
@@ -126,36 +132,46 @@ impl Survey {
         before: &Self,
         copy: &NodeCopy,
         catalog: &Catalog,
+        secrecy: &Secrecy,
         lists_all_files: bool,
     ) -> Vec<Finding> {
         let declared = DeclaredObjects::of(catalog);
+        let unit_name = |unit: &str| {
+            let is_known = declared.has_unit(unit) || before.running_units.contains(unit);
+            if is_known { unit } else { secrecy.new_name(unit) }.to_owned()
+        };
         let failed = self.failed_units.difference(&before.failed_units);
         let mut findings = BTreeSet::from_iter(
-            failed.map(|unit| finding(FindingKind::FailedUnit, unit, "has failed")),
+            failed.map(|unit| finding(FindingKind::FailedUnit, &unit_name(unit), "has failed")),
         );
         for key @ (kind, name) in before.accounts.keys().chain(self.accounts.keys()) {
             let is_declared =
                 declared.has(Domain::User.as_str(), name) || declared.has(kind.noun(), name);
-            let message = match (before.accounts.get(key), self.accounts.get(key)) {
+            let (name, message) = match (before.accounts.get(key), self.accounts.get(key)) {
                 (old, new) if is_declared || old == new => continue,
-                (None, _) => "is added",
-                (_, None) => "is removed",
-                _ => "is changed",
+                (None, _) => (secrecy.new_name(name), "is added"),
+                (_, None) => (name.as_str(), "is removed"),
+                _ => (name.as_str(), "is changed"),
             };
             findings.insert(finding(*kind, name, message));
         }
         let stopped = before.running_units.difference(&self.running_units).filter(|unit| {
-            let names = [unit, unit.trim_end_matches(".service")];
             !self.failed_units.contains(*unit)
                 && !unit.starts_with("systemd-")
-                && !names.iter().any(|name| declared.has(Domain::Unit.as_str(), name))
+                && !declared.has_unit(unit)
         });
         findings.extend(stopped.map(|unit| finding(FindingKind::Unit, unit, "is stopped")));
         if copy.is_of_node {
             findings.extend(self.busy_users(before).chain(self.full_file_systems(before, copy)));
         }
-        findings.extend(self.port_findings(before, copy));
-        findings.extend(self.file_findings(before, copy, &declared, lists_all_files));
+        findings.extend(self.port_findings(before, copy, secrecy, unit_name));
+        for change in self.file_findings(before, copy, &declared, lists_all_files) {
+            let subject = match change.kind {
+                FindingKind::Unit => unit_name(&change.subject),
+                _ => secrecy.path(&change.subject, &copy.origin),
+            };
+            findings.insert(Finding { subject, ..change });
+        }
         Vec::from_iter(findings)
     }
 
@@ -218,7 +234,13 @@ impl Survey {
         overflows.collect()
     }
 
-    fn port_findings(&self, before: &Self, copy: &NodeCopy) -> Vec<Finding> {
+    fn port_findings(
+        &self,
+        before: &Self,
+        copy: &NodeCopy,
+        secrecy: &Secrecy,
+        unit_name: impl Fn(&str) -> String,
+    ) -> Vec<Finding> {
         let is_old = |it: &Listener| before.listeners.iter().any(|old| old.has_place_of(it));
         let opened = Vec::from_iter(self.listeners.iter().filter(|it| !is_old(it)).cloned());
         let mut on_node = if copy.is_of_node { ports::listeners("self") } else { Vec::new() };
@@ -231,15 +253,15 @@ impl Survey {
         let opened = opened.iter().filter_map(|new| {
             let owner = owners.of(new);
             let mut rivals = on_node.iter().filter(|it| new.excludes(it)).map(|it| owners.of(it));
-            let (kind, message) = match rivals.find(|rival| *rival != owner && !is_removed(rival)) {
-                Some(rival) => (
-                    FindingKind::PortConflict,
-                    format!("is opened by `{owner}`, but `{rival}` has it on the node"),
-                ),
-                None if new.may_be_client => return None,
-                None => (FindingKind::Port, format!("is opened by `{owner}`")),
-            };
-            Some(finding(kind, &new.port, message))
+            let opened = || format!("is opened by `{}`", unit_name(owner));
+            match rivals.find(|rival| *rival != owner && !is_removed(rival)) {
+                Some(rival) => {
+                    let message = format!("{}, but `{rival}` has it on the node", opened());
+                    Some(finding(FindingKind::PortConflict, &new.port, message))
+                }
+                None if new.may_be_client => None,
+                None => Some(finding(FindingKind::Port, secrecy.new_name(&new.port), opened())),
+            }
         });
         let is_closed = |old: &&Listener| {
             !old.may_be_client && self.listeners.iter().all(|it| it.port != old.port)
@@ -275,8 +297,7 @@ impl Survey {
             let is_enabling = path.starts_with("/etc/runlevels")
                 || (path.starts_with("/etc/systemd/system")
                     && directory.extension().is_some_and(|it| it == "wants" || it == "requires"));
-            let units = [&*name, name.trim_end_matches(".service"), &format!("{name}.service")];
-            if is_enabling && !units.iter().any(|unit| declared.has(Domain::Unit.as_str(), unit)) {
+            if is_enabling && !declared.has_unit(&name) {
                 findings.push(finding(
                     FindingKind::Unit,
                     &name,
