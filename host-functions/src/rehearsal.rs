@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use host_access::{AccessRequest, AuthorizationContext, Permissions, authorize};
+use host_access::{AccessRequest, AuthorizationContext, CapabilityRequest, Permissions, authorize};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -77,9 +77,15 @@ pub(crate) fn log_used_requests(context: &AuthorizationContext<'_>, request: &Ac
     let all = &context.permissions.requested;
     for number in (0..all.len()).filter(|_| settings().is_some_and(|it| it.logs_requests)) {
         let mut others = Vec::clone(all);
-        others.remove(number);
+        // These only shape the row of the policy, so no call shows that they are needed.
+        let is_for_row = matches!(
+            others.remove(number),
+            CapabilityRequest::Secret(_) | CapabilityRequest::FileRight
+        );
         let permissions = &Permissions { requested: others.into(), ..context.permissions.clone() };
-        if authorize(&AuthorizationContext { permissions, ..*context }, request, None).is_err() {
+        if is_for_row
+            || authorize(&AuthorizationContext { permissions, ..*context }, request, None).is_err()
+        {
             tracing::debug!(module = permissions.module.name, number, "{REQUEST_USED}");
         }
     }

@@ -1,4 +1,4 @@
-//! What root in the copy cannot do, and what a rehearsal leaves.
+//! Attacks on the node from its copy, and kills of a rehearsal.
 
 use testkit::machine::System;
 

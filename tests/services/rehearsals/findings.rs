@@ -1,4 +1,4 @@
-//! What a rehearsal finds, and what it cannot try.
+//! The findings of rehearsals, and the resources that they cannot try.
 
 use super::{
     SNAPSHOT, compare_with_apply, in_copy, listener, node, rehearse, service, shell_command,
@@ -273,7 +273,7 @@ fn impossible_resources_are_not_rehearsed() {
 }
 
 #[test]
-fn new_names_are_withheld_in_a_run_with_a_secret() {
+fn run_with_a_secret_withholds_new_names() {
     let node = node().with_packages("curl");
     let script = "name=$(echo $KEY | rev); useradd $name; mkdir /etc/$name; touch /etc/$name/a /etc/apt/$name
         echo >> /etc/motd; systemd-run -qu $name --wait false; systemd-run -qu $name-port -p Type=forking \

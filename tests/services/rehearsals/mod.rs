@@ -1,4 +1,4 @@
-//! Rehearsals on a booted Debian: what they find, what they leave, and what their copy cannot do.
+//! Rehearsals on real machines: shared helpers, other init systems, hosts and images.
 
 mod barriers;
 mod findings;

@@ -3,7 +3,7 @@
 use testkit::guests;
 use testkit::machine::{Machine, MachineOutput, System};
 
-use crate::services::fixture::resource;
+use crate::services::fixture::{assert_contains, resource};
 use crate::services::hosts::Hosts;
 
 /// Returns a `try.hcl` in which the second object has this flaw. That of `plan-was-true` is in the first.
@@ -107,4 +107,21 @@ fn module_is_tried_on_a_host() {
     hosts.write("flawed/try.hcl", try_file("converges"));
     let (code, text) = hosts.typed("module try flawed --component flawed/flawed.wasm --on web1");
     assert!(code == Some(1) && text.contains("FAILED     converges"), "{text}");
+}
+
+#[test]
+fn declared_type_is_tried_on_a_server() {
+    let node = super::node().with_packages("postgresql");
+    node.machine.shell("pg_ctlcluster 15 main stop || true");
+    let declared_type = include_str!("../../../docs/examples/modules/postgres_schema.type.hcl");
+    node.machine.write("/root/schema/postgres_schema.type.hcl", declared_type);
+    let psql = |sql: &str| format!("[\"cd /; runuser -u postgres -- psql -c '{sql}'\"]");
+    let step = resource("postgres_schema", "a", "name = \"app\"; database = \"postgres\"");
+    let text = format!(
+        "setup = [\"pg_ctlcluster 15 main start\"]\nspoil = {}\ncheck = {}\nstep \"new\" {{\n{step}}}\n",
+        psql("drop schema app"),
+        psql("comment on schema app is null"),
+    );
+    node.machine.write("/root/schema/try.hcl", text);
+    assert_contains(&node.run(&["module", "try", "/root/schema"]).success(), "8 passed");
 }

@@ -13,7 +13,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(10);
 const MIN_GROWTH: u64 = 256;
 
 struct SharedTable {
-    /// What it holds, in the plural.
+    /// Name of its entries, in the plural.
     name: &'static str,
     /// Returns `None` if this process cannot see the table.
     entry_count: fn() -> Option<u64>,

@@ -136,11 +136,11 @@ Examples:
   runtime module try
   runtime module try nginx_vhost --on lab1")]
 pub struct ModuleTryArgs {
-    /// Directory of the crate, with `try.hcl` and `samples.hcl`
+    /// Directory of the crate or of one `NAME.type.hcl`, with `try.hcl` and `samples.hcl`
     #[arg(value_name = "DIR", default_value = ".")]
     pub directory: PathBuf,
-    /// Try this component instead of building the crate
-    #[arg(long, value_name = "FILE.wasm")]
+    /// Try this component or declared type instead of building the crate
+    #[arg(long, value_name = "FILE")]
     pub component: Option<PathBuf>,
     /// Boot this system instead of copies of the machine, as for `runtime rehearse`
     #[arg(long, value_name = "DIR|FILE|ADDRESS")]

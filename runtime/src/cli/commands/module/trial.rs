@@ -1,6 +1,6 @@
 //! `runtime module try`: builds and checks a module, and has a Linux machine take it through `try.hcl`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use host_access::terminal::{block, line, paragraph};
 use serde::{Deserialize, Serialize};
@@ -131,8 +131,8 @@ pub(in crate::cli) fn run(
     }
     let path = args.directory.join("try.hcl");
     let text = runtime_controller::read_text(&path)?;
-    let component = match &args.component {
-        Some(component) => component.clone(),
+    let component = match args.component.clone().or_else(|| declared_type(&args.directory)) {
+        Some(component) => component,
         None => build::into_target(&args.directory, environment)?,
     };
     let samples = args.directory.join("samples.hcl");
@@ -159,6 +159,15 @@ pub(in crate::cli) fn run(
         None => try_here(&input, args, environment, output)?,
     };
     Ok(report.answer())
+}
+
+/// Returns the file of a directory that has one declared type, and no crate.
+#[expect(clippy::disallowed_methods, reason = "lists the directory of the module")]
+fn declared_type(directory: &Path) -> Option<PathBuf> {
+    let paths = directory.read_dir().ok()?.flatten().map(|entry| entry.path());
+    let types = Vec::from_iter(paths.filter(|it| it.to_string_lossy().ends_with(".type.hcl")));
+    let [path] = types.try_into().ok()?;
+    (!directory.join("Cargo.toml").exists()).then_some(path)
 }
 
 #[cfg(target_os = "linux")]

@@ -73,7 +73,6 @@ struct Trial<'a> {
     output: &'a CommandOutput,
     /// The value of `var.secret`.
     secret: String,
-    /// What each step declares.
     steps: Vec<Declarations>,
     /// Numbers of the module's requests that a call has needed.
     used_requests: RefCell<BTreeSet<u64>>,
@@ -98,6 +97,9 @@ pub(in crate::cli) fn run(
         environment.cache(),
     )?;
     let description = described.into_type();
+    runtime_policy::Reach::of_requests(&description.capabilities).map_err(|problem| {
+        CliError::Refused(format!("no policy can grant all requests of the module: {problem}"))
+    })?;
     let image = args.image.as_ref().map(|it| image::directory(it, environment)).transpose()?;
     let mut trial = Trial {
         file,

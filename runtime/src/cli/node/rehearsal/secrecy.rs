@@ -1,4 +1,4 @@
-//! Keeps sensitive values out of what the copy tells.
+//! Keeps sensitive values out of the findings of a rehearsal.
 //!
 //! A program can put a part or another notation of a secret into the name of a file, user or server, where no mask
 //! finds it. So a run with a sensitive value shows only the names that the machine or the manifest had before.
@@ -16,7 +16,7 @@ use super::note;
 const WITHHELD: &str = "(withheld)";
 
 pub(super) struct Secrecy {
-    /// True if the copy's own words must not be shown.
+    /// True if new names and the output of checks must not be shown.
     pub(super) withholds: bool,
     has_withheld: Cell<bool>,
     /// Whole values. They are masked even in what is revealed, as in an apply.
