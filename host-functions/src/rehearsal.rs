@@ -77,7 +77,7 @@ pub(crate) fn log_used_requests(context: &AuthorizationContext<'_>, request: &Ac
     let all = &context.permissions.requested;
     for number in (0..all.len()).filter(|_| settings().is_some_and(|it| it.logs_requests)) {
         let mut others = Vec::clone(all);
-        // These only shape the row of the policy, so no call shows that they are needed.
+        // The host checks these against the policy only, so they always count as used.
         let is_for_row = matches!(
             others.remove(number),
             CapabilityRequest::Secret(_) | CapabilityRequest::FileRight

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use runtime_model::error_kind::ErrorKind;
+use runtime_model::rehearsal::FindingKind;
 use runtime_model::report::Report;
 
 /// Exit code of a command. docs/reference/exit-codes.md is rendered from this type.
@@ -132,6 +133,12 @@ impl Exit {
             + counts.not_reached
             + counts.kept
             + counts.not_rehearsed
+            + report
+                .rehearsal
+                .iter()
+                .flatten()
+                .filter(|it| it.kind == FindingKind::SharedFile)
+                .count()
             > 0
         {
             return Self::NotConverged;

@@ -13,7 +13,7 @@ const FAR_SERVER: &str = "ip netns add far; ip link add near type veth peer name
         for host in 1 2; do curl -fs --retry 9 --retry-connrefused 198.51.100.$host:8099/page; done";
 
 #[test]
-fn root_in_the_copy_reaches_nothing_of_the_node() {
+fn copy_cannot_reach_the_node() {
     let node = node();
     node.unit("old.service", &listener(7001));
     node.machine.shell(
@@ -212,7 +212,7 @@ fn real_kernel_stays_as_it_is() {
     error: the copy has reached its limit of IPv6 neighbours
     # without the barrier for modules
     refused: cannot make a throwaway machine
-      caused by: cannot keep it from loading kernel modules: No such file or directory (os error 2)
+      caused by: cannot keep it from loading kernel modules: `/sys/kernel/btf/vmlinux`: No such file or directory (os error 2)
     hint: it needs a kernel with BTF and BPF trampolines (Linux 6.4 on arm64); or pass `--load-modules` if the copy may load them
     exit code 4
     # on the node

@@ -329,3 +329,55 @@ fn run_with_a_secret_withholds_new_names() {
         );
     }
 }
+
+#[test]
+fn shared_and_running_files_are_named() {
+    let node = node();
+    node.machine.shell("cd /srv; mkdir data view full; mount --bind data view; touch one; ln one two; cp /bin/sleep program");
+    node.unit("old.service", "ExecStart=/srv/program 600");
+    node.machine
+        .write("/lib/systemd/system/masked.service", "[Service]\nExecStart=/bin/sleep 600\n");
+    node.machine.shell(
+        "touch -d yesterday /srv/program; systemctl start old
+        systemctl mask --runtime masked; mount -t tmpfs -o size=1M none /srv/full; head -c 1M /dev/zero > /srv/full/a",
+    );
+    let cases = [
+        ("echo a >> one", 3, "not rehearsed:\n    file /srv/one has other hard links"),
+        ("echo a >> one; echo a >> two", 0, "exec.a updated"),
+        ("touch data/new", 3, "file /srv/view is also `/srv/data` on the node"),
+        ("touch view/new", 3, "file /srv/view is also `/srv/data` on the node"),
+        (
+            "cp /bin/true program",
+            1,
+            "file /srv/program is overwritten, while `old.service` runs it",
+        ),
+        ("cp /bin/true new; mv new program", 0, "exec.a updated"),
+        ("chmod 700 program", 0, "exec.a updated"),
+        ("systemctl start masked", 1, "is masked"),
+        ("true", 0, "nearly full on the node: `/srv/full`"),
+    ];
+    for (script, code, finding) in cases {
+        let manifest = shell_command(
+            "a",
+            &format!("set -e; cd /srv; {script}; touch a"),
+            "creates = \"/srv/a\"",
+        );
+        assert_contains(&rehearse(&node, &manifest, &[]).exits_with(code), finding);
+    }
+    assert_contains(&node.machine.run(&["cp", "/bin/true", "/srv/program"]), "Text file busy");
+}
+
+#[test]
+fn other_error_after_a_warning_stops_the_apply() {
+    let node = node();
+    for (last_line, is_applied) in [("syntax error", false), ("Network is unreachable", true)] {
+        let script = format!(
+            "touch /srv/ran; echo W: Network is unreachable >&2; echo {last_line} >&2; exit 2"
+        );
+        node.machine
+            .write("/root/site/site.hcl", shell_command("a", &script, "creates = \"/srv/a\""));
+        let output = node.run(&["apply", "/root/site/site.hcl", "--rehearse"]);
+        assert_contains(&output, "exec.a is not rehearsed");
+        assert_eq!(node.machine.has("/srv/ran"), is_applied, "{output}");
+    }
+}

@@ -1,6 +1,6 @@
 //! Keeps a machine from making the kernel load modules.
 //!
-//! The kernel loads a module for whoever names an unknown type of interface, file system or firewall rule. No
+//! The kernel loads a module when a program names an unknown type of interface, file system or firewall rule. No
 //! filter of system calls sees these names. But each request passes one function, which a BPF program can let fail.
 
 use std::fs::{self, File};
@@ -9,6 +9,8 @@ use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
 use std::path::Path;
 
 use crate::error::{MachineError, StepContext as _};
+
+const BTF_PATH: &str = "/sys/kernel/btf/vmlinux";
 
 const REQUEST_FUNCTION: &[u8] = b"security_kernel_module_request\0";
 
@@ -75,7 +77,9 @@ impl ModuleBarrier {
     }
 
     fn attach(group: &Path) -> io::Result<Self> {
-        let function = function_id(&fs::read("/sys/kernel/btf/vmlinux")?, REQUEST_FUNCTION);
+        let btf = fs::read(BTF_PATH)
+            .map_err(|error| io::Error::other(format!("`{BTF_PATH}`: {error}")))?;
+        let function = function_id(&btf, REQUEST_FUNCTION);
         let (groups, counter) = (new_map(MAP_TYPE_CGROUP_ARRAY, 4)?, new_map(MAP_TYPE_ARRAY, 8)?);
         let group = File::open(group)?;
         access_entry(MAP_UPDATE_ELEM, &groups, &mut group.as_raw_fd())?;

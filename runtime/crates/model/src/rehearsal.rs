@@ -24,6 +24,10 @@ pub enum FindingKind {
     BusyUser,
     /// More is written to a file system than it has free on the node.
     NoSpace,
+    /// A program is overwritten in place, while it runs on the node.
+    BusyProgram,
+    /// A changed file has another name on the node, and not in the copy. Its effect there is not rehearsed.
+    SharedFile,
     User,
     Group,
     Port,
@@ -32,7 +36,7 @@ pub enum FindingKind {
 }
 
 impl FindingKind {
-    /// Returns true if the rehearsal fails because of it. The others are changes that no resource declares.
+    /// Returns true if the rehearsal fails because of it.
     pub fn is_problem(self) -> bool {
         matches!(
             self,
@@ -41,6 +45,7 @@ impl FindingKind {
                 | Self::PortConflict
                 | Self::BusyUser
                 | Self::NoSpace
+                | Self::BusyProgram
         )
     }
 
@@ -53,7 +58,7 @@ impl FindingKind {
             Self::BusyUser | Self::User => "user",
             Self::NoSpace => "file system",
             Self::Group => "group",
-            Self::File => "file",
+            Self::BusyProgram | Self::SharedFile | Self::File => "file",
         }
     }
 }

@@ -118,7 +118,9 @@ impl Report {
     /// Returns true for a rehearsal that has found nothing wrong in what it could try.
     pub fn is_good_rehearsal(&self) -> bool {
         let is_good = |it: &ResourceReport| {
-            it.outcome.meets_requirement() || it.outcome == Outcome::NotRehearsed
+            // A resource keeps its failure if the copy may not be the only cause.
+            it.outcome.meets_requirement()
+                || (it.outcome == Outcome::NotRehearsed && it.failure.is_none())
         };
         self.rehearsal.is_some() && self.problem_count() == 0 && self.resources.iter().all(is_good)
     }

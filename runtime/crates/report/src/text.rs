@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use host_access::terminal::{line, paragraph};
+use runtime_model::rehearsal::FindingKind;
 use runtime_model::report::{Note, Outcome, Report, ResourceReport, RunMode, Severity, Summary};
 
 use runtime_model::selection::NOT_SELECTED;
@@ -49,22 +50,27 @@ pub fn blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
     notes.chain(resource_blocks(report, view, false)).chain(finding_blocks(report, view)).collect()
 }
 
-/// Returns the problems that a rehearsal has found, and the changes that no resource declares.
+/// Returns the findings of a rehearsal, under their headings.
 fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
-    let block = |(is_problem, heading, style)| {
-        let findings =
-            report.rehearsal.iter().flatten().filter(|it| it.kind.is_problem() == is_problem);
+    let headings = [
+        ("problems:", view.palette.error),
+        ("not rehearsed:", view.palette.strong),
+        ("changes that no resource declares:", view.palette.strong),
+    ];
+    let position = |kind: FindingKind| match kind {
+        _ if kind.is_problem() => 0,
+        FindingKind::SharedFile => 1,
+        _ => 2,
+    };
+    let block = |(index, (heading, style))| {
+        let findings = report.rehearsal.iter().flatten().filter(|it| position(it.kind) == index);
         let lines = findings.map(|it| {
             format!("    {} {} {}", it.kind.noun(), line(&it.subject), line(&it.message))
         });
         Some(Vec::from_iter([paint(style, heading)].into_iter().chain(lines)))
             .filter(|lines| lines.len() > 1)
     };
-    let kinds = [
-        (true, "problems:", view.palette.error),
-        (false, "changes that no resource declares:", view.palette.strong),
-    ];
-    kinds.into_iter().filter_map(block).collect()
+    headings.into_iter().enumerate().filter_map(block).collect()
 }
 
 fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {

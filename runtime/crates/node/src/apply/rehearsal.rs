@@ -65,9 +65,10 @@ pub(super) fn excuse(resource: &Resource, report: &mut ResourceReport) -> bool {
             && settings.parameters.contains(&name)
             && ParameterName::parse(&name).is_ok_and(|it| !it.is_writable())
     });
-    let line_with = |words: &[&str]| {
-        text.lines().find(|line| words.iter().all(|word| line.to_lowercase().contains(word)))
-    };
+    let has_words =
+        |line: &str, words: &[&str]| words.iter().all(|it| line.to_lowercase().contains(it));
+    let line_with = |words: &[&str]| text.lines().find(|line| has_words(line, words));
+    let mut other_failure = None;
     let reason = match SYMPTOMS.iter().find_map(|(reason, words)| Some((reason, line_with(words)?)))
     {
         _ if is_parameter => KERNEL.to_owned(),
@@ -76,6 +77,9 @@ pub(super) fn excuse(resource: &Resource, report: &mut ResourceReport) -> bool {
             let message = report.failure.as_ref().map(|it| it.message.as_str());
             let others = text.lines().filter(|it| *it != line && Some(*it) != message);
             let last = others.map(str::trim).rfind(|it| !it.is_empty());
+            if last.is_some_and(|last| !SYMPTOMS.iter().any(|(_, words)| has_words(last, words))) {
+                other_failure.clone_from(&report.failure);
+            }
             format!(
                 "{reason} ({}{})",
                 line.trim(),
@@ -84,7 +88,7 @@ pub(super) fn excuse(resource: &Resource, report: &mut ResourceReport) -> bool {
         }
         None => return false,
     };
-    *report = not_rehearsed(report.clone(), reason);
+    *report = ResourceReport { failure: other_failure, ..not_rehearsed(report.clone(), reason) };
     is_parameter
 }
 

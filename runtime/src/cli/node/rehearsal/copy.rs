@@ -154,6 +154,9 @@ impl CopyRequest {
                 [systemd, "--system"].into_iter().chain(target).chain(["fstab=no", "luks=no"]);
             spec.init = words.map(str::to_owned).collect();
             spec.files.extend(SYSTEMD_FILES.map(|(path, text)| AddedFile::new(path, text)));
+            // An empty file masks a unit too.
+            let masks = masked_until_boot().filter(|_| self.image.is_none());
+            spec.files.extend(masks.map(|path| AddedFile::new(path, "")));
         }
         if self.image.is_none() {
             spec.hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
@@ -191,6 +194,14 @@ impl CopyRequest {
             .filter_map(|(name, path)| Some(format!("{name}={}", path?.display())))
             .collect()
     }
+}
+
+/// Returns the files of the units that `systemctl mask --runtime` has masked on the node.
+fn masked_until_boot() -> impl Iterator<Item = PathBuf> {
+    let units = fs::read_dir("/run/systemd/system").into_iter().flatten().flatten();
+    units
+        .map(|it| it.path())
+        .filter(|it| it.read_link().is_ok_and(|it| it == Path::new("/dev/null")))
 }
 
 /// Returns the addresses of the node's interfaces that servers can bind.
@@ -412,9 +423,11 @@ impl NodeCopy {
                 ),
                 "pass a higher `--memory`",
             )),
-            Some(limit) => {
-                Err(ended(Exit::Failed, format!("the copy has reached its limit of {limit}"), ""))
-            }
+            Some(limit) => Err(ended(
+                Exit::Failed,
+                format!("the copy has reached its limit of {limit}"),
+                "`--skip` the resource that needs so many",
+            )),
             None if self.machine.is_running() => Ok(()),
             None => Err(ended(
                 Exit::NotConverged,

@@ -33,15 +33,15 @@ const MAX_NAMES: usize = 8;
 
 type Words = BTreeSet<String>;
 
-/// Something of the node's files that the copy lacks.
-enum Lack {
+/// Files of the node that the copy lacks.
+enum MissingFiles {
     /// An object, with everything beneath it.
     Tree(PathBuf),
-    /// The entries of a directory that no resource names.
+    /// The entries of a directory, except those that a resource names.
     Entries(PathBuf),
 }
 
-impl Lack {
+impl MissingFiles {
     /// Returns why a resource with a claim on `key` cannot run, if this is the cause.
     fn obstacle(&self, key: &Path) -> Option<String> {
         match self {
@@ -77,7 +77,8 @@ pub(super) fn prepare(
     };
     let declarations = Vec::from_iter(catalog.resources.iter().map(words));
     empty_large_logs(copy, &declarations)?;
-    let mut lacking = Vec::from_iter(left_out.iter().map(|it| Lack::Tree(it.point.clone().into())));
+    let mut lacking =
+        Vec::from_iter(left_out.iter().map(|it| MissingFiles::Tree(it.point.clone().into())));
     if copy.is_of_node {
         lacking.extend(copy_run_directory(copy, &declarations)?);
     }
@@ -145,7 +146,10 @@ fn empty_large_logs(copy: &NodeCopy, declarations: &[Words]) -> Result<(), CliEr
 }
 
 /// Copies the objects in `/run` that resources name, with their parents. Returns what it has left out of them.
-fn copy_run_directory(copy: &NodeCopy, declarations: &[Words]) -> Result<Vec<Lack>, CliError> {
+fn copy_run_directory(
+    copy: &NodeCopy,
+    declarations: &[Words],
+) -> Result<Vec<MissingFiles>, CliError> {
     let old_names =
         named_paths(declarations, "/var/run/").into_iter().map(|it| it.replacen("/var", "", 1));
     let named = Vec::from_iter(named_paths(declarations, "/run/").into_iter().chain(old_names));
@@ -161,7 +165,7 @@ fn copy_run_directory(copy: &NodeCopy, declarations: &[Words]) -> Result<Vec<Lac
         let object =
             rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
         let Ok(object) = object.map(File::from) else { continue };
-        let is_copied = match creation(&object) {
+        let is_copied = match creating_script(&object) {
             Ok((script, input)) => {
                 let command = ["/bin/sh", "-c", &script, "sh", &path.to_string_lossy()];
                 copy.run(&command, Cursor::new(input), COMMAND_TIMEOUT, |_| {})?.status.success()
@@ -169,21 +173,21 @@ fn copy_run_directory(copy: &NodeCopy, declarations: &[Words]) -> Result<Vec<Lac
             Err(_) => false,
         };
         if !is_copied {
-            lacking.push(Lack::Tree(path.to_owned()));
+            lacking.push(MissingFiles::Tree(path.to_owned()));
         } else if object.metadata().is_ok_and(|it| it.is_dir()) {
             directories.insert(path);
             let entry = std::fs::read_dir(path_of(&object)).into_iter().flatten().next();
-            lacking.extend(entry.map(|_| Lack::Entries(path.to_owned())));
+            lacking.extend(entry.map(|_| MissingFiles::Entries(path.to_owned())));
         }
     }
     Ok(lacking)
 }
 
-/// Returns a script that creates the like of `object` at the path `$1`, and its input.
+/// Returns a script that creates a copy of `object` at the path `$1`, and its input.
 ///
 /// # Errors
 /// For a socket, a device, and a file that is large or that its owner holds back with a lease.
-fn creation(object: &File) -> io::Result<(String, Vec<u8>)> {
+fn creating_script(object: &File) -> io::Result<(String, Vec<u8>)> {
     let (metadata, mut content) = (object.metadata()?, Vec::new());
     let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
     let create = match FileType::from_raw_mode(metadata.mode()) {
@@ -297,7 +301,7 @@ fn settled_mounts(request: &NodeRequest, catalog: &Catalog) -> Result<BTreeSet<S
 }
 
 /// Returns why a resource cannot run in the copy.
-fn obstacle(resource: &Resource, lacking: &[Lack]) -> Option<String> {
+fn obstacle(resource: &Resource, lacking: &[MissingFiles]) -> Option<String> {
     let is_virtual = match &resource.state {
         CatalogState::Compiled { desired, .. } => {
             ["\"tmpfs\"", "bind\""].iter().any(|it| desired.text().contains(it))

@@ -10,6 +10,7 @@ mod copy;
 mod image;
 mod imitate;
 pub(in crate::cli) mod module_try;
+mod node_files;
 mod ports;
 mod relay;
 mod repositories;
@@ -127,7 +128,11 @@ fn rehearse(
         &secrecy,
         options.files,
     ));
-    notes.extend(copy.relay.note(&secrecy).into_iter().chain(secrecy.note()));
+    // Even a run without changes writes its state, which may lie in a bind mount.
+    findings.retain(|it| it.kind != FindingKind::SharedFile || report.summary().changed > 0);
+    notes.extend(copy.relay.note(&secrecy));
+    let texts = findings.iter().flat_map(|it| [&it.subject, &it.message]);
+    notes.extend(secrecy::note_on_withheld(texts.chain(notes.iter().map(|it| &it.message))));
     if findings.iter().any(|it| it.kind.is_problem())
         || report.resources.iter().any(|it| !it.outcome.meets_requirement())
     {
@@ -138,6 +143,7 @@ fn rehearse(
     }
     if copy.is_of_node && report.summary().failed + report.summary().changed > 0 {
         notes.extend(imitate::note_on_stopped_units(copy));
+        notes.extend(node_files::note_on_low_space(copy));
     }
     let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
     texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrecy.secrets.mask(it));

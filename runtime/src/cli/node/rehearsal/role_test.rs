@@ -14,7 +14,7 @@ use runtime_node::NodeError;
 
 use super::super::progress::RunProgress;
 use super::copy::{COMMAND_TIMEOUT, CopyRequest, NodeCopy};
-use super::secrecy::Secrecy;
+use super::secrecy::{Secrecy, note_on_withheld};
 use super::survey::Survey;
 use super::{image, imitate, note_on_kernel_modules, repositories, unsettled};
 use crate::cli::args::{MachineOptions, TestArgs};
@@ -50,8 +50,8 @@ pub(in crate::cli) fn run(
             Err(error) => return Err(error),
         };
         if !result.failures.is_empty() {
-            let notes =
-                secrecy.note().into_iter().chain(note_on_kernel_modules(&copy, denied_before));
+            let withheld = note_on_withheld(result.failures.iter().map(|(_, message)| message));
+            let notes = withheld.into_iter().chain(note_on_kernel_modules(&copy, denied_before));
             let text = |note: Note| format!("{}; {}", note.message, note.hint.unwrap_or_default());
             result.failures.extend(notes.map(|note| (run.span.clone(), text(note))));
         }

@@ -3,7 +3,6 @@
 //! A program can put a part or another notation of a secret into the name of a file, user or server, where no mask
 //! finds it. So a run with a sensitive value shows only the names that the machine or the manifest had before.
 
-use std::cell::Cell;
 use std::path::Path;
 
 use host_functions::KnownSecrets;
@@ -18,7 +17,6 @@ const WITHHELD: &str = "(withheld)";
 pub(super) struct Secrecy {
     /// True if new names and the output of checks must not be shown.
     pub(super) withholds: bool,
-    has_withheld: Cell<bool>,
     /// Whole values. They are masked even in what is revealed, as in an apply.
     pub(super) secrets: KnownSecrets,
 }
@@ -30,19 +28,21 @@ impl Secrecy {
         secrets_dir: &Path,
         reveals: bool,
     ) -> Self {
-        let is_sensitive = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
+        let is_sensitive = |state: &CatalogState| match state {
+            CatalogState::Compiled { semantics, .. } => semantics.sensitive,
+            _ => false,
+        };
         let has_secrets = !catalog.secrets.is_empty()
             || !catalog.node_secrets.is_empty()
             || catalog.resources.iter().any(|it| is_sensitive(&it.state));
         let secrets = KnownSecrets::default();
         secrets.add(bundle.secrets().values().flat_map(|it| it.texts()));
         secrets.add(runtime_node::secrets::texts_to_mask(secrets_dir));
-        Self { withholds: has_secrets && !reveals, has_withheld: Cell::default(), secrets }
+        Self { withholds: has_secrets && !reveals, secrets }
     }
 
     /// Returns what the report shows for a name that has come up during the run.
     pub(super) fn new_name<'n>(&self, name: &'n str) -> &'n str {
-        self.has_withheld.set(self.withholds);
         if self.withholds { WITHHELD } else { name }
     }
 
@@ -51,18 +51,16 @@ impl Secrecy {
         let existed = |path: &&Path| {
             origin.join(path.strip_prefix("/").unwrap_or(path)).symlink_metadata().is_ok()
         };
-        match Path::new(path).ancestors().find(existed) {
-            Some(old) if self.withholds && old != Path::new(path) => {
-                old.join(self.new_name(path)).display().to_string()
-            }
+        match self.withholds.then(|| Path::new(path).ancestors().find(existed)).flatten() {
+            Some(old) if old != Path::new(path) => old.join(WITHHELD).display().to_string(),
             _ => path.to_owned(),
         }
     }
+}
 
-    /// Says why names are missing, if any are.
-    pub(super) fn note(&self) -> Option<Note> {
-        let message = "new names are withheld, because they may contain a sensitive value";
-        let hint = Some("`--reveal` shows them");
-        self.has_withheld.get().then(|| note(Severity::Info, message.to_owned(), hint))
-    }
+/// Says why names are missing, if one of `texts` lacks one.
+pub(super) fn note_on_withheld<'t>(mut texts: impl Iterator<Item = &'t String>) -> Option<Note> {
+    let message = "new names are withheld, because they may contain a sensitive value";
+    let hint = Some("`--reveal` shows them");
+    texts.any(|it| it.contains(WITHHELD)).then(|| note(Severity::Info, message.to_owned(), hint))
 }

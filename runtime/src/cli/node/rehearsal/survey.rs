@@ -9,6 +9,7 @@ use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::rehearsal::{Finding, FindingKind};
 
 use super::copy::NodeCopy;
+use super::node_files;
 use super::ports::{self, Listener, SocketOwners};
 use super::secrecy::Secrecy;
 use super::written::{self, WrittenFiles};
@@ -61,7 +62,7 @@ pub(super) struct Survey {
 struct Growth {
     bytes: i128,
     files: u64,
-    /// Most that a file needs besides, while its new version lies next to the old one.
+    /// Extra space for the largest replaced file, while its old and new version both exist.
     staged_bytes: u64,
 }
 
@@ -163,6 +164,10 @@ impl Survey {
         findings.extend(stopped.map(|unit| finding(FindingKind::Unit, unit, "is stopped")));
         if copy.is_of_node {
             findings.extend(self.busy_users(before).chain(self.full_file_systems(before, copy)));
+            let written = Vec::from_iter(written::since(&before.files, &self.files));
+            findings.extend(node_files::busy_programs(&written, &before.running_units));
+            findings.extend(node_files::hard_links(&written));
+            findings.extend(node_files::bind_mounts(&written, copy));
         }
         findings.extend(self.port_findings(before, copy, secrecy, unit_name));
         for change in self.file_findings(before, copy, &declared, lists_all_files) {
@@ -244,7 +249,7 @@ impl Survey {
         let is_old = |it: &Listener| before.listeners.iter().any(|old| old.has_place_of(it));
         let opened = Vec::from_iter(self.listeners.iter().filter(|it| !is_old(it)).cloned());
         let mut on_node = if copy.is_of_node { ports::listeners("self") } else { Vec::new() };
-        // What the copy had too would have been in the way there.
+        // The copy itself shows a conflict with a listener that it had too.
         on_node.retain(|it| !is_old(it) && opened.iter().any(|new| new.excludes(it)));
         let owners = SocketOwners::find(&Vec::from_iter(opened.iter().chain(&on_node)));
         let is_removed = |unit: &str| {

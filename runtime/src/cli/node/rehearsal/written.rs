@@ -1,8 +1,8 @@
 //! Lists what the copy has written, from the upper layers of its overlays.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
-use std::os::fd::OwnedFd;
+use std::ffi::{CStr, OsStr};
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
@@ -17,6 +17,10 @@ const MAX_PATH_BYTES: usize = 512;
 pub(super) struct WrittenFile {
     pub(super) is_deleted: bool,
     pub(super) mode: u32,
+    /// True for a program that was not replaced, but changed under its old inode.
+    pub(super) is_changed_in_place: bool,
+    /// Time of the last change of its content, in seconds.
+    pub(super) modified: i64,
     /// Space that it takes, in bytes.
     pub(super) bytes: u64,
     /// Time of its last change, in seconds and nanoseconds.
@@ -61,7 +65,11 @@ fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut 
                 (kind == FileType::CharacterDevice, (stat.st_ctime, stat.st_ctime_nsec));
             let bytes =
                 stat.st_blocks.unsigned_abs() * 512 / u64::from(stat.st_nlink as u32).max(1);
-            files.insert(path, WrittenFile { is_deleted, mode: stat.st_mode, bytes, changed });
+            let (mode, modified) = (stat.st_mode, stat.st_mtime);
+            let is_changed_in_place = mode & 0o111 != 0 && has_origin(directory, name);
+            let file =
+                WrittenFile { is_deleted, mode, is_changed_in_place, modified, bytes, changed };
+            files.insert(path, file);
         } else if let Ok(below) = openat(
             directory,
             name,
@@ -71,4 +79,11 @@ fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut 
             add(&below, &path, files, budget);
         }
     }
+}
+
+/// Returns true if the overlay has copied this entry from its lower layer.
+fn has_origin(directory: &OwnedFd, name: &CStr) -> bool {
+    let directory = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
+    let path = directory.join(OsStr::from_bytes(name.to_bytes()));
+    rustix::fs::lgetxattr(path, "trusted.overlay.origin", &mut [0_u8; 0]).is_ok()
 }
