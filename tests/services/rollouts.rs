@@ -183,8 +183,13 @@ fn access_of_a_skipped_resource_is_reported() {
         hosts.typed("apply site.hcl --on web1")
     };
     assert_eq!(apply("").0, Some(0));
-    for _ in 0..2 {
-        let (code, text) = apply("meta {; control { if = false }; }");
+    let control = |condition: &str| format!("meta {{; control {{ if = {condition} }}; }}");
+    let of_node = r#"path_exists("/srv/open")"#;
+    hosts.machines[0].1.shell("touch /srv/open");
+    assert_eq!([apply(&control(of_node)).0, apply(&control(of_node)).0], [Some(0); 2]);
+    hosts.machines[0].1.shell("rm /srv/open");
+    for condition in [of_node, of_node, "false", "false"] {
+        let (code, text) = apply(&control(condition));
         assert!(code == Some(3) && text.matches("may still give access").count() == 2, "{text}");
     }
     assert_eq!(apply("for_each = []").0, Some(0));

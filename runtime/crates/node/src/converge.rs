@@ -34,7 +34,7 @@ use crate::claims::RunClaims;
 use crate::context::{RunContext, VerifiedBundle};
 use crate::error::NodeError;
 use crate::migration::MigratedRecords;
-use crate::removals::{KeptObjects, stored_modules, undeclared};
+use crate::removals::{GatedAccess, KeptObjects, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
 use crate::run::{Work, run_ending};
@@ -56,6 +56,7 @@ pub(crate) struct Convergence<'r> {
     secrets: Option<RunSecrets>,
     /// Reports of the objects that are no longer declared, and cannot be deleted.
     undeletable: Vec<ResourceReport>,
+    gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     has_changes: bool,
     traces: Arc<Traces>,
@@ -165,6 +166,7 @@ impl Work for Convergence<'_> {
             removals::add(&mut self.admitted, view, context, &settled.unresolved, limits_removals)?;
         if request.selection.is_everything() {
             self.undeletable.clone_from(&kept.undeletable);
+            self.gated_access = take(&mut kept.gated_access);
         }
         let notes = undeclared::notes(view, &self.admitted, &settled.unresolved, &kept.noted)?;
         self.admitted.notes.extend(notes);
@@ -318,6 +320,7 @@ impl<'r> Convergence<'r> {
             release: String::new(),
             secrets: None,
             undeletable: Vec::new(),
+            gated_access: Vec::new(),
             confirmation: Arc::default(),
             has_changes: false,
             traces: Arc::new(Traces::new(TraceFile::read(
@@ -630,7 +633,7 @@ impl<'r> Convergence<'r> {
             run.node.read_all_files();
         }
         run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
-        let left_over = [
+        let mut left_over = [
             undeclared::unresolved_reports(&self.admitted, &run.unresolved),
             self.undeletable.clone(),
         ]
@@ -640,6 +643,7 @@ impl<'r> Convergence<'r> {
             WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
+        left_over.extend(GatedAccess::unmanaged(&self.gated_access, &resources));
         left_over.iter().for_each(|report| self.observer.resource_finished(report));
         resources.extend(left_over);
         let premises = run

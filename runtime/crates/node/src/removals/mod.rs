@@ -6,6 +6,7 @@
 
 mod commands;
 pub(crate) mod doubts;
+mod gated_access;
 mod old_objects;
 pub(crate) mod stored_modules;
 pub(crate) mod undeclared;
@@ -35,6 +36,7 @@ use self::doubts::{
     changed_secret_reason, foreign_content_reason, other_version_reason, require_comparable,
     respelling_reason,
 };
+pub(crate) use self::gated_access::GatedAccess;
 use crate::admission::{
     AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules,
     unused_row_message,
@@ -45,7 +47,7 @@ use crate::error::NodeError;
 use crate::migration::load_records;
 use crate::removals::old_objects::{
     ClaimsOf, content_claims, declared_claims, dropped_parts, heirs, may_be_respelled,
-    moved_resources, old_object_address, renames_left_to_rules, with_real_paths,
+    moved_resources, renames_left_to_rules, with_real_paths,
 };
 use crate::removals::undeclared::own_claim;
 use crate::resolve::{TypeModules, denial, removal};
@@ -65,6 +67,7 @@ pub(crate) struct KeptObjects {
     pub(crate) shared: Vec<(OwnerName, ResourceId)>,
     /// Reports of the objects that should go, and cannot. They stay on record too.
     pub(crate) undeletable: Vec<ResourceReport>,
+    pub(crate) gated_access: Vec<GatedAccess>,
     pub(crate) old: OldObjects,
 }
 
@@ -133,7 +136,10 @@ pub(crate) fn add(
     }
     let mut kept_objects =
         separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts, left_to_rules);
-    keep_skipped_access(admitted, context, &recorded, &own, &mut kept_objects);
+    kept_objects.gated_access = GatedAccess::find(admitted, &context.node, &recorded, &own);
+    kept_objects
+        .noted
+        .extend(kept_objects.gated_access.iter().filter_map(GatedAccess::always_skipped));
     let declared: BTreeSet<&ResourceId> =
         admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
     let is_gone = |(id, recorded): &(&ResourceId, &ResourceRecord)| {
@@ -354,38 +360,6 @@ pub(crate) fn add(
     admitted.notes.extend(notes);
     extend_catalog(admitted, removals, &recorded);
     Ok(kept_objects)
-}
-
-/// Reports the accounts, keys and rules of sudo whose `control` has become false. Such a resource loses
-/// no object, but whoever takes a label from a host expects the access to end.
-fn keep_skipped_access(
-    admitted: &AdmittedBundle,
-    context: &RunContext,
-    recorded: &BTreeMap<ResourceId, ResourceRecord>,
-    own: &ClaimsOf,
-    kept_objects: &mut KeptObjects,
-) {
-    let in_use = OnceCell::new();
-    let skipped = admitted.catalog.resources.iter().filter(|it| it.state == CatalogState::Skipped);
-    for Resource { id, .. } in skipped {
-        let (Some(record), Some(claims)) = (recorded.get(id), own.get(id)) else { continue };
-        let Some(claim) = own_claim(id, claims) else { continue };
-        let inputs = record.inputs.json();
-        let gives_access = claims.iter().any(Claim::gives_access)
-            || is_sudo_rule(&inputs)
-            || (claim.domain == Domain::User.as_str() && record.removal.is_created);
-        let is_declared = || {
-            let in_use = in_use.get_or_init(|| declared_claims(admitted, &context.node));
-            in_use.iter().any(|other| other.overlaps(claim) && !other.can_coexist_with(claim))
-        };
-        if record.removal.deletes && gives_access && inputs["ensure"] != "absent" && !is_declared()
-        {
-            let address = old_object_address(id, claim).unwrap_or_else(|| id.clone());
-            let report = ResourceReport::skipped_access(address, &admitted.catalog.owner, claim);
-            kept_objects.noted.insert(id.clone());
-            kept_objects.undeletable.push(report);
-        }
-    }
 }
 
 /// Returns true for a claim on a file with SSH keys or rules of sudo, or on a part of one.
