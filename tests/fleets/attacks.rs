@@ -170,6 +170,29 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
 }
 
 #[test]
+fn withheld_secret_shows_in_the_status() {
+    let mut fleet = converged(1);
+    fleet.listeners.fill_with(|| None);
+    let id = fleet.member(0).id().as_str().to_owned();
+    put_secret(&fleet, "old");
+    fleet.pass(0).expect(0, "");
+    for change in ["put", "remove"] {
+        let old = stored(&fleet, "rt_secrets", &id);
+        let command = format!("fleet secret {change} token --to all --key ops.key");
+        Outcome::of(&mut fleet.command(&command), "new").expect(0, "");
+        let new = stored(&fleet, "rt_secrets", &id);
+        for (offered, code, text) in [
+            (old, 3, "stale: has not taken the last change of the secret `token`"),
+            (new, 0, "1 ok"),
+        ] {
+            as_broker(&fleet, &format!("$KV.rt_secrets.{id}"), &offered);
+            fleet.pass(0).expect(0, "");
+            fleet.run("fleet status").expect(code, text);
+        }
+    }
+}
+
+#[test]
 fn hostile_broker_only_delays() {
     let fleet = halted();
     fleet.run("key new thief").expect(0, "");

@@ -24,6 +24,16 @@ fn reports_outlast_twenty_kills() {
     survive(20);
 }
 
+#[test]
+fn idle_listener_sends_a_waiting_report() {
+    let fleet = super::converged(1);
+    // The first report may find the listener still busy.
+    for _ in 0..2 {
+        fleet.member(0).queue_report(Default::default()).unwrap();
+        wait_until(|| fleet.member(0).unsent_reports() == 0);
+    }
+}
+
 fn survive(kills: usize) {
     let mut fleet = super::fleet(3);
     fleet.compile(&site("one", 0, false));

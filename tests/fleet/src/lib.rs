@@ -263,11 +263,8 @@ impl Fleet {
         let (name, labels) =
             (Self::name(index), Vec::from_iter(labels.iter().map(|&it| it.to_owned())));
         let directory = self.path(&format!("{name}/state/agent/fleet"));
-        let node = Enrolment {
-            name: name.clone(),
-            labels: labels.iter().cloned().collect(),
-            keys: Member::keys(&directory).unwrap(),
-        };
+        let keys = Member::keys(&directory).unwrap();
+        let node = Enrolment::new(name.clone(), labels.iter().cloned().collect(), keys);
         Member::join(&directory, &fleet.membership(&node).unwrap())
             .and_then(|()| fleet.add(&node))
             .unwrap();

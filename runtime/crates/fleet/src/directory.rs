@@ -1,11 +1,12 @@
 //! The directory that the operators of a fleet share: its settings, its members, and their access.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use nkeys::KeyPair;
 use runtime_distribution::{Address, DistributionError};
+use runtime_model::ids::SecretName;
 use runtime_signing::PublicKey;
 use serde::{Deserialize, Serialize};
 
@@ -46,9 +47,16 @@ pub struct Enrolment {
     pub name: String,
     pub labels: BTreeSet<String>,
     pub keys: NodeKeys,
+    /// [`SealedSecret::number`](crate::SealedSecret::number) of the last value or removal of each secret.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<SecretName, i64>,
 }
 
 impl Enrolment {
+    pub fn new(name: String, labels: BTreeSet<String>, keys: NodeKeys) -> Self {
+        Self { name, labels, keys, secrets: BTreeMap::new() }
+    }
+
     pub fn id(&self) -> &NodeId {
         &self.keys.id
     }

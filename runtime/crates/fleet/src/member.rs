@@ -249,7 +249,7 @@ impl Member {
             is_current: false,
             retry: FIRST_RETRY,
         };
-        let mut due = Instant::now() + LAST_RETRY;
+        let (mut due, mut is_settled) = (Instant::now() + LAST_RETRY, false);
         loop {
             tokio::select! {
                 () = connected.notified() => (hints.is_current, due) = (false, Instant::now()),
@@ -265,6 +265,12 @@ impl Member {
                     message.ok_or_else(ended)?;
                     (hints.is_current, due) = (false, Instant::now());
                 }
+                // A pass of the timer can fail to send its report, while this connection stays up.
+                () = sleep(FIRST_RETRY), if is_settled => {
+                    if self.unsent_reports() > 0 {
+                        due = Instant::now();
+                    }
+                }
                 () = sleep_until(due) => {
                     if let Err(error) = self.catch_up(&broker, &mut hints).await {
                         tracing::info!(%error, "cannot catch up");
@@ -273,7 +279,7 @@ impl Member {
                         let _ = tokio::task::spawn_blocking(next_pass()).await;
                         sleep(MIN_PASS_INTERVAL).await;
                     }
-                    let is_settled = hints.is_current && !self.is_behind(&hints) && self.unsent_reports() == 0;
+                    is_settled = hints.is_current && !self.is_behind(&hints) && self.unsent_reports() == 0;
                     hints.retry = if is_settled { FIRST_RETRY } else { (hints.retry * 3 / 2).min(LAST_RETRY) };
                     due = Instant::now() + if is_settled { LAST_RETRY } else { hints.retry };
                 }

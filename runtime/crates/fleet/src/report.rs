@@ -1,6 +1,6 @@
 //! The short report that a node signs after each pass. Diffs and values stay on the node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -9,7 +9,8 @@ use runtime_distribution::ReleaseId;
 use runtime_model::digest::BundleDigest;
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeId, NodeStatus};
+use crate::secrets::{MAX_SECRETS, name_digest};
+use crate::{Enrolment, NodeId, NodeStatus};
 
 /// Limits of each text in bytes, and of each list. A report stays below the limit of the stream with them.
 const MAX_TEXT_BYTES: usize = 300;
@@ -51,6 +52,8 @@ pub struct NodeState {
     pub has_drift: bool,
     /// [`labels_digest`] of the labels with which it selects bundles.
     pub labels_digest: Option<BundleDigest>,
+    /// Number of each secret or removal that it has accepted, by the first four bytes of the SHA-256 of the name.
+    pub secrets: BTreeMap<u32, i64>,
     /// True if it only plans.
     pub is_report_only: bool,
 }
@@ -75,7 +78,18 @@ impl NodeState {
         }
     }
 
+    /// Returns a cause for each secret whose last value or removal the node has not accepted.
+    pub(crate) fn missed_secrets(&self, enrolment: &Enrolment) -> Vec<String> {
+        let numbers = enrolment.secrets.iter();
+        let missed =
+            numbers.filter(|(name, last)| self.secrets.get(&name_digest(name)) < Some(last));
+        missed
+            .map(|(name, _)| format!("has not taken the last change of the secret `{name}`"))
+            .collect()
+    }
+
     fn limit(&mut self) {
+        self.secrets = std::mem::take(&mut self.secrets).into_iter().take(MAX_SECRETS).collect();
         (self.version, self.system) = (printable(&self.version), printable(&self.system));
         for list in
             [&mut self.failures, &mut self.source_errors, &mut self.summaries, &mut self.changes]
@@ -127,8 +141,15 @@ mod tests {
         let node = NodeId::try_from(own.public_key()).unwrap();
         let texts = vec!["\u{1b}[2J\"\\".repeat(9_000); 999];
         let [failures, source_errors, summaries, changes] = std::array::from_fn(|_| texts.clone());
-        let state =
-            NodeState { failures, source_errors, summaries, changes, ..NodeState::default() };
+        let secrets = (0..999).map(|it| (u32::MAX - it, 9_999_999_999_999)).collect();
+        let state = NodeState {
+            failures,
+            source_errors,
+            summaries,
+            changes,
+            secrets,
+            ..NodeState::default()
+        };
         let report = NodeReport { node: node.clone(), count: 1, time: 0, state };
         let signed = report.clone().sign(&own);
         assert!(signed.len() < crate::broker::MAX_REPORT_BYTES - 200);

@@ -406,8 +406,7 @@ mod tests {
                 time: if letter == 'd' { 0 } else { NOW - 1 },
                 state,
             };
-            let mut node =
-                NodeView::new(Enrolment { name: "a".into(), labels: BTreeSet::new(), keys });
+            let mut node = NodeView::new(Enrolment::new("a".into(), BTreeSet::new(), keys));
             node.report = Some(report);
             node.assess(NOW, 3_600, None);
             node

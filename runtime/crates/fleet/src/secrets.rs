@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use runtime_distribution::DistributionError;
+use runtime_model::digest::BundleDigest;
 use runtime_model::ids::SecretName;
 use runtime_signing::{PublicKey, Purpose, SecretKey, SignedDocument};
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,9 @@ use crate::{Broker, Enrolment, Member, NodeId, Result};
 
 /// Limit of all sealed secrets of a node, in bytes. A message of NATS has at most 1 MiB.
 const MAX_SEALED_BYTES: usize = 1_000_000;
+
+/// Number of names that the secrets of a node may have, removed ones included. Its report lists them all.
+pub(crate) const MAX_SECRETS: usize = 256;
 
 const ACCEPTED_FILE: &str = "secrets.json";
 
@@ -54,6 +58,12 @@ struct AcceptedSecrets {
     numbers: BTreeMap<SecretName, BTreeMap<PublicKey, i64>>,
 }
 
+/// Returns the short form of a name, with which all names of a node fit into its report.
+pub(crate) fn name_digest(name: &SecretName) -> u32 {
+    let digest = BundleDigest::of(name.as_str().as_bytes()).short();
+    u32::from_str_radix(&digest[..8], 16).expect("it is hexadecimal")
+}
+
 fn has_value(signed: &str) -> bool {
     SealedSecret::verified(signed.as_bytes()).is_ok_and(|it| it.sealed.is_some())
 }
@@ -76,8 +86,8 @@ pub struct SecretUpdate<'a> {
 }
 
 impl Broker {
-    /// Seals a value to a node, and stores it beside the other secrets of that node.
-    pub async fn put_secret(&self, node: &Enrolment, update: &SecretUpdate<'_>) -> Result<()> {
+    /// Seals a value to a node, and stores it beside the other secrets of that node. Returns its number.
+    pub async fn put_secret(&self, node: &Enrolment, update: &SecretUpdate<'_>) -> Result<i64> {
         let refused =
             |reason: &str| DistributionError::refused(format!("`{}`: {reason}", node.name));
         let seal = |value| {
@@ -107,8 +117,13 @@ impl Broker {
             if value.len() > MAX_SEALED_BYTES {
                 return Err(refused("its sealed secrets would exceed 1 MB"));
             }
+            if BTreeSet::from_iter(secrets.keys().chain(node.secrets.keys())).len() > MAX_SECRETS {
+                return Err(refused(&format!(
+                    "its secrets would have more than {MAX_SECRETS} names"
+                )));
+            }
             if self.put(&SECRETS.subject(id), &value, Some(entry.revision)).await?.is_some() {
-                return Ok(());
+                return Ok(secret.number);
             }
         }
         Err(DistributionError::carrier(format!(
@@ -155,10 +170,20 @@ impl Member {
         Ok(broker.get(&format!("{GET_SECRETS}.{}", self.id().as_str())).await?.value)
     }
 
+    fn accepted_secrets(&self) -> AcceptedSecrets {
+        files::read_json(&self.path(ACCEPTED_FILE)).ok().flatten().unwrap_or_default()
+    }
+
+    /// Returns [`NodeState::secrets`](crate::NodeState::secrets).
+    pub fn secret_numbers(&self) -> BTreeMap<u32, i64> {
+        let accepted = self.accepted_secrets().secrets.into_values();
+        let secrets = accepted.filter_map(|it| SealedSecret::verified(it.as_bytes()).ok());
+        secrets.map(|it| (name_digest(&it.name), it.number)).collect()
+    }
+
     /// Returns true if `fetched` has a secret that this node has not accepted.
     pub fn has_other_secrets(&self, fetched: &[u8]) -> bool {
-        let accepted: AcceptedSecrets =
-            files::read_json(&self.path(ACCEPTED_FILE)).ok().flatten().unwrap_or_default();
+        let accepted = self.accepted_secrets();
         let offered: SignedSecrets = serde_json::from_slice(fetched).unwrap_or_default();
         offered.iter().any(|(name, signed)| accepted.secrets.get(name) != Some(signed))
     }

@@ -135,6 +135,9 @@ impl NodeView {
 
     /// Sets the status. `complete` is a release that all nodes should have.
     pub(crate) fn assess(&mut self, now: i64, silent_after: u64, complete: Option<ReleaseId>) {
+        let missed_secrets =
+            self.report.as_ref().map(|it| it.state.missed_secrets(&self.enrolment));
+        let missed_secrets = missed_secrets.unwrap_or_default();
         let (status, causes) = match &self.report {
             None => (NodeStatus::Silent, &vec!["has never reported".to_owned()]),
             Some(it) if it.time > now + MAX_CLOCK_LEAD => {
@@ -161,6 +164,7 @@ impl NodeView {
                     &vec!["has other labels than its file in `nodes`; enrol it again".to_owned()],
                 )
             }
+            Some(_) if !missed_secrets.is_empty() => (NodeStatus::Stale, &missed_secrets),
             Some(_) => (NodeStatus::Ok, &Vec::new()),
         };
         if status == self.status && !self.search_text.is_empty() {

@@ -171,9 +171,12 @@ fn set_secret(
     let holders = block_on(async {
         let broker = fleet.connect().await?;
         let holders = broker.holders(&args.name, &all).await?;
-        for (done, node) in nodes.iter().enumerate() {
-            let hint = format!("{done} of {} nodes have it; run the command again", nodes.len());
-            broker.put_secret(node, &update).await.map_err(|it| it.with_hint(hint))?;
+        for (done, mut node) in nodes.into_iter().enumerate() {
+            let hint = format!("{done} of {} nodes have it; run the command again", names.len());
+            let number =
+                broker.put_secret(&node, &update).await.map_err(|it| it.with_hint(hint))?;
+            node.secrets.insert(args.name.clone(), number);
+            fleet.add(&node)?;
         }
         Ok(holders)
     })?;

@@ -98,8 +98,11 @@ impl Enrolling<'_> {
         let labels = host.labels.iter().chain(&self.args.labels).filter(|it| *it != "all").cloned();
         let (earlier, labels) = (self.fleet.node(&name)?, BTreeSet::from_iter(labels));
         let keys = serde_json::from_str::<NodeKeys>(&ask(session, "keys", String::new())?.0);
-        let node = Enrolment { name, labels, keys: keys.map_err(|_| RemoteError::Invalid)? };
+        let mut node = Enrolment::new(name, labels, keys.map_err(|_| RemoteError::Invalid)?);
         self.check(&node, earlier.as_ref())?;
+        node.secrets.extend(
+            earlier.filter(|it| it.keys == node.keys).into_iter().flat_map(|it| it.secrets),
+        );
         let settings = &self.fleet.settings;
         let request = JoinRequest {
             membership: self.fleet.membership(&node)?,

@@ -39,6 +39,7 @@ impl Pass<'_> {
 }
 
 pub(super) fn node_state(
+    member: &Member,
     state: &AgentState,
     log: &PassLog<'_>,
     settings: &AgentSettings,
@@ -84,6 +85,7 @@ pub(super) fn node_state(
         labels_digest: Some(runtime_fleet::labels_digest(
             &settings.labels.iter().cloned().collect(),
         )),
+        secrets: member.secret_numbers(),
         is_report_only: settings.report_only,
     }
 }

@@ -165,7 +165,7 @@ pub(super) fn run(
         Err(error) => log.error(&error),
     }
     if let Some(member) = member.as_ref().filter(|_| !args.health_only || !log.exits.is_empty()) {
-        fleet::report(member, fleet::node_state(&state, &log, &settings, &root), &mut log);
+        fleet::report(member, fleet::node_state(member, &state, &log, &settings, &root), &mut log);
     }
     let unsent = member.as_ref().map_or(0, Member::unsent_reports);
     if let Some(Err(error)) =
