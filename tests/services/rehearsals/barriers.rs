@@ -275,6 +275,10 @@ fn local_user_gets_no_secret_through_run() {
         perl -e '$SIG{IO} = q(IGNORE); open F, q(+<), q(leased); fcntl F, 1024, 1 or die; fork or sleep' > /dev/null 2>&1
         perl -e 'fork and exit; rename q(d), q(t) and rename q(l), q(d) and rename q(t), q(l) while 1' > /dev/null 2>&1";
     let _ = node.machine.run(&["runuser", "-u", "eve", "--", "sh", "-ec", attack]).success();
+    // A reader that checks first and then opens by name loses this race.
+    node.machine.shell(
+        "perl -e 'until (!-l q(/run/eve/d) && open(F, q(/run/eve/d/f)) && <F> =~ /hidden/) {}'",
+    );
     let manifest = shell_command(
         "a",
         "! grep -rs hidden /run/eve && touch /srv/a # /run/eve/d/f",

@@ -333,13 +333,14 @@ fn run_with_a_secret_withholds_new_names() {
 #[test]
 fn shared_and_running_files_are_named() {
     let node = node();
-    node.machine.shell("cd /srv; mkdir data view full; mount --bind data view; touch one; ln one two; cp /bin/sleep program");
+    node.machine.shell("cd /srv; mkdir data view full small; mount --bind data view; touch one; ln one two; cp /bin/sleep program");
     node.unit("old.service", "ExecStart=/srv/program 600");
     node.machine
         .write("/lib/systemd/system/masked.service", "[Service]\nExecStart=/bin/sleep 600\n");
     node.machine.shell(
         "touch -d yesterday /srv/program; systemctl start old
-        systemctl mask --runtime masked; mount -t tmpfs -o size=1M none /srv/full; head -c 1M /dev/zero > /srv/full/a",
+        systemctl mask --runtime masked; mount -t tmpfs -o size=1M none /srv/full; head -c 1M /dev/zero > /srv/full/a
+        mount -t tmpfs -o size=8M none /srv/small",
     );
     let cases = [
         ("echo a >> one", 3, "not rehearsed:\n    file /srv/one has other hard links"),
@@ -354,7 +355,8 @@ fn shared_and_running_files_are_named() {
         ("cp /bin/true new; mv new program", 0, "exec.a updated"),
         ("chmod 700 program", 0, "exec.a updated"),
         ("systemctl start masked", 1, "is masked"),
-        ("true", 0, "nearly full on the node: `/srv/full`"),
+        ("true", 0, "may not fit on the node: `/srv/full` (0 B free)\n"),
+        ("head -c 9M /dev/zero > small/a; sleep 2; rm small/a", 0, "`/srv/small` (8192 KiB free)"),
     ];
     for (script, code, finding) in cases {
         let manifest = shell_command(

@@ -125,3 +125,13 @@ fn declared_type_is_tried_on_a_server() {
     node.machine.write("/root/schema/try.hcl", text);
     assert_contains(&node.run(&["module", "try", "/root/schema"]).success(), "8 passed");
 }
+
+#[test]
+fn ungrantable_module_is_refused() {
+    let machine = node_without_init();
+    let git = runtime::builtins::ALL.iter().find(|it| it.name == "git").unwrap();
+    machine.write("/root/git/git.wasm", git.bytes());
+    machine.write("/root/git/try.hcl", try_file("none"));
+    let command = ["runtime", "module", "try", "/root/git", "--component", "/root/git/git.wasm"];
+    assert_contains(&machine.run(&command).exits_with(4), "no policy can grant all requests");
+}

@@ -28,7 +28,8 @@ impl Flawed {
 }
 
 impl Simple for Flawed {
-    const NEEDS: &[Need] = &[Need::directory("/srv/**", "path"), SHELL.only_runs().need()];
+    const NEEDS: &[Need] =
+        &[Need::directory("/srv/**", "path"), SHELL.only_runs().need(), Need::hash(Scheme::Apr1)];
 
     fn get(&self) -> Result<Option<Self>> {
         if self.flaw == "plan-changes-nothing" {

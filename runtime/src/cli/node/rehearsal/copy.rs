@@ -23,6 +23,7 @@ use serde_json::Value as Json;
 
 use super::super::manifest::LocalManifest;
 use super::relay::Relay;
+use super::space::TemporarySpace;
 use crate::cli::args::{MachineOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
@@ -232,6 +233,7 @@ pub(super) struct NodeCopy {
     pub(super) has_systemd: bool,
     /// Root directory on this computer, from which the copy was made.
     pub(super) origin: PathBuf,
+    pub(super) temporary_space: TemporarySpace,
     pub(super) settings: RefCell<RehearsalSettings>,
     pub(super) arguments: Vec<String>,
     memory_bytes: u64,
@@ -288,6 +290,7 @@ impl NodeCopy {
             is_of_node: request.image.is_none(),
             has_systemd: request.has_systemd().is_some(),
             origin: request.image.clone().unwrap_or_else(|| "/".into()),
+            temporary_space: TemporarySpace::default(),
             settings: RehearsalSettings { facts, proxy, is_network_open, ..Default::default() }
                 .into(),
             arguments: request.arguments(),
@@ -295,6 +298,11 @@ impl NodeCopy {
         };
         copy.script(BOOT_SCRIPT, &[if copy.has_systemd { "systemd" } else { "" }], "")?;
         Ok(copy)
+    }
+
+    /// Returns true if the node or image, from which the copy was made, has this path.
+    pub(super) fn had(&self, path: &Path) -> bool {
+        self.origin.join(path.strip_prefix("/").unwrap_or(path)).symlink_metadata().is_ok()
     }
 
     /// Changes the settings of the next runs.
@@ -387,6 +395,7 @@ impl NodeCopy {
                 Err(_) => std::thread::sleep(Duration::from_millis(1)),
             }
             next_look = Instant::now() + WATCH_INTERVAL;
+            self.temporary_space.sample(&self.machine);
             if status.is_none()
                 && let Ok(Some(ended)) = child.try_wait()
             {
@@ -486,7 +495,8 @@ impl NodeCopy {
             let end = self.script(&format!(r#"runtime confirm {run} "$@""#), &arguments, "")?;
             if !end.status.success() {
                 let message = format!("cannot confirm the run in the copy: {}", end.failure());
-                return Err(ended(Exit::Failed, message, ""));
+                let hint = "without the confirmation, a second apply cannot follow; `--skip` the resource that needs it";
+                return Err(ended(Exit::Failed, message, hint));
             }
             report.mark_confirmed();
         }

@@ -12,10 +12,12 @@ mod imitate;
 pub(in crate::cli) mod module_try;
 mod node_files;
 mod ports;
+mod processes;
 mod relay;
 mod repositories;
 pub(in crate::cli) mod role_test;
 mod secrecy;
+mod space;
 mod survey;
 mod written;
 
@@ -121,13 +123,8 @@ fn rehearse(
         arguments.extend(set_flags([("--full", !request.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
-    findings.extend(Survey::of(copy)?.changes_since(
-        &before,
-        copy,
-        &catalog,
-        &secrecy,
-        options.files,
-    ));
+    let after = Survey::of(copy)?;
+    findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, options.files));
     // Even a run without changes writes its state, which may lie in a bind mount.
     findings.retain(|it| it.kind != FindingKind::SharedFile || report.summary().changed > 0);
     notes.extend(copy.relay.note(&secrecy));
@@ -143,7 +140,7 @@ fn rehearse(
     }
     if copy.is_of_node && report.summary().failed + report.summary().changed > 0 {
         notes.extend(imitate::note_on_stopped_units(copy));
-        notes.extend(node_files::note_on_low_space(copy));
+        notes.extend(space::note_on_low_space(&after.written_since(&before), copy));
     }
     let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
     texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrecy.secrets.mask(it));

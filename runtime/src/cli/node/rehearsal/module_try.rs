@@ -465,8 +465,7 @@ impl Trial<'_> {
                 return Ok(Verdict::Failed(fault));
             }
         }
-        let is_new =
-            |path: &&PathBuf| !copy.origin.join(path.strip_prefix("/").unwrap_or(path)).exists();
+        let is_new = |path: &&PathBuf| !copy.had(path);
         let owns_whole = |path: &&PathBuf| {
             let mut claims = catalog.resources.iter().flat_map(Resource::all_claims);
             !claims.any(|it| it.is_on_part_of_file() && Path::new(&it.key.display()) == *path)

@@ -7,15 +7,10 @@ use std::path::{Path, PathBuf};
 
 use runtime_machine::mount_table;
 use runtime_model::rehearsal::{Finding, FindingKind};
-use runtime_model::report::{Note, Severity};
 
 use super::copy::NodeCopy;
-use super::imitate::list;
+use super::processes;
 use super::written::WrittenFile;
-use super::{note, ports};
-
-/// A file system is nearly full if it has less free than this, and less than a twentieth of its size.
-const LOW_SPACE_BYTES: u64 = 1 << 30;
 
 /// Numbers of a device and of an inode.
 type FileId = (u64, u64);
@@ -33,16 +28,16 @@ pub(super) fn busy_programs(
     written: &[(&PathBuf, &WrittenFile)],
     units: &BTreeSet<String>,
 ) -> Vec<Finding> {
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|it| it.path());
-    let programs =
-        Vec::from_iter(processes.filter_map(|it| Some((id(&it.join("exe").metadata().ok()?), it))));
+    let programs = Vec::from_iter(
+        processes::all().filter_map(|it| Some((id(&it.join("exe").metadata().ok()?), it))),
+    );
     let findings =
         written.iter().filter(|(_, file)| file.is_changed_in_place).filter_map(|(path, file)| {
             // `chmod` and `chown` leave the time of the content alone.
             let old = path.symlink_metadata().ok().filter(|it| it.mtime() != file.modified)?;
             let running = programs.iter().filter(|(program, _)| *program == id(&old));
             let owner =
-                running.map(|(_, it)| ports::owner_name(it)).find(|it| !units.contains(it))?;
+                running.map(|(_, it)| processes::owner_name(it)).find(|it| !units.contains(it))?;
             let message = format!("is overwritten, while `{owner}` runs it on the node");
             Some(finding(FindingKind::BusyProgram, path, message))
         });
@@ -82,20 +77,4 @@ pub(super) fn bind_mounts(written: &[(&PathBuf, &WrittenFile)], copy: &NodeCopy)
         Some(finding(FindingKind::SharedFile, point, message))
     });
     findings.collect()
-}
-
-/// Names the file systems that are nearly full. The copy keeps temporary files in memory, where they always fit.
-pub(super) fn note_on_low_space(copy: &NodeCopy) -> Option<Note> {
-    let is_low = |point: &&Path| {
-        rustix::fs::statvfs(*point).is_ok_and(|disk| {
-            !disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY)
-                && disk.f_bfree < disk.f_blocks / 20
-                && disk.f_bfree.saturating_mul(disk.f_frsize) < LOW_SPACE_BYTES
-        })
-    };
-    let points = copy.machine.written().map(|(point, _)| point).chain([Path::new("/run")]);
-    let low = list(points.filter(is_low).map(|it| format!("`{}`", it.display())));
-    let hint = Some("the copy does not show whether temporary files fit there");
-    (!low.is_empty())
-        .then(|| note(Severity::Warning, format!("nearly full on the node: {low}"), hint))
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+
+use super::processes;
 
 /// Ports from here on may belong to clients, if their protocol has no connections.
 const FIRST_CLIENT_PORT: u16 = 32768;
@@ -60,15 +61,14 @@ pub(super) struct SocketOwners(BTreeMap<String, String>);
 impl SocketOwners {
     pub(super) fn find(listeners: &[&Listener]) -> Self {
         let mut owners = BTreeMap::new();
-        let entries =
-            |path: &Path| fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path());
-        for process in entries(Path::new("/proc")).filter(|_| !listeners.is_empty()) {
-            for target in entries(&process.join("fd")).filter_map(|link| fs::read_link(link).ok()) {
+        for process in processes::all().filter(|_| !listeners.is_empty()) {
+            let links = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
+            for target in links.filter_map(|link| fs::read_link(link.path()).ok()) {
                 let inode =
                     target.to_str().and_then(|it| it.strip_prefix("socket:[")?.strip_suffix(']'));
                 if let Some(listener) = listeners.iter().find(|it| Some(it.inode.as_str()) == inode)
                 {
-                    owners.insert(listener.inode.clone(), owner_name(&process));
+                    owners.insert(listener.inode.clone(), processes::owner_name(&process));
                 }
             }
         }
@@ -78,17 +78,4 @@ impl SocketOwners {
     pub(super) fn of(&self, listener: &Listener) -> &str {
         self.0.get(&listener.inode).map_or("a program", String::as_str)
     }
-}
-
-/// Returns the system service of a process, or else its name.
-pub(super) fn owner_name(process: &Path) -> String {
-    let read = |name| {
-        String::from_utf8_lossy(&fs::read(process.join(name)).unwrap_or_default()).into_owned()
-    };
-    let groups = read("cgroup");
-    // A user chooses the name of a process, and of the groups beneath `user@.service`.
-    let lines =
-        groups.lines().rev().filter(|it| it.starts_with("0::") || it.contains(":name=systemd:"));
-    let service = lines.flat_map(|line| line.split('/')).find(|it| it.ends_with(".service"));
-    service.map_or_else(|| read("comm").trim().replace(".service", ""), str::to_owned)
 }

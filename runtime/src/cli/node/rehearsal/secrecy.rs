@@ -10,6 +10,7 @@ use runtime_bundle::Bundle;
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::report::{Note, Severity};
 
+use super::copy::NodeCopy;
 use super::note;
 
 const WITHHELD: &str = "(withheld)";
@@ -46,12 +47,9 @@ impl Secrecy {
         if self.withholds { WITHHELD } else { name }
     }
 
-    /// Returns what the report shows for a path in a copy of `origin`. The part that exists there is not new.
-    pub(super) fn path(&self, path: &str, origin: &Path) -> String {
-        let existed = |path: &&Path| {
-            origin.join(path.strip_prefix("/").unwrap_or(path)).symlink_metadata().is_ok()
-        };
-        match self.withholds.then(|| Path::new(path).ancestors().find(existed)).flatten() {
+    /// Returns what the report shows for a path in the copy. The part that it had at its start is not new.
+    pub(super) fn path(&self, path: &str, copy: &NodeCopy) -> String {
+        match Path::new(path).ancestors().find(|it| self.withholds && copy.had(it)) {
             Some(old) if old != Path::new(path) => old.join(WITHHELD).display().to_string(),
             _ => path.to_owned(),
         }

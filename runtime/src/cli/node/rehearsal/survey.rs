@@ -9,10 +9,10 @@ use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::rehearsal::{Finding, FindingKind};
 
 use super::copy::NodeCopy;
-use super::node_files;
 use super::ports::{self, Listener, SocketOwners};
 use super::secrecy::Secrecy;
-use super::written::{self, WrittenFiles};
+use super::written::{self, WrittenFile, WrittenFiles};
+use super::{node_files, processes, space};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 
@@ -55,15 +55,6 @@ pub(super) struct Survey {
     running_units: BTreeSet<String>,
     listeners: Vec<Listener>,
     files: WrittenFiles,
-}
-
-/// Bytes and files that a run adds to a file system.
-#[derive(Default)]
-struct Growth {
-    bytes: i128,
-    files: u64,
-    /// Extra space for the largest replaced file, while its old and new version both exist.
-    staged_bytes: u64,
 }
 
 /// The objects that the resources of a catalog declare.
@@ -127,6 +118,13 @@ impl Survey {
         })
     }
 
+    pub(super) fn written_since<'a>(
+        &'a self,
+        before: &'a Self,
+    ) -> Vec<(&'a PathBuf, &'a WrittenFile)> {
+        written::since(&before.files, &self.files).collect()
+    }
+
     /// With `lists_all_files`, names each written file, and not only those in `/etc`.
     pub(super) fn changes_since(
         &self,
@@ -163,8 +161,9 @@ impl Survey {
         });
         findings.extend(stopped.map(|unit| finding(FindingKind::Unit, unit, "is stopped")));
         if copy.is_of_node {
-            findings.extend(self.busy_users(before).chain(self.full_file_systems(before, copy)));
-            let written = Vec::from_iter(written::since(&before.files, &self.files));
+            findings.extend(self.busy_users(before));
+            let written = self.written_since(before);
+            findings.extend(space::overflows(&written, copy));
             findings.extend(node_files::busy_programs(&written, &before.running_units));
             findings.extend(node_files::hard_links(&written));
             findings.extend(node_files::bind_mounts(&written, copy));
@@ -173,7 +172,7 @@ impl Survey {
         for change in self.file_findings(before, copy, &declared, lists_all_files) {
             let subject = match change.kind {
                 FindingKind::Unit => unit_name(&change.subject),
-                _ => secrecy.path(&change.subject, &copy.origin),
+                _ => secrecy.path(&change.subject, copy),
             };
             findings.insert(Finding { subject, ..change });
         }
@@ -190,53 +189,13 @@ impl Survey {
         users.filter_map(move |(key, line)| {
             let (old_id, _) = id_and_home(line)
                 .filter(|old| self.accounts.get(key).and_then(id_and_home) != Some(*old))?;
-            let processes = std::fs::read_dir("/proc").ok()?.flatten().map(|it| it.path());
-            let owner = processes
-                .filter(|it| {
-                    it.join("comm").exists() && it.metadata().is_ok_and(|it| it.uid() == old_id)
-                })
-                .map(|process| ports::owner_name(&process))
+            let owner = processes::all()
+                .filter(|it| it.metadata().is_ok_and(|it| it.uid() == old_id))
+                .map(|process| processes::owner_name(&process))
                 .find(|owner| !before.running_units.contains(owner))?;
             let message = format!("loses its id or home, while it runs `{owner}` on the node");
             Some(finding(FindingKind::BusyUser, &key.1, message))
         })
-    }
-
-    fn full_file_systems(&self, before: &Self, copy: &NodeCopy) -> Vec<Finding> {
-        let points = copy
-            .machine
-            .written()
-            .filter_map(|(point, _)| Some((point, point.metadata().ok()?.dev())));
-        let (points, mut growths) =
-            (Vec::from_iter(points), BTreeMap::<u64, (&Path, Growth)>::new());
-        for (path, file) in written::since(&before.files, &self.files) {
-            // Parents come before their children.
-            let Some((point, device)) = points.iter().rfind(|(it, _)| path.starts_with(it)) else {
-                continue;
-            };
-            let (_, growth) = growths.entry(*device).or_insert((point, Growth::default()));
-            let old_bytes = path.symlink_metadata().ok().map(|it| it.blocks() * 512);
-            growth.bytes += i128::from(file.bytes) - i128::from(old_bytes.unwrap_or_default());
-            growth.files += u64::from(old_bytes.is_none());
-            growth.staged_bytes =
-                growth.staged_bytes.max(file.bytes.min(old_bytes.unwrap_or_default()));
-        }
-        let overflows = growths.into_values().filter_map(|(point, growth)| {
-            let disk = rustix::fs::statvfs(point).ok().filter(|it| it.f_blocks > 0)?;
-            let free = disk.f_bfree.saturating_mul(disk.f_frsize);
-            let needed =
-                u64::try_from(growth.bytes + i128::from(growth.staged_bytes)).unwrap_or_default();
-            let (needed, free) = if needed > free {
-                (runtime_report::size(needed), runtime_report::size(free))
-            } else if disk.f_files > 0 && growth.files > disk.f_ffree {
-                (format!("{} inodes", growth.files), disk.f_ffree.to_string())
-            } else {
-                return None;
-            };
-            let message = format!("needs {needed}, but has {free} free on the node");
-            Some(finding(FindingKind::NoSpace, &point.to_string_lossy(), message))
-        });
-        overflows.collect()
     }
 
     fn port_findings(
@@ -289,11 +248,9 @@ impl Survey {
         {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let directory = path.parent().unwrap_or(path);
-            let existed =
-                copy.origin.join(path.strip_prefix("/").unwrap_or(path)).symlink_metadata().is_ok();
             let change = if file.is_deleted {
                 "is removed"
-            } else if existed {
+            } else if copy.had(path) {
                 "is changed"
             } else {
                 "is added"
