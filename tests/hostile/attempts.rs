@@ -187,6 +187,16 @@ async fn attempt(
     CallResult { log, ended: answer.map_err(|error| error.to_string()) }
 }
 
+#[test]
+fn host_and_guest_share_one_deadline() {
+    let fixture = AttackFixture::new();
+    let host = fixture.host(GrantScope::Directory, Duration::ZERO);
+    let desired = desired("call@check", "processes#pause own");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let log = runtime.block_on(attempt(hostile(), host, "check", &desired, DEADLINE)).log;
+    assert!(log.iter().any(|line| line.starts_with("processes#pause own: ok")), "{log:?}");
+}
+
 /// Calls the function, after the functions that must precede it.
 async fn call(attempt: &mut Attempt, place: &str, desired: &Json) -> Result<String, AttemptError> {
     let desired = &CanonicalJson::new(desired).unwrap();

@@ -57,13 +57,16 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// Creates an instance of `module`. Its deadline starts now.
+    /// Creates an instance of `module`. Its deadline starts now, and replaces that of `host`.
     pub async fn start(
         module: &Module,
-        host: HostContext,
+        mut host: HostContext,
         limits: AttemptLimits,
     ) -> Result<Self, GuestCallError> {
-        Self::resume(module, host, limits, Instant::now()).await
+        let started = Instant::now();
+        // With an earlier deadline, a host call could time out and the guest still return an answer.
+        host.set_deadline(started + limits.deadline);
+        Self::resume(module, host, limits, started).await
     }
 
     /// Creates an instance for an attempt whose deadline started at `started`. The previous
