@@ -52,7 +52,7 @@ pub struct NodeState {
     pub has_drift: bool,
     /// [`labels_digest`] of the labels with which it selects bundles.
     pub labels_digest: Option<BundleDigest>,
-    /// Number of each secret or removal that it has accepted, by the first four bytes of the SHA-256 of the name.
+    /// Number of the last accepted change of each secret. The key is the first four bytes of the name's SHA-256.
     pub secrets: BTreeMap<u32, i64>,
     /// True if it only plans.
     pub is_report_only: bool,

@@ -1,6 +1,6 @@
 //! Reports the accounts, keys and rules of sudo whose `control` has become false.
 //!
-//! Such a resource loses no object, but whoever takes a label from a host expects the access to end.
+//! A skipped resource keeps its object. An operator who removes a label from a host expects the access to end.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

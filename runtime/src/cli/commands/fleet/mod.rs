@@ -174,9 +174,9 @@ fn set_secret(
         for (done, mut node) in nodes.into_iter().enumerate() {
             let hint = format!("{done} of {} nodes have it; run the command again", names.len());
             let number =
-                broker.put_secret(&node, &update).await.map_err(|it| it.with_hint(hint))?;
+                broker.put_secret(&node, &update).await.map_err(|it| it.with_hint(hint.clone()))?;
             node.secrets.insert(args.name.clone(), number);
-            fleet.add(&node)?;
+            fleet.add(&node).map_err(|it| it.with_hint(hint))?;
         }
         Ok(holders)
     })?;

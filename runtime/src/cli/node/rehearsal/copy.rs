@@ -300,7 +300,7 @@ impl NodeCopy {
         Ok(copy)
     }
 
-    /// Returns true if the node or image, from which the copy was made, has this path.
+    /// Returns true if the original node or image has this path.
     pub(super) fn had(&self, path: &Path) -> bool {
         self.origin.join(path.strip_prefix("/").unwrap_or(path)).symlink_metadata().is_ok()
     }
@@ -495,7 +495,7 @@ impl NodeCopy {
             let end = self.script(&format!(r#"runtime confirm {run} "$@""#), &arguments, "")?;
             if !end.status.success() {
                 let message = format!("cannot confirm the run in the copy: {}", end.failure());
-                let hint = "without the confirmation, a second apply cannot follow; `--skip` the resource that needs it";
+                let hint = "the second apply needs this confirmation; use `--skip` for the resource that asks for it";
                 return Err(ended(Exit::Failed, message, hint));
             }
             report.mark_confirmed();

@@ -47,7 +47,7 @@ impl Secrecy {
         if self.withholds { WITHHELD } else { name }
     }
 
-    /// Returns what the report shows for a path in the copy. The part that it had at its start is not new.
+    /// Returns what the report shows for a path in the copy. Only the new part of the path is withheld.
     pub(super) fn path(&self, path: &str, copy: &NodeCopy) -> String {
         match Path::new(path).ancestors().find(|it| self.withholds && copy.had(it)) {
             Some(old) if old != Path::new(path) => old.join(WITHHELD).display().to_string(),

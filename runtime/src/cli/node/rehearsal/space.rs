@@ -38,7 +38,7 @@ impl Growth {
 #[derive(Default)]
 pub(super) struct TemporarySpace {
     peak_bytes: Cell<u64>,
-    /// The largest fall from a peak.
+    /// Largest difference between a peak and a later sample.
     released_bytes: Cell<u64>,
 }
 
@@ -104,7 +104,7 @@ pub(super) fn overflows(written: &[(&PathBuf, &WrittenFile)], copy: &NodeCopy) -
     overflows.collect()
 }
 
-/// Names the file systems where temporary files may not fit. A small one can come and go between two samples,
+/// Names the file systems where temporary files may not fit. The samples can miss a short-lived file,
 /// so a file system that is nearly full counts too.
 pub(super) fn note_on_low_space(
     written: &[(&PathBuf, &WrittenFile)],
