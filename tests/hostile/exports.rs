@@ -250,6 +250,22 @@ pub fn of_provider(
     }
 }
 
+#[test]
+fn provider_and_its_host_share_one_deadline() {
+    let (fixture, limit) = (AttackFixture::new(), Duration::from_secs(600));
+    let mut provider = selected_provider(ProviderSetup {
+        provider: shelf().clone(),
+        options: json!({"behaviour": "trap@apply"}).to_string(),
+        host: fixture.host(GrantScope::Directory, Duration::ZERO),
+        limits: AttemptLimits { memory_bytes: 64 << 20, deadline: limit },
+    });
+    let deadline = Instant::now() + limit;
+    let attempt_state =
+        AttemptState { phase: Phase::Check, gate: Arc::new(ClosedGate), staging: None, deadline };
+    let _ = finish(provider.call(ProviderCall::Read { desired: "{}".to_owned() }, attempt_state));
+    assert_eq!(provider.context().unwrap().deadline(), deadline);
+}
+
 /// Polls a future until it is ready. The future may yield, but it waits for nothing.
 fn finish<T>(future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);

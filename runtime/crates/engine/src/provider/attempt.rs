@@ -153,13 +153,17 @@ impl ProviderInstance {
         if !matches!(self.state, InstanceState::New(_)) {
             return Ok(());
         }
-        let InstanceState::New(host) = std::mem::replace(&mut self.state, InstanceState::Failed)
+        let InstanceState::New(mut host) =
+            std::mem::replace(&mut self.state, InstanceState::Failed)
         else {
             return Ok(());
         };
         let (started, limit) = (Instant::now(), self.limits.deadline);
+        let deadline = attempt_state.deadline.min(started + limit);
+        // With an earlier deadline, a host call could time out and the guest still return an answer.
+        host.set_deadline(deadline);
         let mut store = new_store(self.provider.wasmtime(), *host, self.limits.memory_bytes);
-        clock::set_deadline(&mut store, attempt_state.deadline.min(started + limit));
+        clock::set_deadline(&mut store, deadline);
         match self.provider.instantiate(&mut store).await {
             Ok((_, guest)) => {
                 self.state = InstanceState::Running(Box::new(RunningInstance {
