@@ -61,6 +61,12 @@ fn enrolled_machines_take_releases_and_secrets() {
     fleet.run(PUBLISH).expect(0, "is complete: 2 good");
     assert_eq!([web1.read("/srv/a"), web2.read("/srv/a")], ["hunter2", "hunter2"]);
 
+    // Another enrolment keeps the numbers that show a withheld secret.
+    let numbers = || fleet.directory().node("web2").unwrap().unwrap().secrets;
+    let before = numbers();
+    enrol("web2").expect(0, "web2: enrolled as web\n");
+    assert_eq!((before.len(), numbers()), (1, before.clone()));
+
     // A canary whose health check fails during the soak takes the release back, even if a repair would help.
     let check = r#"path = "/srv/b"; content = "b"; meta {; health { command = ["/usr/bin/test", "-s", "/srv/b"] }; }"#;
     fleet.compile(&resource("file", "b", check));

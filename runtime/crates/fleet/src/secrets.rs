@@ -64,6 +64,15 @@ pub(crate) fn name_digest(name: &SecretName) -> u32 {
     u32::from_str_radix(&digest[..8], 16).expect("it is hexadecimal")
 }
 
+/// Returns why a report cannot tell `name` and the other `names` of a node apart.
+fn unreportable(name: &SecretName, names: &BTreeSet<&SecretName>) -> Option<String> {
+    if names.len() > MAX_SECRETS {
+        return Some(format!("its secrets would have more than {MAX_SECRETS} names"));
+    }
+    let twin = names.iter().find(|it| **it != name && name_digest(it) == name_digest(name))?;
+    Some(format!("its reports would confuse `{name}` with `{twin}`; choose another name"))
+}
+
 fn has_value(signed: &str) -> bool {
     SealedSecret::verified(signed.as_bytes()).is_ok_and(|it| it.sealed.is_some())
 }
@@ -117,10 +126,9 @@ impl Broker {
             if value.len() > MAX_SEALED_BYTES {
                 return Err(refused("its sealed secrets would exceed 1 MB"));
             }
-            if BTreeSet::from_iter(secrets.keys().chain(node.secrets.keys())).len() > MAX_SECRETS {
-                return Err(refused(&format!(
-                    "its secrets would have more than {MAX_SECRETS} names"
-                )));
+            let names = secrets.keys().chain(node.secrets.keys()).collect();
+            if let Some(reason) = unreportable(update.name, &names) {
+                return Err(refused(&reason));
             }
             if self.put(&SECRETS.subject(id), &value, Some(entry.revision)).await?.is_some() {
                 return Ok(secret.number);
@@ -306,5 +314,23 @@ impl Member {
         };
         let value = secret.sealed.as_ref().map(|it| unseal(it).ok_or("is not sealed to this node"));
         Ok(value.transpose()?.map(Into::into))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(numbers: impl Iterator<Item = usize>) -> Option<String> {
+        let names = Vec::from_iter(numbers.map(|it| format!("key{it}").parse().unwrap()));
+        unreportable(&names[0], &names.iter().collect())
+    }
+
+    #[test]
+    fn report_must_tell_all_names_apart() {
+        assert_eq!(refusal(0..MAX_SECRETS), None);
+        assert!(refusal(0..=MAX_SECRETS).unwrap().contains("more than 256 names"));
+        let same_digest = [29_902, 140_299].into_iter();
+        assert!(refusal(same_digest).unwrap().contains("confuse `key29902` with `key140299`"));
     }
 }
