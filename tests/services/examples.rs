@@ -54,17 +54,20 @@ impl Example {
         };
         let policy = run(&["policy", "suggest"]).success().stdout;
         self.node.machine.write("/etc/runtime/policy.hcl", policy);
-        let rehearsal = rehearses().then(|| run(&["rehearse", "--json"]));
-        let run = |command: &str| run(&[command, "--detailed-exitcode"]);
-        let changed = run("apply").exits_with(2).stdout;
-        if let Some(rehearsal) = rehearsal {
-            eprintln!("not rehearsed: {:?}", compare_with_apply(&rehearsal, &self.node));
-        }
+        let apply = |code| {
+            let rehearsal = rehearses().then(|| run(&["rehearse", "--json"]));
+            let stdout = run(&["apply", "--detailed-exitcode"]).exits_with(code).stdout;
+            if let Some(rehearsal) = rehearsal {
+                eprintln!("not rehearsed: {:?}", compare_with_apply(&rehearsal, &self.node));
+            }
+            stdout
+        };
+        let changed = apply(2);
         if let Some((_, id)) = changed.split_once("`runtime confirm ") {
             let _ = self.node.run(&["confirm", &id[..8]]).success();
         }
-        let _ = run("apply").success();
-        let _ = run("plan").success();
+        apply(0);
+        let _ = run(&["plan", "--detailed-exitcode"]).success();
         changed
     }
 

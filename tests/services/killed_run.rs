@@ -47,6 +47,7 @@ fn request() -> NodeRequest {
         approved: None,
         again: false,
         keeps_undo_logs: false,
+        without_servers: false,
         undo_on_failure: false,
         confirm_within: None,
         selection: Default::default(),

@@ -2,6 +2,7 @@
 
 mod barriers;
 mod findings;
+mod likeness;
 mod module_try;
 
 use serde_json::Value as Json;

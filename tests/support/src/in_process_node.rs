@@ -259,6 +259,7 @@ impl InProcessNode {
             save_plan: None,
             approved: None,
             keeps_undo_logs: false,
+            without_servers: false,
             again: false,
             undo_on_failure: false,
             confirm_within: None,

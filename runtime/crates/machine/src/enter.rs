@@ -3,12 +3,12 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
-use std::os::unix::process::ExitStatusExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, ExitCode, ExitStatus};
 
 use nix::sched::CloneFlags;
 use rustix::fs::{FileType, Gid, Mode, Uid, fchown, fstat};
-use rustix::process::{DumpableBehavior, Pid, PidfdFlags, pidfd_open};
+use rustix::process::{DumpableBehavior, Pid, PidfdFlags, Signal, pidfd_open};
 use serde::{Deserialize, Serialize};
 
 use crate::control_groups::{self, GroupPaths};
@@ -24,8 +24,17 @@ pub(crate) struct Target {
     pub(crate) init: u32,
     pub(crate) groups: GroupPaths,
     pub(crate) is_confined: bool,
-    /// True if the command gets a terminal of the machine, which is relayed to that of this process.
-    pub(crate) has_terminal: bool,
+    pub(crate) entry: Entry,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Entry {
+    /// The command gets the streams of this process.
+    Streams,
+    /// The command gets a terminal of the machine, which is relayed to that of this process.
+    Terminal,
+    /// The command is this executable. It stays on this computer, and only joins the control groups of the machine.
+    LimitsOnly,
 }
 
 pub(crate) fn run(target: &OsStr, command: &[OsString]) -> ExitCode {
@@ -58,6 +67,14 @@ fn enter_and_wait(target: &OsStr, command: &[OsString]) -> Result<ExitStatus, Ma
     keeper::close_on_exec().step("close inherited files")?;
     let membership = target.groups.open_for_command();
     membership.and_then(|it| control_groups::join(&it)).step("join the control groups")?;
+    let (program, arguments) = command.split_first().ok_or_else(ended)?;
+    if target.entry == Entry::LimitsOnly {
+        rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
+            .step("tie this process to its caller")?;
+        let error = Command::new("/proc/self/exe").arg0(program).args(arguments).exec();
+        return Err(error).step("start this program again");
+    }
+    let has_terminal = target.entry == Entry::Terminal;
     let mut namespaces = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWNET
@@ -66,7 +83,7 @@ fn enter_and_wait(target: &OsStr, command: &[OsString]) -> Result<ExitStatus, Ma
         | CloneFlags::CLONE_NEWCGROUP;
     if target.is_confined {
         namespaces |= CloneFlags::CLONE_NEWUSER;
-        prepare_confinement(target.has_terminal)?;
+        prepare_confinement(has_terminal)?;
     }
     nix::sched::setns(&init, namespaces).step("enter the machine")?;
     if target.is_confined {
@@ -76,10 +93,9 @@ fn enter_and_wait(target: &OsStr, command: &[OsString]) -> Result<ExitStatus, Ma
             .step("hide this process")?;
         system_calls::restrict_machine()?;
     }
-    let (program, arguments) = command.split_first().ok_or_else(ended)?;
     let mut child = Command::new(program);
     child.args(arguments);
-    let status = if target.has_terminal { terminal::run(child) } else { child.status() };
+    let status = if has_terminal { terminal::run(child) } else { child.status() };
     status.step(format!("run {program:?}"))
 }
 

@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use rustix::termios::{OptionalActions, tcgetattr, tcsetattr};
 
-use crate::enter::Target;
+use crate::enter::{Entry, Target};
 use crate::error::{MachineError, StepContext as _};
 use crate::layers::staged;
 use crate::spec::{Boot, Isolation, LeftOutMount, MachineSpec};
@@ -155,7 +155,13 @@ impl Machine {
     /// Returns a command that runs in the machine as root, in `/`, with a clean environment. In a confined
     /// machine, its three standard streams must be new pipes.
     pub fn command(&self, command: &[impl AsRef<OsStr>]) -> Command {
-        self.entering(command, false)
+        self.entering(command, Entry::Streams)
+    }
+
+    /// Returns a command that starts this executable on this computer, with a clean environment. It shares the
+    /// limits of the machine, and ends with it.
+    pub fn limited_self(&self) -> Command {
+        self.entering(&["runtime"], Entry::LimitsOnly)
     }
 
     /// Runs an interactive command to its end, on the terminal of this process.
@@ -164,16 +170,15 @@ impl Machine {
     /// If standard input is no terminal.
     pub fn run_on_terminal(&self, command: &[&str], terminal_type: &str) -> io::Result<ExitStatus> {
         let settings = tcgetattr(io::stdin())?;
-        let status = self.entering(command, true).env("TERM", terminal_type).status();
+        let status = self.entering(command, Entry::Terminal).env("TERM", terminal_type).status();
         // What was typed for the machine must not reach the shell of the node.
         tcsetattr(io::stdin(), OptionalActions::Flush, &settings)?;
         status
     }
 
-    fn entering(&self, command: &[impl AsRef<OsStr>], has_terminal: bool) -> Command {
+    fn entering(&self, command: &[impl AsRef<OsStr>], entry: Entry) -> Command {
         let (init, groups) = (self.pid(), self.boot.groups.clone());
-        let target =
-            Target { init, groups, is_confined: self.isolation.is_confined(), has_terminal };
+        let target = Target { init, groups, is_confined: self.isolation.is_confined(), entry };
         let mut entering = helper(ENTER_ARGUMENT);
         entering.arg(serde_json::to_string(&target).expect("it is plain data")).args(command);
         entering.envs([("PATH", SEARCH_PATH), ("HOME", "/root"), ("LC_ALL", "C.UTF-8")]);

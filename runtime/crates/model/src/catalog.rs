@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use host_access::text::escape;
-use host_access::{ANY, Domain, PATH};
+use host_access::{ANY, CONNECT, Domain, PATH};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 
@@ -226,6 +226,14 @@ impl Resource {
             .iter()
             .filter(is_any)
             .find(|effect| effect.actions.iter().any(|other| other == action))
+    }
+
+    /// Returns the sockets and addresses of the servers that the resource may ask, also in a plan.
+    pub fn servers(&self) -> impl Iterator<Item = &Key> {
+        let names_server = |effect: &&Effect| {
+            effect.domain == Domain::Http.as_str() || effect.actions.iter().any(|it| it == CONNECT)
+        };
+        self.all_effects().filter(names_server).map(|effect| &effect.key)
     }
 
     /// Returns the claims of the resource and of all its possible providers.

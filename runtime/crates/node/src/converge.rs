@@ -585,7 +585,12 @@ impl<'r> Convergence<'r> {
         let confirmation = Arc::clone(&self.confirmation);
         let (request, catalog, runtime) =
             (self.request, &self.admitted.catalog, context.runtime.handle());
-        leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
+        let mut left_out = request.selection.left_out(catalog);
+        if request.without_servers {
+            let clients = catalog.resources.iter().filter(|it| it.servers().next().is_some());
+            left_out.extend(clients.map(|it| (&it.id, "it may ask a server")));
+        }
+        leave_out(&left_out, catalog, &mut resolved);
         let mut run = WalkState {
             mode: request.mode,
             health_only: request.health_only,

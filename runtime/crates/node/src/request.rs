@@ -64,6 +64,8 @@ pub struct NodeRequest {
     pub fail_fast: bool,
     /// True to run health checks only. Allowed only with [`RunMode::Noop`].
     pub health_only: bool,
+    /// True to leave out the resources that may ask a server. Those that require them are still processed.
+    pub without_servers: bool,
     /// True to accept an older release than the newest one that the node has accepted.
     pub allow_older: bool,
     /// True to read all files, also those that have not changed since the last run.

@@ -32,6 +32,9 @@ pub struct PlanArgs {
     /// Print the plan as Markdown, for a pull request
     #[arg(long, help_heading = "Run", conflicts_with = "json")]
     pub markdown: bool,
+    /// Leave out the resources that may ask a server, for a rehearsal
+    #[arg(long, hide = true, conflicts_with_all = ["on", "out"])]
+    pub without_servers: bool,
 }
 
 /// Apply a manifest or a bundle to this node

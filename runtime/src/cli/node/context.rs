@@ -96,6 +96,7 @@ pub fn node_request(
         approved: None,
         again: false,
         keeps_undo_logs: false,
+        without_servers: false,
         undo_on_failure: false,
         confirm_within: None,
         selection: Default::default(),

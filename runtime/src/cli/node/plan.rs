@@ -15,5 +15,6 @@ pub(super) fn run(
 ) -> Result<CommandResult, CliError> {
     let mut request = apply::request(&args.run, RunMode::Noop, environment, output)?;
     request.save_plan.clone_from(&args.out);
+    request.without_servers = args.without_servers;
     apply::report(&args.run, &request, "plan", args.markdown, output)
 }

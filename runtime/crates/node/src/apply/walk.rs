@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use host_access::{CONNECT, Domain, PATH};
+use host_access::{Domain, PATH};
 use runtime_model::catalog::{
     Catalog, Claim, DIRECTORY_QUALIFIER, Effect, PERMISSIONS_QUALIFIER, Resource,
 };
@@ -484,11 +484,8 @@ impl Walk<'_> {
 
     /// Reports a failed check as a change if it asks a server that this plan may bring.
     fn mark_pending_server(&self, index: usize, report: &mut ResourceReport) {
-        let reaches_server = |effect: &Effect| {
-            effect.domain == Domain::Http.as_str() || effect.actions.iter().any(|it| it == CONNECT)
-        };
         if report.outcome == Outcome::Failed
-            && self.catalog.resources[index].effects.iter().any(reaches_server)
+            && self.catalog.resources[index].servers().next().is_some()
             && let Some(changing) = self.changing_prerequisite(index)
             && let Some(failure) = report
                 .failure

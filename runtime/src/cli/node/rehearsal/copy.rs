@@ -6,7 +6,7 @@ use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Read, Seek as _};
 use std::net::IpAddr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -47,6 +47,8 @@ const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 
 /// Lines that are read of each stream. Even an empty one takes memory of the node.
 const MAX_OUTPUT_LINES: usize = 250_000;
+
+pub(super) const WITHOUT_SERVERS: &str = "--without-servers";
 
 const MIN_MEMORY_BYTES: u64 = 128 << 20;
 
@@ -233,6 +235,7 @@ pub(super) struct NodeCopy {
     pub(super) has_systemd: bool,
     /// Root directory on this computer, from which the copy was made.
     pub(super) origin: PathBuf,
+    pub(super) state_dir: PathBuf,
     pub(super) temporary_space: TemporarySpace,
     pub(super) settings: RefCell<RehearsalSettings>,
     pub(super) arguments: Vec<String>,
@@ -290,6 +293,7 @@ impl NodeCopy {
             is_of_node: request.image.is_none(),
             has_systemd: request.has_systemd().is_some(),
             origin: request.image.clone().unwrap_or_else(|| "/".into()),
+            state_dir: request.state_dir.clone(),
             temporary_space: TemporarySpace::default(),
             settings: RehearsalSettings { facts, proxy, is_network_open, ..Default::default() }
                 .into(),
@@ -355,11 +359,10 @@ impl NodeCopy {
     pub(super) fn run(
         &self,
         command: &[&str],
-        mut input: impl Read + Send + 'static,
+        input: impl Read + Send + 'static,
         timeout: Duration,
-        mut observe: impl FnMut(&[u8]),
+        observe: impl FnMut(&[u8]),
     ) -> Result<CommandEnd, CliError> {
-        let failed = |error| ended(Exit::Io, format!("cannot enter the copy: {error}"), "");
         let mut entering = self.machine.command(command);
         if self.settings.borrow().is_network_open {
             let proxy = &self.settings.borrow().proxy;
@@ -370,8 +373,21 @@ impl NodeCopy {
             ]);
         }
         entering.env("DEBIAN_FRONTEND", "noninteractive");
-        entering.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = entering.spawn().map_err(failed)?;
+        self.watch(entering, command[0], input, timeout, observe)
+    }
+
+    /// Runs a command of the machine like [`Self::run`]. An error calls it `program`.
+    fn watch(
+        &self,
+        mut command: Command,
+        program: &str,
+        mut input: impl Read + Send + 'static,
+        timeout: Duration,
+        mut observe: impl FnMut(&[u8]),
+    ) -> Result<CommandEnd, CliError> {
+        let failed = |error| ended(Exit::Io, format!("cannot enter the copy: {error}"), "");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().map_err(failed)?;
         let mut stdin = child.stdin.take().expect("it is a pipe");
         std::thread::spawn(move || io::copy(&mut input, &mut stdin));
         let (sender, lines) = mpsc::channel();
@@ -405,7 +421,7 @@ impl NodeCopy {
             match self.check_alive() {
                 Ok(()) if Instant::now() < deadline => {}
                 Ok(()) if status.is_none() => {
-                    let (program, time) = (command[0], runtime_report::duration(timeout));
+                    let time = runtime_report::duration(timeout);
                     break Err(ended(
                         Exit::Failed,
                         format!("`{program}` in the copy has not ended after {time}"),
@@ -456,15 +472,12 @@ impl NodeCopy {
         bundle: &Bundle,
         observer: &dyn RunObserver,
     ) -> Result<(RunRecords, CommandEnd), CliError> {
-        let file = bundle.file().ok_or(io::ErrorKind::NotFound.into()).and_then(File::try_clone);
-        let file = file.and_then(|mut file| file.rewind().map(|()| file));
-        let file = file.map_err(|source| CliError::Read { path: "the bundle".into(), source })?;
         let options = arguments.iter().chain(&self.arguments).map(String::as_str);
         let words = [&["env"], variables, &["runtime", "--json", command, "-"]].concat();
         let mut records = RunRecords::default();
         let end = self.run(
             &Vec::from_iter(words.into_iter().chain(options)),
-            file,
+            reopen(bundle)?,
             APPLY_TIMEOUT,
             |line| {
                 let (total, count) = (records.total, records.resources.len());
@@ -490,9 +503,8 @@ impl NodeCopy {
         let mut report = report_of(records, &end, bundle)?;
         // A run that awaits its confirmation would block the next one.
         if let Some(run) = report.run.as_ref().filter(|_| report.awaits_confirmation) {
-            let state_dir = self.arguments.iter().filter(|it| it.starts_with("--state-dir="));
-            let arguments = Vec::from_iter(state_dir.map(String::as_str));
-            let end = self.script(&format!(r#"runtime confirm {run} "$@""#), &arguments, "")?;
+            let script = format!(r#"runtime confirm {run} --state-dir="$1""#);
+            let end = self.script(&script, &[&self.state_dir.to_string_lossy()], "")?;
             if !end.status.success() {
                 let message = format!("cannot confirm the run in the copy: {}", end.failure());
                 let hint = "the second apply needs this confirmation; use `--skip` for the resource that asks for it";
@@ -501,6 +513,19 @@ impl NodeCopy {
             report.mark_confirmed();
         }
         Ok(report)
+    }
+
+    /// Plans on the node itself, within the limits of the copy and without asking a server.
+    pub(super) fn plan_on_node(
+        &self,
+        arguments: &[String],
+        bundle: &Bundle,
+    ) -> Result<Report, CliError> {
+        let mut plan = self.machine.limited_self();
+        plan.args(["--json", "plan", "-", WITHOUT_SERVERS]).args(arguments).args(&self.arguments);
+        let mut records = RunRecords::default();
+        let end = self.watch(plan, "plan", reopen(bundle)?, APPLY_TIMEOUT, |it| records.add(it))?;
+        report_of(records, &end, bundle)
     }
 
     /// Returns the facts of the copy.
@@ -543,6 +568,12 @@ impl NodeCopy {
             .and_then(|()| io::Write::write_all(&mut io::stderr(), escaped(&end.stderr).as_bytes()))
             .map_err(CliError::Output)
     }
+}
+
+fn reopen(bundle: &Bundle) -> Result<File, CliError> {
+    let file = bundle.file().ok_or(io::ErrorKind::NotFound.into()).and_then(File::try_clone);
+    let file = file.and_then(|mut file| file.rewind().map(|()| file));
+    file.map_err(|source| CliError::Read { path: "the bundle".into(), source })
 }
 
 /// Returns the report of a run, with its resources in the order of the catalog.

@@ -1,32 +1,20 @@
 //! Gives the copy what the node has only in its memory: running units, kernel parameters and firewall tables.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Cursor, Read as _};
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use host_access::{Domain, PATH};
 use host_functions::kernel::ParameterName;
 use runtime_model::catalog::{Catalog, CatalogState, Resource};
-use runtime_model::report::{Note, Outcome, RunMode, Severity};
-use runtime_model::selection::Selection;
-use runtime_node::NodeRequest;
-use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags};
+use runtime_model::report::{Note, Outcome, Report, Severity};
 
-use super::super::progress::RunProgress;
-use super::copy::{COMMAND_TIMEOUT, NodeCopy};
-use super::note;
+use super::copy::NodeCopy;
+use super::{note, run_directory};
 use crate::cli::error::CliError;
-use crate::cli::output::CommandOutput;
 
 const LIST_SERVICES: &str =
     "systemctl list-units --type=service --state=running --plain --no-legend";
-
-/// Bytes that the copy gets of a file in `/run`.
-const MAX_RUN_FILE_BYTES: u64 = 1 << 20;
 
 /// Number of names that a note lists.
 const MAX_NAMES: usize = 8;
@@ -34,7 +22,7 @@ const MAX_NAMES: usize = 8;
 type Words = BTreeSet<String>;
 
 /// Files of the node that the copy lacks.
-enum MissingFiles {
+pub(super) enum MissingFiles {
     /// An object, with everything beneath it.
     Tree(PathBuf),
     /// The entries of a directory, except those that a resource names.
@@ -58,7 +46,7 @@ impl MissingFiles {
 pub(super) fn prepare(
     copy: &NodeCopy,
     catalog: &Catalog,
-    request: Option<&NodeRequest>,
+    node_plan: Option<&Report>,
     more_units: &[String],
 ) -> Result<Vec<Note>, CliError> {
     let mut notes = Vec::new();
@@ -71,16 +59,16 @@ pub(super) fn prepare(
             None,
         ));
     }
-    let settled = match request.filter(|_| copy.is_of_node) {
-        Some(request) => settled_mounts(request, catalog)?,
-        None => BTreeSet::new(),
-    };
+    let settled = node_plan.map(|plan| settled_mounts(plan, catalog)).unwrap_or_default();
     let declarations = Vec::from_iter(catalog.resources.iter().map(words));
     empty_large_logs(copy, &declarations)?;
     let mut lacking =
         Vec::from_iter(left_out.iter().map(|it| MissingFiles::Tree(it.point.clone().into())));
     if copy.is_of_node {
-        lacking.extend(copy_run_directory(copy, &declarations)?);
+        let old_names = named_paths(&declarations, "/var/run/");
+        let mut named = named_paths(&declarations, "/run/");
+        named.extend(old_names.iter().map(|it| it.replacen("/var", "", 1)));
+        lacking.extend(run_directory::copy_named(copy, &named)?);
     }
     let impossible = catalog.resources.iter().filter(|it| !settled.contains(&it.id.to_string()));
     let impossible =
@@ -115,6 +103,8 @@ pub(super) fn prepare(
         }
     }
     if copy.is_of_node {
+        // The process ids and locks of the node could keep a unit from starting, so they come after the units.
+        notes.extend(run_directory::copy_others(copy)?);
         for (_, value, path) in
             values.iter().filter(|(.., path)| path.starts_with("/proc/sys/net/"))
         {
@@ -143,79 +133,6 @@ fn empty_large_logs(copy: &NodeCopy, declarations: &[Words]) -> Result<(), CliEr
     let named = named_paths(declarations, "/var/log/");
     copy.script(script, &Vec::from_iter(named.iter().flat_map(|it| ["!", "-path", it])), "")
         .map(drop)
-}
-
-/// Copies the objects in `/run` that resources name, with their parents. Returns what it has left out of them.
-fn copy_run_directory(
-    copy: &NodeCopy,
-    declarations: &[Words],
-) -> Result<Vec<MissingFiles>, CliError> {
-    let old_names =
-        named_paths(declarations, "/var/run/").into_iter().map(|it| it.replacen("/var", "", 1));
-    let named = Vec::from_iter(named_paths(declarations, "/run/").into_iter().chain(old_names));
-    let paths =
-        named.iter().filter(|it| !it.contains("/..")).flat_map(|it| Path::new(it).ancestors());
-    let (mut directories, mut lacking) = (BTreeSet::from([Path::new("/run")]), Vec::new());
-    for path in BTreeSet::from_iter(paths) {
-        if !path.parent().is_some_and(|parent| directories.contains(parent)) {
-            continue;
-        }
-        // A user may own a directory on the way, and swap it with a link at any time.
-        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let object =
-            rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
-        let Ok(object) = object.map(File::from) else { continue };
-        let is_copied = match creating_script(&object) {
-            Ok((script, input)) => {
-                let command = ["/bin/sh", "-c", &script, "sh", &path.to_string_lossy()];
-                copy.run(&command, Cursor::new(input), COMMAND_TIMEOUT, |_| {})?.status.success()
-            }
-            Err(_) => false,
-        };
-        if !is_copied {
-            lacking.push(MissingFiles::Tree(path.to_owned()));
-        } else if object.metadata().is_ok_and(|it| it.is_dir()) {
-            directories.insert(path);
-            let entry = std::fs::read_dir(path_of(&object)).into_iter().flatten().next();
-            lacking.extend(entry.map(|_| MissingFiles::Entries(path.to_owned())));
-        }
-    }
-    Ok(lacking)
-}
-
-/// Returns a script that creates a copy of `object` at the path `$1`, and its input.
-///
-/// # Errors
-/// For a socket, a device, and a file that is large or that its owner holds back with a lease.
-fn creating_script(object: &File) -> io::Result<(String, Vec<u8>)> {
-    let (metadata, mut content) = (object.metadata()?, Vec::new());
-    let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
-    let create = match FileType::from_raw_mode(metadata.mode()) {
-        FileType::Directory => r#"mkdir -p "$1""#,
-        FileType::Fifo => r#"{ [ -p "$1" ] || mkfifo "$1"; }"#,
-        FileType::Symlink => {
-            let script =
-                format!(r#"rm -f "$1" && ln -s -- "$(cat)" "$1" && chown -h {owner}:{group} "$1""#);
-            return Ok((script, rustix::fs::readlinkat(object, "", [])?.into_bytes()));
-        }
-        FileType::RegularFile if metadata.len() <= MAX_RUN_FILE_BYTES => {
-            let mut options = File::options();
-            options.read(true).custom_flags(OFlags::NONBLOCK.bits().cast_signed());
-            options.open(path_of(object))?.take(MAX_RUN_FILE_BYTES).read_to_end(&mut content)?;
-            r#"cat > "$1""#
-        }
-        _ => return Err(io::ErrorKind::Unsupported.into()),
-    };
-    Ok((
-        format!(
-            r#"[ ! -L "$1" ] && {create} && chown {owner}:{group} "$1" && chmod {mode:o} "$1""#
-        ),
-        content,
-    ))
-}
-
-fn path_of(object: &File) -> String {
-    format!("/proc/self/fd/{}", object.as_raw_fd())
 }
 
 /// Returns the running services that a command names, as in `systemctl try-restart nginx`.
@@ -284,20 +201,11 @@ fn runs(resource: &Resource, program: &str) -> bool {
 }
 
 /// Returns the mounts and swap areas that the node has as declared. The copy has other ones.
-fn settled_mounts(request: &NodeRequest, catalog: &Catalog) -> Result<BTreeSet<String>, CliError> {
+fn settled_mounts(node_plan: &Report, catalog: &Catalog) -> BTreeSet<String> {
     let mounts = catalog.resources.iter().filter(|it| runs(it, "umount") || runs(it, "swapon"));
-    let only = Vec::from_iter(mounts.map(|it| it.id.to_string()));
-    if only.is_empty() {
-        return Ok(BTreeSet::new());
-    }
-    let selection = Selection { only: only.clone(), skip: Vec::new() };
-    let plan = NodeRequest { mode: RunMode::Noop, selection, approved: None, ..request.clone() };
-    let silent = CommandOutput::of_process(Default::default());
-    let unchanged = runtime_node::apply(&plan, &RunProgress::new(&silent, "plan"), None)?
-        .resources
-        .into_iter()
-        .filter(|it| it.outcome == Outcome::Unchanged);
-    Ok(unchanged.map(|it| it.id.to_string()).filter(|id| only.contains(id)).collect())
+    let mounts = BTreeSet::from_iter(mounts.map(|it| &it.id));
+    let unchanged = node_plan.resources.iter().filter(|it| it.outcome == Outcome::Unchanged);
+    unchanged.filter(|it| mounts.contains(&it.id)).map(|it| it.id.to_string()).collect()
 }
 
 /// Returns why a resource cannot run in the copy.

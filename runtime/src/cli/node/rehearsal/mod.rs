@@ -9,6 +9,7 @@
 mod copy;
 mod image;
 mod imitate;
+mod likeness;
 pub(in crate::cli) mod module_try;
 mod node_files;
 mod ports;
@@ -16,6 +17,7 @@ mod processes;
 mod relay;
 mod repositories;
 pub(in crate::cli) mod role_test;
+mod run_directory;
 mod secrecy;
 mod space;
 mod survey;
@@ -27,7 +29,8 @@ use runtime_model::report::{Note, Outcome, Report, RunMode, Severity};
 use runtime_node::NodeRequest;
 use runtime_report::ReportStyle;
 
-use self::copy::{CopyRequest, NodeCopy};
+use self::copy::{CopyRequest, NodeCopy, WITHOUT_SERVERS};
+use self::likeness::PlanDifferences;
 use self::secrecy::Secrecy;
 use self::survey::Survey;
 use super::apply;
@@ -111,10 +114,17 @@ fn rehearse(
     let catalog = bundle.catalog().map_err(runtime_node::NodeError::from)?;
     let secrecy = Secrecy::of(bundle, &catalog, &request.secrets_dir, options.reveal);
     repositories::open(copy, bundle, &catalog, &request.selection)?;
-    let mut notes = imitate::prepare(copy, &catalog, Some(request), &options.machine.start)?;
-    let (before, denied_before) = (Survey::of(copy)?, copy.machine.denied_module_requests());
     let mut arguments = run_arguments(request);
     let progress = |name| RunProgress::new(output, name).without_records();
+    let node_plan = copy.is_of_node.then(|| copy.plan_on_node(&arguments, bundle)).transpose()?;
+    let mut notes = imitate::prepare(copy, &catalog, node_plan.as_ref(), &options.machine.start)?;
+    let differences = node_plan.map(|node_plan| {
+        let arguments = [&arguments[..], &[WITHOUT_SERVERS.to_owned()]].concat();
+        let copy_plan = copy.converge("plan", &arguments, bundle, &progress("plan"));
+        copy_plan.map(|copy_plan| PlanDifferences::of(&node_plan, &copy_plan))
+    });
+    let differences = differences.transpose()?;
+    let (before, denied_before) = (Survey::of(copy)?, copy.machine.denied_module_requests());
     let mut report = copy.converge("apply", &arguments, bundle, &progress("rehearse"))?;
     report.run = None;
     report.rehearsal = Some(Vec::new());
@@ -123,6 +133,7 @@ fn rehearse(
         arguments.extend(set_flags([("--full", !request.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
+    notes.extend(differences.iter().flat_map(|it| it.correct(&mut report, &catalog)));
     let after = Survey::of(copy)?;
     findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, options.files));
     // Even a run without changes writes its state, which may lie in a bind mount.
@@ -157,7 +168,7 @@ fn note_on_kernel_modules(copy: &NodeCopy, before: u64) -> Option<Note> {
         .then(|| note(Severity::Warning, message.to_owned(), hint))
 }
 
-/// Returns the options of `request` that the applies in the copy share.
+/// Returns the options of `request` that the plans and applies of a rehearsal share.
 fn run_arguments(request: &NodeRequest) -> Vec<String> {
     let flags = set_flags([
         ("--again", request.again),

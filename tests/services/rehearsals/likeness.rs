@@ -1,0 +1,109 @@
+//! Guards and conditions that look at something in which the copy differs from its node.
+
+use super::{compare_with_apply, in_copy, listener, node, rehearse, shell_command};
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
+
+const SYSTEM_BUS: &str = "sockets = [\"/run/dbus/system_bus_socket\"]";
+
+/// Returns a command whose guard is a script of the node, so that the manifest names nothing that it reads.
+fn guarded(node: &ServiceTestMachine, name: &str, condition: &str, more: &str) -> String {
+    let (guard, done) = (format!("/srv/{name}.sh"), format!("/srv/{name}"));
+    node.machine.write(&guard, format!("[ ! -e {done} ] && {condition}"));
+    let attributes = format!("only_if = [\"/bin/sh\", \"{guard}\"]\n  {more}");
+    shell_command(name, &format!("touch {done}"), &attributes)
+}
+
+#[test]
+fn copy_has_the_files_in_run() {
+    let node = node();
+    node.machine.shell(
+        r#"useradd worker; cd /run; mkdir -p app/deep mounted; touch flag lock/flag "app/it's \$(a) %s"
+        head -c 3000 /dev/urandom > app/deep/data; ln -s -- -x app/link; mkfifo app/pipe; touch -d 2001-01-01 flag
+        chown -hR worker app; chmod 2750 app/deep; mount -t tmpfs none mounted; touch mounted/a"#,
+    );
+    let describe = "cd /run; find app flag lock/flag -printf '%p %y %m %u %l\n' | sort; sha256sum app/deep/data; stat -c %Y flag";
+    let on_node = node.machine.shell(describe);
+    let output = in_copy(&node, &[], &format!("{describe}; [ ! -e mounted/a ] || echo mount"));
+    assert!(output.stdout.ends_with(&on_node), "{output}\n{on_node}");
+
+    // No plan shows that the second command is due.
+    let manifest = guarded(&node, "a", "[ -e /run/flag ]", "")
+        + &guarded(&node, "b", "[ -e /srv/a -a -e /run/flag ]", "meta { require = [exec.a] }");
+    let rehearsal = rehearse(&node, &manifest, &["--json"]);
+    assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "2 updated");
+    assert_eq!(compare_with_apply(&rehearsal, &node), [""; 0]);
+
+    node.machine.shell("cd /run/lock; touch $(seq 2000)");
+    assert_contains(&rehearse(&node, "", &[]).success(), "the copy lacks a part of `/run`");
+}
+
+#[test]
+fn unchanged_is_checked_against_the_node() {
+    let node = node();
+    node.unit("old.service", &listener(7001));
+    node.machine.shell(
+        "systemctl start old; ip link add near type veth peer name far; touch /dev/shm/flag
+        truncate -s 9M /var/log/large",
+    );
+    let has_interface = "grep -q near /proc/net/dev";
+    let control = "path = \"/srv/control\"; content = \"\"; meta {; control { if = path_exists(\"/dev/shm/flag\") }; }";
+    let manifest = [
+        guarded(&node, "interface", has_interface, ""),
+        guarded(&node, "log", "[ -s /var/log/large ]", ""),
+        guarded(&node, "unit", "systemctl -q is-active old", SYSTEM_BUS),
+        resource("file", "control", control),
+        guarded(&node, "needless", &format!("! {has_interface}"), ""),
+        guarded(&node, "settled", "[ ! -e /srv/needless ]", "meta { require = [exec.needless] }"),
+    ];
+    insta::assert_snapshot!(rehearse(&node, &manifest.concat(), &[]).exits_with(3).stdout, @r#"
+    rehearsal of site
+    warning: a plan leaves these alone on the node, but not in the copy: `exec.needless`
+      hint: the apply may not do what the rehearsal shows for them
+    note: only the copy has answered the guards of these unchanged commands: `exec.settled`
+      hint: a guard that looks at the network, a device or a server may answer otherwise in the apply
+    note: these run on the node, and not in the copy: `old.service`
+      hint: if a change needs or affects one of them, pass `--start UNIT`
+    note: this node has no policy: manifests may change anything with the built-in resource types
+      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
+
+      ? exec.interface is not rehearsed: it is unchanged in the copy, but a plan on the node says `would change`
+      ? exec.log is not rehearsed: it is unchanged in the copy, but a plan on the node says `would change`
+
+      ? exec.unit is not rehearsed: it has asked `/run/dbus/system_bus_socket` in the copy, and the node may answer otherwise
+          log: the guards may connect to /run/dbus/system_bus_socket
+
+      ? file.control is not rehearsed: it is skipped in the copy, but a plan on the node says `would change`
+
+      ~ exec.needless updated
+          command = "/bin/sh -c 'touch /srv/needless'" (`only_if` is true)
+
+    rehearsal: 1 updated, 4 not rehearsed, 1 unchanged
+    "#);
+    let rehearsal = rehearse(&node, &manifest[..4].concat(), &["--json"]);
+    assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "1 created, 3 updated");
+    assert_eq!(rehearsal.stdout.matches(r#""outcome":"not-rehearsed""#).count(), 4, "{rehearsal}");
+
+    let ask = "bash -c ': > /dev/tcp/127.0.0.1/7001' && false";
+    let by_tcp = guarded(&node, "tcp", ask, "sockets = [\"tcp:127.0.0.1:7001\"]");
+    let output = rehearse(&node, &by_tcp, &["--start", "old", "--allow-removals"]).exits_with(3);
+    assert_contains(&output, "it has asked `tcp:127.0.0.1:7001` in the copy");
+}
+
+#[test]
+fn plan_on_the_node_has_the_limits_of_the_copy() {
+    let node = node();
+    node.unit("old.service", &listener(7001));
+    let start = guarded(&node, "a", "systemctl start old", SYSTEM_BUS);
+    let is_started = || node.machine.run(&["systemctl", "is-active", "old"]).code == Some(0);
+    let _ = rehearse(&node, &start, &[]);
+    assert!(!is_started());
+    let _ = node.run(&["plan", "/root/site/site.hcl"]).success();
+    assert!(is_started());
+
+    // Only the node has this interface.
+    node.machine.shell("ip link add near type veth peer name far");
+    let flood =
+        guarded(&node, "a", "grep -q near /proc/net/dev && head -c 1G /dev/zero | tail", "");
+    let output = rehearse(&node, &flood, &["--memory", "400MiB"]).exits_with(1);
+    assert!(output.stderr.contains("limit of 400 MiB"), "{output}");
+}
