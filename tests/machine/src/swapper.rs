@@ -7,11 +7,17 @@
 use std::env;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use rustix::fs::{CWD, Mode, OFlags, RenameFlags};
 
 /// Environment variable with the directory in which the swapping process works.
 const DIRECTORY: &str = "RUNTIME_TEST_SWAPPED_DIRECTORY";
+
+/// With a processor of its own and no pause, the swapper lets no change succeed. A test then cannot show that
+/// its calls work at all. The number of rounds is even, so the directories are in their places.
+const PAUSE: Duration = Duration::from_millis(25);
+const ROUNDS_BETWEEN_PAUSES: u64 = 10_000;
 
 /// The swapping process, killed on drop.
 #[derive(Debug)]
@@ -54,7 +60,10 @@ pub fn swap_if_requested() {
     let at = |name: &str| Path::new(&directory).join(name);
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW;
     let real = rustix::fs::open(at("a"), flags, Mode::empty()).expect("`a` is a directory");
-    loop {
+    for round in 0_u64.. {
+        if round % ROUNDS_BETWEEN_PAUSES == 0 {
+            std::thread::sleep(PAUSE);
+        }
         rustix::fs::renameat_with(CWD, at("a"), CWD, at("swap"), RenameFlags::EXCHANGE)
             .expect("`a` and `swap` are there");
         // `deep` or `out` may be missing for a moment, because the code under test may remove it.
