@@ -59,8 +59,6 @@ fn unchanged_is_checked_against_the_node() {
     rehearsal of site
     warning: a plan leaves these alone on the node, but not in the copy: `exec.needless`
       hint: the apply may not do what the rehearsal shows for them
-    note: only the copy has answered the guards of these unchanged commands: `exec.settled`
-      hint: a guard that looks at the network, a device or a server may answer otherwise in the apply
     note: these run on the node, and not in the copy: `old.service`
       hint: if a change needs or affects one of them, pass `--start UNIT`
     note: this node has no policy: manifests may change anything with the built-in resource types
@@ -77,7 +75,9 @@ fn unchanged_is_checked_against_the_node() {
       ~ exec.needless updated
           command = "/bin/sh -c 'touch /srv/needless'" (`only_if` is true)
 
-    rehearsal: 1 updated, 4 not rehearsed, 1 unchanged
+      ? exec.settled is not rehearsed: it is unchanged in the copy, but its check may answer otherwise on the changed node
+
+    rehearsal: 1 updated, 5 not rehearsed
     "#);
     let rehearsal = rehearse(&node, &manifest[..4].concat(), &["--json"]);
     assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "1 created, 3 updated");
@@ -90,7 +90,22 @@ fn unchanged_is_checked_against_the_node() {
 }
 
 #[test]
-fn plan_on_the_node_has_the_limits_of_the_copy() {
+fn check_after_change_is_not_rehearsed() {
+    let node = node();
+    node.machine.shell("ip link add near type veth peer name far");
+    let after_a = "meta { require = [exec.a] }";
+    let manifest = guarded(&node, "a", "true", "")
+        + &guarded(&node, "b", "[ -e /srv/a ] && grep -q near /proc/net/dev", after_a)
+        + &resource("query", "c", "command = [\"/bin/true\"]");
+    let rehearsal = rehearse(&node, &manifest, &["--json"]);
+    assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "2 updated");
+    assert_eq!(compare_with_apply(&rehearsal, &node), ["exec.b", "query.c"]);
+    // Without a change, the plan on the node confirms each answer.
+    assert_contains(&rehearse(&node, &manifest, &[]).success(), "no changes, 3 unchanged");
+}
+
+#[test]
+fn node_plan_is_confined() {
     let node = node();
     node.unit("old.service", &listener(7001));
     let start = guarded(&node, "a", "systemctl start old", SYSTEM_BUS);

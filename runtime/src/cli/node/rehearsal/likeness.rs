@@ -1,7 +1,6 @@
-//! Finds the resources for which the copy does not stand for the node. A guard can look at anything, such as a
-//! network interface, so no list of the differences would do.
+//! Finds the resources whose outcome in the copy may not hold on the node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::ids::ResourceId;
@@ -11,7 +10,7 @@ use runtime_model::report::{Action, Note, Outcome, Report, Severity};
 use super::imitate::list;
 use super::note;
 
-/// Words in the sockets of servers that answer from their files, which the copy has.
+/// Words in the sockets of databases. Their resource types read only what lies in files, which the copy has.
 const DATABASES: [&str; 2] = ["mysql", "postgres"];
 
 /// Words in the addresses of servers on the same machine.
@@ -29,57 +28,37 @@ impl PlanDifferences {
         Self(differing.map(|it| (it.id.clone(), it.outcome)).collect())
     }
 
-    /// Marks what the copy has left alone, and the node may not, as not rehearsed. Returns notes on the other doubts.
-    pub(super) fn correct(&self, report: &mut Report, catalog: &Catalog) -> Vec<Note> {
+    /// Marks an unchanged or skipped resource as not rehearsed, unless the node confirms that outcome.
+    /// Returns a warning about the resources that only the copy would change.
+    pub(super) fn correct(&self, report: &mut Report, catalog: &Catalog) -> Option<Note> {
         let declarations = BTreeMap::from_iter(catalog.resources.iter().map(|it| (&it.id, it)));
         let has_changes = report.summary().changed > 0;
-        let (mut needless, mut unconfirmed) = (BTreeSet::new(), BTreeSet::new());
+        let mut needless = Vec::new();
         for resource in &mut report.resources {
             let on_node = self.0.get(&resource.id).copied().filter(|it| *it != resource.outcome);
-            let unchanged =
-                declarations.get(&resource.id).filter(|_| resource.outcome == Outcome::Unchanged);
-            let reason = match on_node {
-                Some(on_node) if is_idle(resource.outcome) => Some(format!(
+            let reason = match (resource.outcome, on_node) {
+                (in_copy, Some(on_node)) if is_idle(in_copy) => Some(format!(
                     "it is {} in the copy, but a plan on the node says `{}`",
-                    resource.outcome.as_str(),
+                    in_copy.as_str(),
                     on_node.as_str().replace('-', " ")
                 )),
-                _ => unchanged.and_then(|it| stateful_server(it)).map(|server| {
-                    format!(
-                        "it has asked `{server}` in the copy, and the node may answer otherwise"
-                    )
-                }),
+                (Outcome::Unchanged, None) => {
+                    declarations.get(&resource.id).and_then(|it| why_unconfirmed(it, has_changes))
+                }
+                _ => None,
             };
             if reason.is_some() {
                 (resource.outcome, resource.action) = (Outcome::NotRehearsed, Action::Skip);
                 (resource.reason, resource.health) = (reason, None);
             } else if on_node.is_some_and(is_idle) && resource.outcome != Outcome::NotRehearsed {
-                needless.insert(format!("`{}`", resource.id));
-            } else if unchanged
-                .is_some_and(|it| has_guard(it) && (has_changes || it.servers().next().is_some()))
-            {
-                unconfirmed.insert(format!("`{}`", resource.id));
+                needless.push(format!("`{}`", resource.id));
             }
         }
-        let notes = [
-            (
-                Severity::Warning,
-                "a plan leaves these alone on the node, but not in the copy",
-                needless,
-                "the apply may not do what the rehearsal shows for them",
-            ),
-            (
-                Severity::Info,
-                "only the copy has answered the guards of these unchanged commands",
-                unconfirmed,
-                "a guard that looks at the network, a device or a server may answer otherwise in the apply",
-            ),
-        ];
-        let notes = notes.into_iter().filter(|(_, _, addresses, _)| !addresses.is_empty());
-        let notes = notes.map(|(severity, text, addresses, hint)| {
-            note(severity, format!("{text}: {}", list(addresses.into_iter())), Some(hint))
-        });
-        notes.collect()
+        let needless = list(needless.into_iter());
+        let message =
+            format!("a plan leaves these alone on the node, but not in the copy: {needless}");
+        let hint = Some("the apply may not do what the rehearsal shows for them");
+        (!needless.is_empty()).then(|| note(Severity::Warning, message, hint))
     }
 }
 
@@ -87,17 +66,29 @@ fn is_idle(outcome: Outcome) -> bool {
     matches!(outcome, Outcome::Unchanged | Outcome::Skipped)
 }
 
-fn has_guard(resource: &Resource) -> bool {
+/// Returns true if a program that the manifest chooses gives the answer. It can look at anything.
+fn has_own_check(resource: &Resource) -> bool {
     let properties = Properties::of(resource);
-    properties.declares("only_if") || properties.declares("unless")
+    properties.declares("only_if")
+        || properties.declares("unless")
+        || (resource.id.type_name.as_str() == "query" && properties.declares("command"))
 }
 
-/// Returns a server of the resource that may answer from its memory, as systemd and Docker do.
-fn stateful_server(resource: &Resource) -> Option<String> {
-    let is_local =
-        |name: &String| name.starts_with('/') || LOCAL_HOSTS.iter().any(|it| name.contains(it));
-    let servers = resource.servers().map(|it| it.display());
-    // Types such as `git` name a far server, and are unchanged without it. A guard may use an address of the node.
-    let mut asked = servers.filter(|name| is_local(name) || has_guard(resource));
-    asked.find(|name| !DATABASES.iter().any(|it| name.contains(it)))
+/// Returns why the plan on the node cannot confirm that the resource is unchanged.
+fn why_unconfirmed(resource: &Resource, has_changes: bool) -> Option<String> {
+    let has_own_check = has_own_check(resource);
+    // Types such as `git` name a remote server, and are unchanged without it.
+    let may_differ = |server: &String| {
+        let has_any = |words: &[&str]| words.iter().any(|it| server.contains(it));
+        has_own_check
+            || ((server.starts_with('/') || has_any(&LOCAL_HOSTS)) && !has_any(&DATABASES))
+    };
+    match resource.servers().map(|it| it.display()).find(may_differ) {
+        Some(server) => {
+            Some(format!("it has asked `{server}` in the copy, and the node may answer otherwise"))
+        }
+        None => (has_own_check && has_changes).then(|| {
+            "it is unchanged in the copy, but its check may answer otherwise on the changed node".to_owned()
+        }),
+    }
 }

@@ -133,7 +133,7 @@ fn rehearse(
         arguments.extend(set_flags([("--full", !request.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
-    notes.extend(differences.iter().flat_map(|it| it.correct(&mut report, &catalog)));
+    notes.extend(differences.and_then(|it| it.correct(&mut report, &catalog)));
     let after = Survey::of(copy)?;
     findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, options.files));
     // Even a run without changes writes its state, which may lie in a bind mount.

@@ -89,7 +89,8 @@ pub(super) fn copy_others(copy: &NodeCopy) -> Result<Option<Note>, CliError> {
     }
     copy.script(RUN_INPUT, &[], &script)?;
     let message = "the copy lacks a part of `/run`, which has too many files".to_owned();
-    Ok((!pending.is_empty()).then(|| note(Severity::Warning, message, None)))
+    let hint = Some("the copy still gets each path that a resource names");
+    Ok((!pending.is_empty()).then(|| note(Severity::Warning, message, hint)))
 }
 
 const PATH_ONLY: OFlags = OFlags::PATH.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
