@@ -172,11 +172,14 @@ fn set_secret(
         let broker = fleet.connect().await?;
         let holders = broker.holders(&args.name, &all).await?;
         for (done, mut node) in nodes.into_iter().enumerate() {
-            let hint = format!("{done} of {} nodes have it; run the command again", names.len());
-            let number =
-                broker.put_secret(&node, &update).await.map_err(|it| it.with_hint(hint.clone()))?;
+            let with_progress = |error: DistributionError| {
+                let is_final = matches!(error, DistributionError::Refused { .. });
+                let advice = if is_final { "" } else { "; run the command again" };
+                error.with_hint(format!("{done} of {} nodes have it{advice}", names.len()))
+            };
+            let number = broker.put_secret(&node, &update).await.map_err(with_progress)?;
             node.secrets.insert(args.name.clone(), number);
-            fleet.add(&node).map_err(|it| it.with_hint(hint))?;
+            fleet.add(&node).map_err(with_progress)?;
         }
         Ok(holders)
     })?;
