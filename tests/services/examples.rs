@@ -58,7 +58,7 @@ impl Example {
             let rehearsal = rehearses().then(|| run(&["rehearse", "--json"]));
             let stdout = run(&["apply", "--detailed-exitcode"]).exits_with(code).stdout;
             if let Some(rehearsal) = rehearsal {
-                eprintln!("not rehearsed: {:?}", compare_with_apply(&rehearsal, &self.node));
+                assert_eq!(compare_with_apply(&rehearsal, &self.node), [""; 0]);
             }
             stdout
         };

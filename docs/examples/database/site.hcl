@@ -50,7 +50,8 @@ resource "exec" "role" {
   unless  = ["/usr/bin/psql", "--command", "select 1 / count(*) from pg_roles where rolname = '${var.application}'"]
   sockets = ["/run/postgresql"]
   meta {
-    require = [service.postgresql]
+    require         = [service.postgresql]
+    trust_rehearsal = true # The guard reads only stored data, which a copy of the node has too.
   }
 }
 
@@ -60,7 +61,8 @@ resource "exec" "database" {
   unless  = ["/usr/bin/psql", "--dbname", var.application, "--command", "select 1"]
   sockets = ["/run/postgresql"]
   meta {
-    require = [exec.role]
+    require         = [exec.role]
+    trust_rehearsal = true
   }
 }
 

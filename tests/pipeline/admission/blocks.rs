@@ -41,6 +41,7 @@ fn waiting() -> Catalog {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
+            trusts_rehearsal: false,
             state,
             providers: None,
             removed: Default::default(),

@@ -1,5 +1,7 @@
 //! Guards and conditions that look at something in which the copy differs from its node.
 
+use testkit::guests;
+
 use super::{compare_with_apply, in_copy, listener, node, rehearse, shell_command};
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
@@ -59,6 +61,8 @@ fn unchanged_is_checked_against_the_node() {
     rehearsal of site
     warning: a plan leaves these alone on the node, but not in the copy: `exec.needless`
       hint: the apply may not do what the rehearsal shows for them
+    note: no plan can confirm what a check answers after a change, or from a server
+      hint: if it reads only files or stored data, set `meta { trust_rehearsal = true }`
     note: these run on the node, and not in the copy: `old.service`
       hint: if a change needs or affects one of them, pass `--start UNIT`
     note: this node has no policy: manifests may change anything with the built-in resource types
@@ -102,6 +106,141 @@ fn check_after_change_is_not_rehearsed() {
     assert_eq!(compare_with_apply(&rehearsal, &node), ["exec.b", "query.c"]);
     // Without a change, the plan on the node confirms each answer.
     assert_contains(&rehearse(&node, &manifest, &[]).success(), "no changes, 3 unchanged");
+}
+
+#[test]
+fn foreign_check_after_change_is_not_rehearsed() {
+    let node = node();
+    node.machine.shell("ip link add near type veth peer name far");
+    let definition = r#"type "marker" {
+      edition = 1
+      summary = "A file that is needed once a condition holds."
+      attribute "name" { identity = true } # Name of the file.
+      program {
+        command = ["/bin/sh", "/srv/marker.sh"]
+        writes  = "/mnt"
+      }
+      get {
+        arguments = ["get", self.name]
+        found     = stdout == "due" ? null : {}
+      }
+      create { arguments = ["create", self.name] }
+      delete { arguments = ["delete", self.name] }
+    }"#;
+    let script = "[ $1 != create ] || : > /mnt/$2
+        if [ ! -e /mnt/$2 -a -e /srv/a ] && /bin/grep -q near /proc/net/dev; then echo due; fi";
+    node.machine.write("/root/site/marker.type.hcl", definition);
+    node.machine.write("/srv/marker.sh", script);
+    let inspected = node.run(&["module", "inspect", "/root/site/marker.type.hcl"]).success();
+    let file_row =
+        "module \"file\" {\n  files {\n    read = [\"/srv/a\"]\n    write = [\"/srv/a\"]\n  }\n}\n";
+    node.machine.write("/etc/runtime/policy.hcl", guests::policy_row(&inspected.stdout) + file_row);
+    let manifest = "module \"marker\" { source = \"./marker.type.hcl\" }\n".to_owned()
+        + &resource("file", "a", "path = \"/srv/a\"; content = \"\"")
+        + &resource("marker", "b", "name = \"b\"; meta { require = [file.a] }");
+    let rehearsal = rehearse(&node, &manifest, &["--json"]);
+    assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "2 created");
+    assert_eq!(compare_with_apply(&rehearsal, &node), ["marker.b"]);
+    assert_contains(&rehearse(&node, &manifest, &[]).success(), "no changes, 2 unchanged");
+}
+
+#[test]
+fn dependents_of_unconfirmed_answer_are_not_rehearsed() {
+    let node = node();
+    node.unit("old.service", &listener(7001));
+    node.machine.shell("systemctl start old; ip link add near type veth peer name far");
+    let manifest = [
+        // Only the node runs this command, so the copy has no change at all.
+        shell_command(
+            "a",
+            "echo a > /srv/a",
+            "only_if = [\"/bin/grep\", \"-q\", \"near\", \"/proc/net/dev\"]",
+        ),
+        guarded(&node, "later", "[ -e /srv/a ]", "meta { require = [exec.a] }"),
+        resource(
+            "file",
+            "a",
+            "path = \"/srv/a\"; ensure = \"absent\"; meta { require = [exec.later] }",
+        ),
+        resource("query", "logs", "directory = \"/var/log\""),
+        resource("query", "plain", "directory = \"/usr\""),
+        resource(
+            "file",
+            "logs",
+            "path = \"/srv/logs\"; content = length(query.logs.names) > 0 ? \"some\" : \"none\"",
+        ),
+        resource(
+            "service",
+            "old",
+            "name = \"old\"; ensure = \"running\"; meta { subscribe = [exec.later] }",
+        ),
+    ];
+    node.machine.write("/srv/logs", "some");
+    let rehearsal = rehearse(&node, &manifest.concat(), &["--json"]);
+    assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "2 updated");
+    assert_eq!(
+        compare_with_apply(&rehearsal, &node),
+        ["exec.a", "exec.later", "file.a", "file.logs", "query.logs", "service.old"]
+    );
+}
+
+#[test]
+fn mount_after_change_is_not_rehearsed() {
+    let node = node();
+    let after = "meta { require = [exec.a] }";
+    let manifest = |is_due: &str| {
+        shell_command(
+            "a",
+            "sed -i /srv/d /etc/fstab; touch /srv/a",
+            &format!("only_if = [\"/bin/sh\", \"-c\", \"{is_due}\"]"),
+        ) + &resource(
+            "mount",
+            "live",
+            &format!("path = \"/srv/live\"; device = \"tmpfs\"; fstype = \"tmpfs\"; {after}"),
+        ) + &resource(
+            "mount",
+            "later",
+            &format!(
+                "path = \"/srv/later\"; device = \"/dev/sdz\"; fstype = \"ext4\"; live = false; {after}"
+            ),
+        )
+    };
+    node.machine.write("/root/site/site.hcl", manifest("false"));
+    let _ = node.run(&["apply", "/root/site/site.hcl"]).success();
+    assert_contains(&rehearse(&node, &manifest("false"), &[]).success(), "no changes, 3 unchanged");
+
+    let rehearsal = rehearse(&node, &manifest("[ ! -e /srv/a ]"), &["--json"]);
+    let _ = node.run(&["apply", "/root/site/site.hcl"]).success();
+    assert!(node.machine.read("/etc/fstab").contains("/srv/live"));
+    assert_eq!(compare_with_apply(&rehearsal, &node), ["mount.live"]);
+}
+
+#[test]
+fn trusted_check_keeps_its_outcome() {
+    let node = node();
+    node.machine.shell("ip link add near type veth peer name far");
+    let trust = "meta { trust_rehearsal = true }";
+    let change = guarded(&node, "a", "true", "");
+    let output = rehearse(&node, &(change.clone() + &guarded(&node, "b", "false", "")), &[]);
+    assert_contains(&output.exits_with(3), "trust_rehearsal = true");
+    let output = rehearse(&node, &(change + &guarded(&node, "b", "false", trust)), &[]);
+    assert_contains(&output.success(), "1 updated, 1 unchanged");
+    let output = rehearse(&node, &guarded(&node, "b", "grep -q near /proc/net/dev", trust), &[]);
+    assert_contains(&output.exits_with(3), "a plan on the node says `would change`");
+}
+
+#[test]
+fn copy_lacks_state_in_run() {
+    let node = node();
+    node.machine.shell(
+        "mkdir -pm 700 /run/state/undo /run/other; touch /run/state/undo/old /run/other/file",
+    );
+    let output = in_copy(
+        &node,
+        &["--state-dir", "/run/state"],
+        "find /run/other /run/state -name file -o -name old",
+    );
+    assert!(output.stdout.ends_with("\n/run/other/file\n"), "{output}");
 }
 
 #[test]

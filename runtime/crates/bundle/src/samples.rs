@@ -64,6 +64,7 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
+        trusts_rehearsal: false,
         state: CatalogState::Compiled {
             desired: CanonicalJson::new(&json!({ "path": path, "mode": 420 }))
                 .expect("the desired state is JSON"),

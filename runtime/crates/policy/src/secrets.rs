@@ -269,6 +269,7 @@ mod tests {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
+            trusts_rehearsal: false,
             state: CatalogState::Skipped,
             providers: None,
             removed: Removed::Keep,

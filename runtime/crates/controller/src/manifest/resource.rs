@@ -35,6 +35,7 @@ pub(super) const META_NAMES: AllowedNames = AllowedNames {
         "replace",
         "adopt",
         "reboot",
+        "trust_rehearsal",
         "tags",
     ],
     blocks: &["control", "precondition", "health"],
@@ -234,6 +235,7 @@ impl ManifestReader<'_> {
             replace: self.flag(&found, "replace"),
             adopt: self.flag(&found, "adopt"),
             reboot: self.flag(&found, "reboot"),
+            trust_rehearsal: self.flag(&found, "trust_rehearsal"),
             tags: self.tags(&found),
             removed: self.removed(&found),
             ..MetaBlock::default()

@@ -165,6 +165,7 @@ mod tests {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
+            trusts_rehearsal: false,
             state: CatalogState::Compiled {
                 desired: CanonicalJson::new(&serde_json::Value::Null).unwrap(),
                 semantics: semantics.clone(),

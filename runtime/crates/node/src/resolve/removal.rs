@@ -80,6 +80,7 @@ pub fn removal(
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
+        trusts_rehearsal: false,
         state: CatalogState::Compiled {
             desired: canonical_json(&desired)?,
             semantics: validated.semantics,

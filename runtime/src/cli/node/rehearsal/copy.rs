@@ -373,19 +373,19 @@ impl NodeCopy {
             ]);
         }
         entering.env("DEBIAN_FRONTEND", "noninteractive");
-        self.watch(entering, command[0], input, timeout, observe)
+        self.watch(entering, &format!("`{}` in the copy", command[0]), input, timeout, observe)
     }
 
-    /// Runs a command of the machine like [`Self::run`]. An error calls it `program`.
+    /// Runs a command of the machine like [`Self::run`]. An error calls it `subject`.
     fn watch(
         &self,
         mut command: Command,
-        program: &str,
+        subject: &str,
         mut input: impl Read + Send + 'static,
         timeout: Duration,
         mut observe: impl FnMut(&[u8]),
     ) -> Result<CommandEnd, CliError> {
-        let failed = |error| ended(Exit::Io, format!("cannot enter the copy: {error}"), "");
+        let failed = |error| ended(Exit::Io, format!("cannot run {subject}: {error}"), "");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(failed)?;
         let mut stdin = child.stdin.take().expect("it is a pipe");
@@ -424,7 +424,7 @@ impl NodeCopy {
                     let time = runtime_report::duration(timeout);
                     break Err(ended(
                         Exit::Failed,
-                        format!("`{program}` in the copy has not ended after {time}"),
+                        format!("{subject} has not ended after {time}"),
                         "",
                     ));
                 }
@@ -524,7 +524,10 @@ impl NodeCopy {
         let mut plan = self.machine.limited_self();
         plan.args(["--json", "plan", "-", WITHOUT_SERVERS]).args(arguments).args(&self.arguments);
         let mut records = RunRecords::default();
-        let end = self.watch(plan, "plan", reopen(bundle)?, APPLY_TIMEOUT, |it| records.add(it))?;
+        let end =
+            self.watch(plan, "the plan on the node", reopen(bundle)?, APPLY_TIMEOUT, |it| {
+                records.add(it)
+            })?;
         report_of(records, &end, bundle)
     }
 
@@ -595,7 +598,7 @@ pub(super) fn report_of(
         }
         None => Err(ended(
             Exit::Failed,
-            format!("the run in the copy has ended early, with {}", end.failure()),
+            format!("a run of the rehearsal has ended early, with {}", end.failure()),
             "",
         )),
     }

@@ -200,9 +200,15 @@ fn runs(resource: &Resource, program: &str) -> bool {
     resource.effects.iter().any(|it| it.domain == Domain::Process.as_str() && is_program(&it.key.0))
 }
 
+/// Returns true for a mount, unless it has `live = false` and so edits only the table of file systems.
+fn is_live_mount(resource: &Resource) -> bool {
+    runs(resource, "umount")
+        && !matches!(&resource.state, CatalogState::Compiled { desired, .. } if desired.json()["live"] == false)
+}
+
 /// Returns the mounts and swap areas that the node has as declared. The copy has other ones.
 fn settled_mounts(node_plan: &Report, catalog: &Catalog) -> BTreeSet<String> {
-    let mounts = catalog.resources.iter().filter(|it| runs(it, "umount") || runs(it, "swapon"));
+    let mounts = catalog.resources.iter().filter(|it| is_live_mount(it) || runs(it, "swapon"));
     let mounts = BTreeSet::from_iter(mounts.map(|it| &it.id));
     let unchanged = node_plan.resources.iter().filter(|it| it.outcome == Outcome::Unchanged);
     unchanged.filter(|it| mounts.contains(&it.id)).map(|it| it.id.to_string()).collect()
@@ -217,7 +223,7 @@ fn obstacle(resource: &Resource, lacking: &[MissingFiles]) -> Option<String> {
         _ => false,
     };
     if runs(resource, "swapon")
-        || (runs(resource, "umount") && runs(resource, "mount") && !is_virtual)
+        || (is_live_mount(resource) && runs(resource, "mount") && !is_virtual)
     {
         return Some("it needs a block device".to_owned());
     }

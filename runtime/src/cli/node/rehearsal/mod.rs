@@ -30,7 +30,7 @@ use runtime_node::NodeRequest;
 use runtime_report::ReportStyle;
 
 use self::copy::{CopyRequest, NodeCopy, WITHOUT_SERVERS};
-use self::likeness::PlanDifferences;
+use self::likeness::PlanComparison;
 use self::secrecy::Secrecy;
 use self::survey::Survey;
 use super::apply;
@@ -118,12 +118,12 @@ fn rehearse(
     let progress = |name| RunProgress::new(output, name).without_records();
     let node_plan = copy.is_of_node.then(|| copy.plan_on_node(&arguments, bundle)).transpose()?;
     let mut notes = imitate::prepare(copy, &catalog, node_plan.as_ref(), &options.machine.start)?;
-    let differences = node_plan.map(|node_plan| {
+    let comparison = node_plan.map(|node_plan| {
         let arguments = [&arguments[..], &[WITHOUT_SERVERS.to_owned()]].concat();
         let copy_plan = copy.converge("plan", &arguments, bundle, &progress("plan"));
-        copy_plan.map(|copy_plan| PlanDifferences::of(&node_plan, &copy_plan))
+        copy_plan.map(|copy_plan| PlanComparison::of(&node_plan, &copy_plan, &catalog, copy))
     });
-    let differences = differences.transpose()?;
+    let comparison = comparison.transpose()?;
     let (before, denied_before) = (Survey::of(copy)?, copy.machine.denied_module_requests());
     let mut report = copy.converge("apply", &arguments, bundle, &progress("rehearse"))?;
     report.run = None;
@@ -133,7 +133,7 @@ fn rehearse(
         arguments.extend(set_flags([("--full", !request.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
-    notes.extend(differences.and_then(|it| it.correct(&mut report, &catalog)));
+    notes.extend(comparison.into_iter().flat_map(|it| it.correct(&mut report)));
     let after = Survey::of(copy)?;
     findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, options.files));
     // Even a run without changes writes its state, which may lie in a bind mount.
