@@ -56,7 +56,9 @@ impl Example {
         self.node.machine.write("/etc/runtime/policy.hcl", policy);
         let apply = |code| {
             let rehearsal = rehearses().then(|| run(&["rehearse", "--json"]));
-            let stdout = run(&["apply", "--detailed-exitcode"]).exits_with(code).stdout;
+            let mut words = vec!["apply", "--detailed-exitcode"];
+            words.extend((rehearses() && code == 2).then_some("--rehearse"));
+            let stdout = run(&words).exits_with(code).stdout;
             if let Some(rehearsal) = rehearsal {
                 assert_eq!(compare_with_apply(&rehearsal, &self.node), [""; 0]);
             }

@@ -45,6 +45,7 @@ fn request() -> NodeRequest {
         full: false,
         save_plan: None,
         approved: None,
+        rehearsed_changes: None,
         again: false,
         keeps_undo_logs: false,
         without_servers: false,

@@ -340,7 +340,8 @@ fn shared_and_running_files_are_named() {
     node.machine.shell(
         "touch -d yesterday /srv/program; systemctl start old
         systemctl mask --runtime masked; mount -t tmpfs -o size=1M none /srv/full; head -c 1M /dev/zero > /srv/full/a
-        mount -t tmpfs -o size=8M none /srv/small",
+        mount -t tmpfs -o size=8M none /srv/small; mkdir /srv/small/deep /srv/large
+        mount -t tmpfs -o size=300M none /srv/large",
     );
     let cases = [
         ("echo a >> one", 3, "not rehearsed:\n    file /srv/one has other hard links"),
@@ -356,7 +357,9 @@ fn shared_and_running_files_are_named() {
         ("chmod 700 program", 0, "exec.a updated"),
         ("systemctl start masked", 1, "is masked"),
         ("true", 0, "may not fit on the node: `/srv/full` (0 B free)\n"),
-        ("head -c 9M /dev/zero > small/a; sleep 2; rm small/a", 0, "`/srv/small` (8192 KiB free)"),
+        ("fallocate -l 9M small/a; rm small/a", 0, "`/srv/small` (8192 KiB free)"),
+        ("fallocate -l 9M small/deep/a; rm small/deep/a", 0, "`/srv/small` (8192 KiB free)"),
+        ("fallocate -l 400M large/a; sleep 2; rm large/a", 0, "`/srv/large` (300 MiB free)"),
     ];
     for (script, code, finding) in cases {
         let manifest = shell_command(

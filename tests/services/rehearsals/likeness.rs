@@ -61,7 +61,7 @@ fn unchanged_is_checked_against_the_node() {
     rehearsal of site
     warning: a plan leaves these alone on the node, but not in the copy: `exec.needless`
       hint: the apply may not do what the rehearsal shows for them
-    note: no plan can confirm what a check answers after a change, or from a server
+    note: no plan can confirm what a command does on the node, or what a check answers after a change or from a server
       hint: if it reads only files or stored data, set `meta { trust_rehearsal = true }`
     note: these run on the node, and not in the copy: `old.service`
       hint: if a change needs or affects one of them, pass `--start UNIT`
@@ -210,9 +210,120 @@ fn mount_after_change_is_not_rehearsed() {
     assert_contains(&rehearse(&node, &manifest("false"), &[]).success(), "no changes, 3 unchanged");
 
     let rehearsal = rehearse(&node, &manifest("[ ! -e /srv/a ]"), &["--json"]);
+    assert_contains(&rehearsal, "the copy cannot check it after a change");
     let _ = node.run(&["apply", "/root/site/site.hcl"]).success();
     assert!(node.machine.read("/etc/fstab").contains("/srv/live"));
     assert_eq!(compare_with_apply(&rehearsal, &node), ["mount.live"]);
+}
+
+#[test]
+fn dependents_of_command_are_not_rehearsed() {
+    let node = node();
+    node.machine.shell("ip link add near type veth peer name far; printf good > /srv/conf");
+    let script = "! grep -q near /proc/net/dev || echo bad > /srv/conf; touch /srv/a";
+    let manifest = shell_command("a", script, "creates = \"/srv/a\"")
+        + &resource(
+            "file",
+            "between",
+            "path = \"/srv/b\"; content = \"\"; meta { require = [exec.a] }",
+        )
+        + &resource(
+            "file",
+            "conf",
+            "path = \"/srv/conf\"; content = \"good\"; meta { require = [file.between] }",
+        );
+    let output = rehearse(&node, &manifest, &[]).exits_with(3);
+    assert_contains(&output, "file.conf is not rehearsed: it depends on `exec.a`");
+    assert_contains(&output, "trust_rehearsal = true");
+    let output = node.run(&["apply", "/root/site/site.hcl", "--rehearse"]).success();
+    assert_contains(&output, "apply: 1 created, 2 updated");
+    assert_contains(&rehearse(&node, &manifest, &[]).success(), "no changes, 3 unchanged");
+}
+
+#[test]
+fn command_that_reports_no_change_may_run_on_node() {
+    let node = node();
+    node.machine.shell("ip link add near type veth peer name far");
+    let command = |name: &str, meta: &str| {
+        let script = format!("touch /srv/{name}; grep near /proc/net/dev || true");
+        let attributes = format!("creates = \"/srv/{name}\"\n  changed_if = \"near\"\n  {meta}");
+        shell_command(name, &script, &attributes)
+    };
+    let manifest = command("a", "") + &command("b", "meta { trust_rehearsal = true }");
+    node.machine.write("/root/site/site.hcl", manifest);
+    let output = node.run(&["apply", "/root/site/site.hcl", "--rehearse"]).success();
+    assert_contains(&output, "exec.a is not rehearsed: it has run without a change in the copy");
+    assert_contains(&output, "rehearsal: 1 not rehearsed, 1 unchanged");
+    assert_contains(&output, "apply: 2 updated");
+}
+
+#[test]
+fn apply_refuses_change_that_its_rehearsal_lacks() {
+    let node = node();
+    node.machine.shell("ip link add near type veth peer name far; printf good > /srv/conf");
+    // The script of the package does its work only on the node.
+    node.machine.shell(
+        r#"mkdir -p /root/probe/DEBIAN /srv/repository; cd /root/probe/DEBIAN
+        printf 'Package: probe\nVersion: 1\nArchitecture: all\nMaintainer: a\nDescription: a\n' > control
+        printf '#!/bin/sh\ngrep -q near /proc/net/dev || exit 0\necho other > /srv/conf; touch /srv/due\n' > postinst
+        chmod 755 . postinst; cd /srv/repository; dpkg-deb -b /root/probe probe.deb
+        { cat /root/probe/DEBIAN/control; echo "Filename: ./probe.deb\nSize: $(stat -c %s probe.deb)"
+          echo "SHA256: $(sha256sum < probe.deb | cut -c-64)"; } > Packages
+        echo 'deb [trusted=yes] file:/srv/repository ./' > /etc/apt/sources.list.d/probe.list; apt-get update -qq"#,
+    );
+    let manifest = resource("package", "probe", "name = \"probe\"")
+        + &resource(
+            "file",
+            "conf",
+            "path = \"/srv/conf\"; content = \"good\"; meta { require = [package.probe] }",
+        )
+        + &guarded(
+            &node,
+            "reload",
+            "[ -e /srv/due ]",
+            "refresh_only = true\n  meta {\n subscribe = [package.probe]\n trust_rehearsal = true\n }",
+        );
+    node.machine.write("/root/site/site.hcl", manifest);
+    let apply = || node.run(&["apply", "/root/site/site.hcl", "--rehearse", "--color", "never"]);
+    let output = apply().exits_with(1);
+    assert_contains(&output, "may do more on the node, and change what is unchanged here");
+    assert_contains(&output, "rehearsal: 1 created, 2 unchanged");
+    assert_contains(&output, "apply: 1 created, 2 refused");
+    assert_contains(&output, "it needs a change that the rehearsal has not shown");
+    assert!(node.machine.read("/srv/conf") == "other\n" && !node.machine.has("/srv/reload"));
+    // The next rehearsal shows both changes, and the refresh is not lost.
+    assert_contains(&apply().success(), "apply: 1 updated, 1 refreshed, 1 unchanged");
+}
+
+#[test]
+fn other_order_on_node_causes_no_refusal() {
+    let node = node();
+    node.machine.shell("ip link add near type veth peer name far");
+    let command = |name: &str, script: &str| {
+        let attributes = format!(
+            "creates = \"/srv/{name}\"; parallel = true; meta {{ trust_rehearsal = true }}"
+        );
+        shell_command(
+            name,
+            &format!("{script}; touch /srv/{name}"),
+            &attributes.replace("; ", "\n"),
+        )
+    };
+    // The copy checks the file after `slow`, and the node before it.
+    let manifest =
+        command("slow", "! grep -q near /proc/net/dev || sleep 4; printf good > /srv/conf")
+            + &command(
+                "gate",
+                "until [ -s /srv/conf ] || grep -q near /proc/net/dev; do sleep 0.1; done",
+            )
+            + &resource(
+                "file",
+                "conf",
+                "path = \"/srv/conf\"; content = \"good\"; meta { require = [exec.gate] }",
+            );
+    node.machine.write("/root/site/site.hcl", manifest);
+    let output = node.run(&["apply", "/root/site/site.hcl", "--rehearse", "--parallelism=4"]);
+    assert_contains(&output.success(), "apply: 2 updated, 1 unchanged");
 }
 
 #[test]

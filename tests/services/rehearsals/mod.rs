@@ -140,6 +140,21 @@ fn hosts_rehearse_before_any_applies() {
         (hosts.typed("apply site.hcl --on web --rehearse").0, is_applied()),
         (Some(0), vec![true, true])
     );
+
+    // Against the promise of its author, this command does more on `web1` than in a copy.
+    hosts.machines[0].1.shell("ip link add near type veth peer name far");
+    let script = "! grep -q near /proc/net/dev || echo other > /srv/ready; touch /srv/b";
+    let manifest =
+        shell_command("b", script, "creates = \"/srv/b\"\n  meta { trust_rehearsal = true }")
+            + &resource(
+                "file",
+                "ready",
+                "path = \"/srv/ready\"; content = \"\"; meta { require = [exec.b] }",
+            );
+    hosts.write("site.hcl", manifest);
+    let (code, text) = hosts.typed("apply site.hcl --on web --rehearse");
+    assert!(code == Some(1) && text.contains("the rehearsal has not shown"), "{text}");
+    assert_eq!(hosts.machines[0].1.read("/srv/ready"), "other\n");
 }
 
 #[test]

@@ -258,6 +258,7 @@ impl InProcessNode {
             full: false,
             save_plan: None,
             approved: None,
+            rehearsed_changes: None,
             keeps_undo_logs: false,
             without_servers: false,
             again: false,

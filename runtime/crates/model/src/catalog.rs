@@ -156,7 +156,7 @@ pub struct Resource {
     /// True if a change takes effect only after a reboot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_reboot: bool,
-    /// True if its check reads only what the copy of a rehearsal shares with the node.
+    /// True if its check or command reads only what the copy of a rehearsal shares with the node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trusts_rehearsal: bool,
     /// Names for `--only` and `--skip`.

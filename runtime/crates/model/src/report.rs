@@ -125,6 +125,16 @@ impl Report {
         self.rehearsal.is_some() && self.problem_count() == 0 && self.resources.iter().all(is_good)
     }
 
+    /// Returns the resources that an apply after this rehearsal may change.
+    pub fn rehearsed_changes(&self) -> BTreeSet<ResourceId> {
+        let may_change = |it: &&ResourceReport| {
+            matches!(it.outcome, Outcome::Changed | Outcome::NotRehearsed)
+                || it.ran_without_change
+                || it.is_failed_deletion()
+        };
+        self.resources.iter().filter(may_change).map(|it| it.id.clone()).collect()
+    }
+
     /// Counts the resources by outcome.
     pub fn summary(&self) -> Summary {
         let mut summary = Summary { total: self.resources.len(), ..Summary::default() };
@@ -186,6 +196,9 @@ pub struct ResourceReport {
     /// Attributes that wait for another resource, if the plan has compared all others.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pending: BTreeSet<String>,
+    /// True if its change or refresh has run in a rehearsal, and has reported no change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ran_without_change: bool,
     /// Shared actions that ran before it, or would run.
     pub prerequisites: Vec<String>,
     /// Refresh that was due, with its result.
@@ -288,6 +301,7 @@ impl ResourceReport {
             incomplete_preview: None,
             irreversible: None,
             may_replace: BTreeSet::new(),
+            ran_without_change: false,
             pending: BTreeSet::new(),
             prerequisites: Vec::new(),
             refresh: None,

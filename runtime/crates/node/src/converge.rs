@@ -623,6 +623,7 @@ impl<'r> Convergence<'r> {
                 .approved
                 .as_ref()
                 .map(|plan| PlanApproval::new(plan, catalog, &context.node)),
+            rehearsed_changes: request.rehearsed_changes.clone(),
             premises: request.save_plan.as_ref().map(|_| Mutex::default()),
             claims_of_others,
             await_confirmation: Box::new(move |within| {

@@ -1,6 +1,8 @@
 //! Arguments of the commands that inspect or change a node.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -102,10 +104,14 @@ pub struct ApplyArgs {
     pub yes: bool,
     /// Rehearse first, and apply only if that finds nothing wrong
     ///
-    /// What cannot be rehearsed is shown, and then applied. With `--on`, all hosts that would change
-    /// rehearse before the first one applies.
+    /// What cannot be rehearsed is shown, and then applied. A resource that the rehearsal has left
+    /// alone is refused if it needs a change. With `--on`, all hosts that would change rehearse
+    /// before the first one applies.
     #[arg(long, help_heading = "Rehearsal", conflicts_with_all = ["noop", "health_only", "root"])]
     pub rehearse: bool,
+    /// Change only the resources in this JSON list, from a rehearsal with `--on`
+    #[arg(long, hide = true, value_name = "FILE", value_parser = parse::resource_ids_file, conflicts_with_all = ["on", "rehearse"])]
+    pub rehearsed_changes: Option<Arc<BTreeSet<ResourceId>>>,
     #[command(flatten)]
     pub rehearsal: RehearsalOptions,
 }

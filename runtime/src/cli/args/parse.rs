@@ -1,13 +1,15 @@
 //! Parsers for the values of arguments.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use runtime_language::suggest;
 use runtime_model::author::RunAuthor;
 use runtime_model::catalog::ClaimedObject;
-use runtime_model::ids::TypeName;
+use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::key::Key;
 use runtime_model::units;
 use runtime_module_check::ContractRule;
@@ -28,6 +30,13 @@ pub(super) fn module(text: &str) -> Result<(String, PathBuf), String> {
         return Err("the path is empty".to_owned());
     }
     Ok((name.to_owned(), PathBuf::from(path)))
+}
+
+/// Reads a JSON list of resources from the file at `path`.
+pub(super) fn resource_ids_file(path: &str) -> Result<Arc<BTreeSet<ResourceId>>, String> {
+    let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
+    let ids = serde_json::from_reader(std::io::BufReader::new(file));
+    ids.map(Arc::new).map_err(|error| error.to_string())
 }
 
 /// Parses the name of a rule of `module check`.
@@ -120,7 +129,7 @@ pub(super) fn bundle_to_push(text: &str) -> Result<runtime_distribution::BundleT
     let (labels, path) =
         match text.split_once('=').filter(|(labels, _)| !labels.contains(['/', '\\'])) {
             Some((labels, path)) => (labels.split(',').map(str::to_owned).collect(), path),
-            None => (std::collections::BTreeSet::<String>::new(), text),
+            None => (BTreeSet::<String>::new(), text),
         };
     if labels.iter().any(|it| it.is_empty() || it.contains(['*', '!', ' '])) {
         return Err("expected labels such as `web,production=BUNDLE`, without patterns".to_owned());

@@ -38,8 +38,9 @@ pub(super) fn run(
         request.selection = plan.report.selection.clone();
     }
     (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
+    request.rehearsed_changes.clone_from(&args.rehearsed_changes);
     if args.rehearse {
-        let failed = rehearsal::before_apply(&request, &args.rehearsal, environment, output);
+        let failed = rehearsal::before_apply(&mut request, &args.rehearsal, environment, output);
         if let Some(answer) = failed.map_err(CliError::with_bundle(&args.run.subject))? {
             return Ok(answer);
         }

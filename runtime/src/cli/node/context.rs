@@ -94,6 +94,7 @@ pub fn node_request(
         full: false,
         save_plan: None,
         approved: None,
+        rehearsed_changes: None,
         again: false,
         keeps_undo_logs: false,
         without_servers: false,

@@ -152,6 +152,10 @@ fn start(
         io::Result::Ok(file)
     };
     let _approved = invocation.approved_plan.map(|plan| inherited("--plan", &plan)).transpose()?;
+    let _rehearsed = invocation
+        .rehearsed_changes
+        .map(|ids| inherited("--rehearsed-changes", &ids))
+        .transpose()?;
     let saved_plan = invocation.saves_plan.then(|| inherited("--out", "")).transpose()?;
     Ok((command.spawn()?, saved_plan))
 }

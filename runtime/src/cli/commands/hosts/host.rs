@@ -11,7 +11,7 @@ use runtime_controller::manifest::{Host, StepPhase};
 use runtime_controller::remote::protocol::{BootPhase, CommandInput, HostStatus, Invocation};
 use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_error};
 use runtime_model::author::RunAuthor;
-use runtime_model::ids::OwnerName;
+use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_model::report::{EffectClass, Note, Outcome, REBOOT_NOTE, Report, RunMode, Severity};
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
@@ -78,6 +78,8 @@ pub(super) struct HostRun<'a> {
     /// It has the bundle. `None` while the host waits without a connection.
     pub(super) session: Option<Session>,
     pub(super) approved: Option<&'a HostPlan>,
+    /// The only resources that may change, if the host has rehearsed.
+    pub(super) rehearsed_changes: Option<BTreeSet<ResourceId>>,
     pub(super) change: HostChange,
     /// Manifests whose steps an earlier run has not finished.
     pub(super) open_steps: BTreeSet<OwnerName>,
@@ -512,12 +514,13 @@ impl HostRun<'_> {
         // A host that an earlier apply of the saved plan has finished may change nothing more.
         let approved_plan =
             self.approved.and_then(|it| it.plan.as_ref()).map(|plan| json!(plan).to_string());
+        let rehearsed_changes = self.rehearsed_changes.as_ref().map(|ids| json!(ids).to_string());
         let (mut result, _) = match approved_plan {
             Some(_) if self.is_settled => self.converge("plan", Vec::new(), Invocation::default()),
             _ => self.converge(
                 "apply",
                 options.collect(),
-                Invocation { approved_plan, ..Invocation::default() },
+                Invocation { approved_plan, rehearsed_changes, ..Invocation::default() },
             ),
         };
         let finished = self.confirm(&mut result, apply.confirm).and_then(|()| match before {

@@ -429,6 +429,7 @@ impl<'a> EstateRun<'a> {
             selection,
             session: None,
             approved,
+            rehearsed_changes: None,
             change,
             open_steps,
             notes,
@@ -456,6 +457,7 @@ impl<'a> EstateRun<'a> {
                 return ended(rehearsal);
             };
             run.notes.extend(not_rehearsed_notes(report));
+            run.rehearsed_changes = Some(report.rehearsed_changes());
         }
         let leaves_service = run.bundle.batch.is_some() && !run.change.is_empty();
         if leaves_service

@@ -26,6 +26,9 @@ const DIFFERING_DIRECTORIES: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var
 /// Domains whose objects lie in files only.
 const STORED_DOMAINS: [Domain; 3] = [Domain::Group, Domain::Package, Domain::User];
 
+/// Domains in which a change runs programs that can do anything.
+const PROGRAM_DOMAINS: [Domain; 3] = [Domain::Package, Domain::Process, Domain::Unit];
+
 /// A plan on the node, and one in the unchanged copy.
 pub(super) struct PlanComparison<'a> {
     catalog: &'a Catalog,
@@ -78,13 +81,13 @@ impl<'a> PlanComparison<'a> {
                 report.resources.iter_mut().filter(|it| it.outcome == Outcome::Unchanged)
             {
                 let declaration = declarations.get(&resource.id).copied();
-                if let Some(reason) = self.why_unconfirmed(&resource.id, declaration, may_change) {
+                if let Some(reason) = self.why_unconfirmed(resource, declaration, may_change) {
                     mark_not_rehearsed(resource, reason);
-                    has_unconfirmed = true;
+                    has_unconfirmed |= !self.is_settled(&resource.id);
                 }
             }
         }
-        self.mark_dependents(report);
+        has_unconfirmed |= self.mark_dependents(report, &declarations);
         let mut notes = Vec::new();
         if !needless.is_empty() {
             let names = list(needless.into_iter());
@@ -94,8 +97,8 @@ impl<'a> PlanComparison<'a> {
             notes.push(note(Severity::Warning, message, hint));
         }
         if has_unconfirmed {
-            let message =
-                "no plan can confirm what a check answers after a change, or from a server";
+            let message = "no plan can confirm what a command does on the node, or what a check answers \
+                after a change or from a server";
             let hint = Some(
                 "if it reads only files or stored data, set `meta { trust_rehearsal = true }`",
             );
@@ -114,13 +117,21 @@ impl<'a> PlanComparison<'a> {
     /// Returns why the plan on the node cannot confirm that the resource is unchanged. A removal has no declaration.
     fn why_unconfirmed(
         &self,
-        id: &ResourceId,
+        report: &ResourceReport,
         declaration: Option<&Resource>,
         may_change: bool,
     ) -> Option<String> {
+        let id = &report.id;
         let has_open_check = match declaration {
             Some(resource) if resource.trusts_rehearsal => return None,
-            Some(_) if self.settled.contains(&id.to_string()) => true,
+            Some(_) if self.is_settled(id) => {
+                return may_change.then(|| "the copy cannot check it after a change".to_owned());
+            }
+            Some(resource) if report.ran_without_change && self.has_open_change(resource) => {
+                let reason =
+                    "it has run without a change in the copy, but may make one on the node";
+                return Some(reason.to_owned());
+            }
             Some(resource) => self.has_open_check(resource),
             None => builtins::ALL.named(id.type_name.as_str()).is_none(),
         };
@@ -141,6 +152,10 @@ impl<'a> PlanComparison<'a> {
         (has_open_check && !is_confirmed).then(|| {
             "it is unchanged in the copy, but its check may answer otherwise on the changed node".to_owned()
         })
+    }
+
+    fn is_settled(&self, id: &ResourceId) -> bool {
+        self.settled.contains(&id.to_string())
     }
 
     /// Returns true if the manifest or a foreign module chooses what the check reads, and the copy may differ in that.
@@ -171,33 +186,63 @@ impl<'a> PlanComparison<'a> {
         })
     }
 
-    /// Marks the idle resources that come after one which is not rehearsed. On the node, that one may refresh them,
-    /// change their objects or give them other values.
-    fn mark_dependents(&self, report: &mut Report) {
+    /// Returns true if the manifest or a foreign module chooses what the change runs, which may do other work on the node.
+    fn has_open_change(&self, resource: &Resource) -> bool {
+        !resource.trusts_rehearsal
+            && (resource.any_program_effect("run").is_some() || self.has_open_check(resource))
+    }
+
+    /// Marks the idle resources that come after an open change, or after a resource that is not rehearsed. On the
+    /// node, that one may refresh them, change their objects or give them other values.
+    /// Returns true if an open change is the cause of a mark.
+    fn mark_dependents(
+        &self,
+        report: &mut Report,
+        declarations: &BTreeMap<&ResourceId, &Resource>,
+    ) -> bool {
         let mut incoming = BTreeMap::<_, Vec<_>>::new();
         for edge in &self.catalog.edges {
             incoming.entry(&edge.dependent).or_default().push(edge);
         }
-        let mut uncertain = BTreeSet::new();
+        // The first uncertain resource on the way to each one, and whether it is an open change.
+        let mut causes = BTreeMap::<ResourceId, (ResourceId, bool)>::new();
+        let mut has_open_cause = false;
         // The report has the order of the catalog, so prerequisites come first.
         for resource in &mut report.resources {
             let is_skipped = resource.outcome == Outcome::Skipped;
             let edges = incoming.get(&resource.id).into_iter().flatten();
-            let cause = edges
+            let inherited = edges
                 .filter(|it| !is_skipped || it.reason == EdgeReason::Reference)
-                .map(|it| &it.prerequisite)
-                .find(|it| uncertain.contains(*it));
-            if let Some(cause) = cause.filter(|_| is_idle(resource.outcome)) {
-                mark_not_rehearsed(
-                    resource,
-                    format!("it depends on `{cause}`, which may differ on the node"),
-                );
+                .find_map(|it| causes.get(&it.prerequisite).cloned());
+            if let Some((id, is_change)) = inherited.as_ref().filter(|_| is_idle(resource.outcome))
+            {
+                let reason = format!("it depends on `{id}`, which may differ on the node");
+                mark_not_rehearsed(resource, reason);
+                has_open_cause |= is_change;
             }
-            if cause.is_some() || resource.outcome == Outcome::NotRehearsed {
-                uncertain.insert(resource.id.clone());
-            }
+            let is_open_change = resource.outcome == Outcome::Changed
+                && declarations.get(&resource.id).is_some_and(|it| self.has_open_change(it));
+            let own = (is_open_change || resource.outcome == Outcome::NotRehearsed)
+                .then(|| (resource.id.clone(), is_open_change));
+            causes.extend(inherited.or(own).map(|cause| (resource.id.clone(), cause)));
         }
+        has_open_cause
     }
+}
+
+/// Says that the idle outcomes may not hold, if a change may run a program. Each removal counts as such a change.
+pub(super) fn note_on_programs(report: &Report, catalog: &Catalog) -> Option<Note> {
+    let runs_program =
+        |effect: &Effect| PROGRAM_DOMAINS.iter().any(|it| it.as_str() == effect.domain);
+    let without_program = catalog.resources.iter().filter(|it| !it.all_effects().any(runs_program));
+    let without_program = BTreeSet::from_iter(without_program.map(|it| &it.id));
+    let mut changed = report.resources.iter().filter(|it| it.outcome == Outcome::Changed);
+    let has_program = changed.any(|it| !without_program.contains(&it.id));
+    let message = "a package script, service or command may do more on the node, and change what is unchanged here";
+    let hint =
+        Some("`apply --rehearse` then refuses those resources; a plain `apply` changes them");
+    (has_program && report.resources.iter().any(|it| is_idle(it.outcome)))
+        .then(|| note(Severity::Info, message.to_owned(), hint))
 }
 
 fn is_idle(outcome: Outcome) -> bool {

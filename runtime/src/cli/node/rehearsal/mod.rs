@@ -74,9 +74,10 @@ pub(super) fn run(
     Ok(answer)
 }
 
-/// Rehearses for `apply --rehearse`. Returns the answer of a rehearsal that has failed.
+/// Rehearses for `apply --rehearse`, and limits `request` to the rehearsed changes. Returns the answer of a
+/// rehearsal that has failed.
 pub(super) fn before_apply(
-    request: &NodeRequest,
+    request: &mut NodeRequest,
     options: &RehearsalOptions,
     environment: &Environment,
     output: &CommandOutput,
@@ -85,6 +86,7 @@ pub(super) fn before_apply(
     let report = rehearse(&copy, &bundle, request, options, output)?;
     if report.is_good_rehearsal() {
         output.text(&(render(&report, output) + "\n"));
+        request.rehearsed_changes = Some(report.rehearsed_changes().into());
         return Ok(None);
     }
     let remark = "nothing was applied, because the rehearsal has failed\n".to_owned();
@@ -133,7 +135,10 @@ fn rehearse(
         arguments.extend(set_flags([("--full", !request.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
-    notes.extend(comparison.into_iter().flat_map(|it| it.correct(&mut report)));
+    if let Some(comparison) = comparison {
+        notes.extend(comparison.correct(&mut report));
+        notes.extend(likeness::note_on_programs(&report, &catalog));
+    }
     let after = Survey::of(copy)?;
     findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, options.files));
     // Even a run without changes writes its state, which may lie in a bind mount.

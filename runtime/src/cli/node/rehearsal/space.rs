@@ -19,6 +19,9 @@ use super::written::WrittenFile;
 /// A file system is nearly full if it has less free than this, and less than a twentieth of its size.
 const LOW_SPACE_BYTES: u64 = 1 << 30;
 
+/// Most that a program writes and deletes again between two samples.
+const UNSAMPLED_BYTES: u64 = 256 << 20;
+
 /// Bytes and files that a run adds to a file system.
 #[derive(Default)]
 struct Growth {
@@ -104,17 +107,31 @@ pub(super) fn overflows(written: &[(&PathBuf, &WrittenFile)], copy: &NodeCopy) -
     overflows.collect()
 }
 
+/// Returns the devices of the file systems in which the copy has created a file, even if it is gone.
+fn used_devices(copy: &NodeCopy) -> BTreeSet<u64> {
+    // An overlay keeps the directories above a deleted file.
+    let is_used = |upper: &Path| {
+        upper.read_dir().is_ok_and(|mut entries| entries.next().is_some())
+            || upper.metadata().is_ok_and(|it| it.modified().ok() != it.created().ok())
+    };
+    let used = copy.machine.written().filter(|(_, upper)| is_used(upper));
+    used.filter_map(|(point, _)| Some(point.metadata().ok()?.dev())).collect()
+}
+
 /// Names the file systems where temporary files may not fit. The samples can miss a short-lived file,
-/// so a file system that is nearly full counts too.
+/// so a file system counts too if it is nearly full, or used and too small for such a file.
 pub(super) fn note_on_low_space(
     written: &[(&PathBuf, &WrittenFile)],
     copy: &NodeCopy,
 ) -> Option<Note> {
     let temporary_bytes = copy.temporary_space.released_bytes.get();
-    let low = file_systems(written, copy).filter(|(_, disk, growth)| {
+    let used_devices = used_devices(copy);
+    let low = file_systems(written, copy).filter(|(point, disk, growth)| {
+        let is_used = point.metadata().is_ok_and(|it| used_devices.contains(&it.dev()));
+        let peak_bytes = temporary_bytes.max(if is_used { UNSAMPLED_BYTES } else { 0 });
         let is_nearly_full =
             disk.f_bfree < disk.f_blocks / 20 && free_bytes(disk) < LOW_SPACE_BYTES;
-        is_nearly_full || growth.net_bytes(0) + temporary_bytes > free_bytes(disk)
+        is_nearly_full || growth.net_bytes(0) + peak_bytes > free_bytes(disk)
     });
     let low = list(low.map(|(point, disk, _)| {
         format!("`{}` ({} free)", point.display(), size(free_bytes(&disk)))

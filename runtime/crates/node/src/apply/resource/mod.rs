@@ -407,6 +407,14 @@ impl<'a> ResourceTurn<'a> {
         reason: LifecycleContext,
     ) -> Result<AfterCheck, JournalError> {
         self.note_required_changes(&needed, attempt);
+        // After a shared action, such as an update of the package index, no change may be needed.
+        let unrehearsed = self.rehearsal_refusal().filter(|_| needed.prerequisite.is_none());
+        if let Some(verdict) = unrehearsed {
+            self.fail(verdict);
+            // In the copy, a resource without an order to this one may have done the work first.
+            self.has_obstacle = true;
+            return Ok(AfterCheck::Finished);
+        }
         if let Some(verdict) = self.approval_refusal() {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);
