@@ -19,7 +19,7 @@ use super::written::WrittenFile;
 /// A file system is nearly full if it has less free than this, and less than a twentieth of its size.
 const LOW_SPACE_BYTES: u64 = 1 << 30;
 
-/// Most that a program writes and deletes again between two samples.
+/// Estimate of the most that a program can write and delete again between two samples.
 const UNSAMPLED_BYTES: u64 = 256 << 20;
 
 /// Bytes and files that a run adds to a file system.
