@@ -241,7 +241,7 @@ fn dependents_of_command_are_not_rehearsed() {
 }
 
 #[test]
-fn command_that_reports_no_change_may_run_on_node() {
+fn unchanged_command_may_run_on_node() {
     let node = node();
     node.machine.shell("ip link add near type veth peer name far");
     let command = |name: &str, meta: &str| {

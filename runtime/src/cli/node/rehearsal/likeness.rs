@@ -186,7 +186,7 @@ impl<'a> PlanComparison<'a> {
         })
     }
 
-    /// Returns true if the manifest or a foreign module chooses what the change runs, which may do other work on the node.
+    /// Returns true if the change runs a program of the manifest or of a foreign module, without `trust_rehearsal`.
     fn has_open_change(&self, resource: &Resource) -> bool {
         !resource.trusts_rehearsal
             && (resource.any_program_effect("run").is_some() || self.has_open_check(resource))

@@ -38,7 +38,7 @@ impl ResourceTurn<'_> {
     pub(super) fn rehearsal_refusal(&self) -> Option<FailureVerdict> {
         let is_rehearsed = self.run.rehearsed_changes.as_ref()?.contains(self.resolved.id());
         let reason = "it needs a change that the rehearsal has not shown";
-        let hint = "the node differs from its copy; rehearse and apply again";
+        let hint = "the node differs from its copy; run `apply --rehearse` again";
         (!is_rehearsed).then(|| self.refusal(reason.to_owned(), hint))
     }
 
