@@ -73,7 +73,9 @@ fn killed_run_keeps_each_backup_once() {
     let mut lost = 0;
     for round in 0..KILLS {
         let (version, other) = if round % 2 == 0 { ("one", "two") } else { ("two", "one") };
-        let (count, micros) = (random.below(FILES as u64 - 20) as usize, random.below(5_000));
+        // Before its first file, the first run may have no state to read. `killed_at_steps` covers that.
+        let count = 1 + random.below(FILES as u64 - 20) as usize;
+        let micros = random.below(5_000);
         let moment = format!("round {round}: after {count} files and {micros} µs");
         kill(&node, version, count, micros);
         lost += node.ledger().open().len();
