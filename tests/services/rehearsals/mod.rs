@@ -158,6 +158,22 @@ fn hosts_rehearse_before_any_applies() {
 }
 
 #[test]
+fn host_without_rehearsal_refuses_changes() {
+    let hosts = Hosts::with(&["web1"], |setup| setup.without_overlay().enter());
+    let machine = &hosts.machines[0].1;
+    // The server answers only the guard of the plan.
+    machine.shell(
+        "perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(LocalPort => 7001, Listen => 1); fork or $s->accept' > /dev/null 2>&1",
+    );
+    let guard = r#"unless = ["/bin/bash", "-c", ": > /dev/tcp/127.0.0.1/7001"]
+        sockets = ["tcp:127.0.0.1:7001"]"#;
+    hosts.write("site.hcl", shell_command("a", "touch /srv/a", guard));
+    let (code, text) = hosts.typed("apply site.hcl --on web --rehearse");
+    assert!(code == Some(1) && text.contains("the rehearsal has not shown"), "{text}");
+    assert!(!machine.has("/srv/a"));
+}
+
+#[test]
 fn roles_are_tested_on_images() {
     let node = node().with_packages("docker-registry skopeo");
     let manifest = "variable \"again\" { default = false }\nvariable \"key\" {\n  default = \"hunter2\"\n  sensitive = true\n}\n".to_owned()

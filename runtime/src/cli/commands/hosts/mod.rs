@@ -429,7 +429,8 @@ impl<'a> EstateRun<'a> {
             selection,
             session: None,
             approved,
-            rehearsed_changes: None,
+            // A host whose plan has no change makes no rehearsal, so its apply may change nothing.
+            rehearsed_changes: settings.apply.filter(|it| it.rehearse).map(|_| BTreeSet::new()),
             change,
             open_steps,
             notes,
