@@ -283,16 +283,65 @@ fn apply_refuses_change_that_its_rehearsal_lacks() {
             "[ -e /srv/due ]",
             "refresh_only = true\n  meta {\n subscribe = [package.probe]\n trust_rehearsal = true\n }",
         );
-    node.machine.write("/root/site/site.hcl", manifest);
+    let records = rehearse(&node, &manifest, &["--json"]).success();
+    assert_contains(&records, r#""idle_in_copy":2"#);
+    assert_eq!(records.stdout.matches("`package.probe` may do more").count(), 2, "{records}");
     let apply = || node.run(&["apply", "/root/site/site.hcl", "--rehearse", "--color", "never"]);
     let output = apply().exits_with(1);
-    assert_contains(&output, "may do more on the node, and change what is unchanged here");
-    assert_contains(&output, "rehearsal: 1 created, 2 unchanged");
+    assert_contains(&output, "? file.conf is unchanged in the copy");
+    assert_contains(&output, "rehearsal: 1 created, 2 unchanged in the copy\n");
     assert_contains(&output, "apply: 1 created, 2 refused");
     assert_contains(&output, "it needs a change that the rehearsal has not shown");
     assert!(node.machine.read("/srv/conf") == "other\n" && !node.machine.has("/srv/reload"));
     // The next rehearsal shows both changes, and the refresh is not lost.
     assert_contains(&apply().success(), "apply: 1 updated, 1 refreshed, 1 unchanged");
+}
+
+#[test]
+fn only_changes_of_files_confirm_idle_resources() {
+    let node = node();
+    node.unit("old.service", &listener(7001));
+    node.machine.shell("touch /srv/a /srv/b");
+    let file = |name: &str, more: &str| {
+        resource("file", name, &format!("path = \"/srv/{name}\"; content = \"\"{more}"))
+    };
+    let control = "; meta {; control { if = path_exists(\"/srv/flag\") }; }";
+    let header = "manifest {\n  name = \"site\"\n}\n".to_owned();
+    let idle = header + &file("a", "") + &file("b", "") + &file("c", control);
+    let output = rehearse(&node, &(idle.clone() + &file("d", "")), &[]).success();
+    assert_contains(&output, "rehearsal: 1 created, 1 skipped, 2 unchanged\n");
+
+    let flag = resource("file", "flag", "path = \"/run/flag\"; content = \"\"");
+    assert_contains(&rehearse(&node, &(idle.clone() + &flag), &[]), "2 unchanged in the copy\n");
+
+    let service = resource("service", "old", "name = \"old\"; ensure = \"running\"");
+    insta::assert_snapshot!(rehearse(&node, &(idle.clone() + &service), &[]).success().stdout, @r#"
+    rehearsal of site
+    note: this node has no policy: manifests may change anything with the built-in resource types
+      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
+
+      ? file.a is unchanged in the copy (and 1 more, shown with -v)
+          note: the preview is incomplete: `service.old` may do more on the node; `apply --rehearse` refuses a change that this causes
+
+      ? file.c is skipped in the copy: `control { if }` is false on this node
+          note: the preview is incomplete: `service.old` may do more on the node; `apply --rehearse` refuses a change that this causes
+
+      ~ service.old updated
+          ensure = "stopped" -> "running" (is not running: inactive (dead))
+
+    changes that no resource declares:
+        port 7001/tcp is opened by `old.service`
+
+    rehearsal: 1 updated, 1 skipped in the copy, 2 unchanged in the copy
+    "#);
+
+    // A removal has no declaration that limits its effects.
+    node.machine.write(
+        "/root/site/site.hcl",
+        idle.clone() + &resource("user", "e", "name = \"e\"; meta { removed = \"delete\" }"),
+    );
+    let _ = node.run(&["apply", "/root/site/site.hcl"]).success();
+    assert_contains(&rehearse(&node, &idle, &["--allow-removals"]), "2 unchanged in the copy\n");
 }
 
 #[test]

@@ -127,12 +127,8 @@ impl Report {
 
     /// Returns the resources that an apply after this rehearsal may change.
     pub fn rehearsed_changes(&self) -> BTreeSet<ResourceId> {
-        let may_change = |it: &&ResourceReport| {
-            matches!(it.outcome, Outcome::Changed | Outcome::NotRehearsed)
-                || it.ran_without_change
-                || it.is_failed_deletion()
-        };
-        self.resources.iter().filter(may_change).map(|it| it.id.clone()).collect()
+        let changes = self.resources.iter().filter(|it| it.may_change_after_rehearsal());
+        changes.map(|it| it.id.clone()).collect()
     }
 
     /// Counts the resources by outcome.
@@ -141,6 +137,7 @@ impl Report {
         for resource in &self.resources {
             *summary.counter(resource.outcome) += 1;
             summary.drifted += usize::from(resource.drift);
+            summary.idle_in_copy += usize::from(resource.is_idle_in_copy());
         }
         summary
     }
@@ -262,6 +259,19 @@ impl ResourceReport {
     /// has failed.
     pub fn is_planned(&self) -> bool {
         self.outcome == Outcome::WouldChange || self.is_failed_deletion()
+    }
+
+    /// Returns true if this result of a rehearsal announces a change on the node, or leaves it open.
+    pub fn may_change_after_rehearsal(&self) -> bool {
+        matches!(self.outcome, Outcome::Changed | Outcome::NotRehearsed)
+            || self.ran_without_change
+            || self.is_failed_deletion()
+    }
+
+    /// Returns true if a rehearsal has left the resource alone, but another change may affect it on the node.
+    pub fn is_idle_in_copy(&self) -> bool {
+        matches!(self.outcome, Outcome::Unchanged | Outcome::Skipped)
+            && self.incomplete_preview.is_some()
     }
 
     pub fn is_failed_deletion(&self) -> bool {
@@ -558,6 +568,9 @@ pub struct Summary {
     pub not_rehearsed: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
+    /// Number of unchanged and skipped resources for which a rehearsal can speak only of its copy.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub idle_in_copy: usize,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

@@ -76,6 +76,7 @@ fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
 fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {
     let is_visible = |resource: &&ResourceReport| match resource.outcome {
         _ if view.details => true,
+        _ if resource.is_idle_in_copy() => true,
         Outcome::Unchanged => resource.drift || resource.has_warning(),
         Outcome::Skipped if !with_gated => {
             !resource.reason.as_ref().is_some_and(|it| it.starts_with("`control"))
@@ -85,13 +86,14 @@ fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec
         }
         _ => true,
     };
-    // Resources that are skipped for one reason share a line.
-    let shared_reason = |resource: &ResourceReport| {
-        let is_skipped = matches!(resource.outcome, Outcome::Skipped | Outcome::LeftOut);
-        resource
-            .reason
-            .clone()
-            .filter(|_| is_skipped && resource.refresh.is_none() && !view.details)
+    // Resources that are left alone for one reason share a line.
+    let shared_reason = |resource: &ResourceReport| match resource.outcome {
+        _ if view.details || resource.refresh.is_some() => None,
+        Outcome::Skipped | Outcome::LeftOut => resource.reason.clone(),
+        Outcome::Unchanged if !resource.drift && !resource.has_warning() => {
+            resource.incomplete_preview.clone()
+        }
+        _ => None,
     };
     let visible = report.resources.iter().filter(is_visible);
     let mut counts = BTreeMap::<_, usize>::new();
@@ -179,6 +181,10 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
     if parts.is_empty() && counts.failed + counts.not_rehearsed == 0 {
         parts.push("no changes".to_owned());
     }
+    let (skipped, unchanged) = match counts.idle_in_copy {
+        0 => ("skipped", "unchanged"),
+        _ => ("skipped in the copy", "unchanged in the copy"),
+    };
     let others = [
         (counts.failed, "failed"),
         (counts.refused, "refused"),
@@ -190,8 +196,8 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
         (counts.not_rehearsed, "not rehearsed"),
         (counts.kept, "kept"),
         (counts.left_out, "left out"),
-        (counts.skipped, "skipped"),
-        (counts.unchanged, "unchanged"),
+        (counts.skipped, skipped),
+        (counts.unchanged, unchanged),
     ];
     parts.extend(
         others

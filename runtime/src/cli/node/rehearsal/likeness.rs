@@ -26,9 +26,6 @@ const DIFFERING_DIRECTORIES: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var
 /// Domains whose objects lie in files only.
 const STORED_DOMAINS: [Domain; 3] = [Domain::Group, Domain::Package, Domain::User];
 
-/// Domains in which a change runs programs that can do anything.
-const PROGRAM_DOMAINS: [Domain; 3] = [Domain::Package, Domain::Process, Domain::Unit];
-
 /// A plan on the node, and one in the unchanged copy.
 pub(super) struct PlanComparison<'a> {
     catalog: &'a Catalog,
@@ -88,6 +85,7 @@ impl<'a> PlanComparison<'a> {
             }
         }
         has_unconfirmed |= self.mark_dependents(report, &declarations);
+        self.limit_to_copy(report, &declarations);
         let mut notes = Vec::new();
         if !needless.is_empty() {
             let names = list(needless.into_iter());
@@ -228,21 +226,25 @@ impl<'a> PlanComparison<'a> {
         }
         has_open_cause
     }
-}
 
-/// Says that the idle outcomes may not hold, if a change may run a program. Each removal counts as such a change.
-pub(super) fn note_on_programs(report: &Report, catalog: &Catalog) -> Option<Note> {
-    let runs_program =
-        |effect: &Effect| PROGRAM_DOMAINS.iter().any(|it| it.as_str() == effect.domain);
-    let without_program = catalog.resources.iter().filter(|it| !it.all_effects().any(runs_program));
-    let without_program = BTreeSet::from_iter(without_program.map(|it| &it.id));
-    let mut changed = report.resources.iter().filter(|it| it.outcome == Outcome::Changed);
-    let has_program = changed.any(|it| !without_program.contains(&it.id));
-    let message = "a package script, service or command may do more on the node, and change what is unchanged here";
-    let hint =
-        Some("`apply --rehearse` then refuses those resources; a plain `apply` changes them");
-    (has_program && report.resources.iter().any(|it| is_idle(it.outcome)))
-        .then(|| note(Severity::Info, message.to_owned(), hint))
+    /// Limits all idle outcomes to the copy, unless the changes only write stored files. A package script, service or
+    /// command can change any object of the node, with or without an order to its resource.
+    fn limit_to_copy(&self, report: &mut Report, declarations: &BTreeMap<&ResourceId, &Resource>) {
+        let only_writes_files = |id: &ResourceId| {
+            declarations.get(id).is_some_and(|resource| {
+                resource.all_effects().all(|it| it.domain == PATH && self.copy_shares(it))
+            })
+        };
+        let mut changes = report.resources.iter().filter(|it| it.may_change_after_rehearsal());
+        let Some(cause) = changes.find(|it| !only_writes_files(&it.id)) else { return };
+        let reason = format!(
+            "`{}` may do more on the node; `apply --rehearse` refuses a change that this causes",
+            cause.id
+        );
+        for resource in report.resources.iter_mut().filter(|it| is_idle(it.outcome)) {
+            resource.incomplete_preview = Some(reason.clone());
+        }
+    }
 }
 
 fn is_idle(outcome: Outcome) -> bool {

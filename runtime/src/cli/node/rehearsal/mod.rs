@@ -137,7 +137,6 @@ fn rehearse(
     }
     if let Some(comparison) = comparison {
         notes.extend(comparison.correct(&mut report));
-        notes.extend(likeness::note_on_programs(&report, &catalog));
     }
     let after = Survey::of(copy)?;
     findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, options.files));
