@@ -335,6 +335,11 @@ fn only_changes_of_files_confirm_idle_resources() {
     rehearsal: 1 updated, 1 skipped in the copy, 2 unchanged in the copy
     "#);
 
+    // On the node, the new mode also reaches `/srv/a`.
+    node.machine.shell("ln /srv/a /srv/link");
+    let link = idle.clone() + &file("link", "; mode = \"0600\"");
+    assert_contains(&rehearse(&node, &link, &[]).exits_with(3), "2 unchanged in the copy\n");
+
     // A removal has no declaration that limits its effects.
     node.machine.write(
         "/root/site/site.hcl",

@@ -127,8 +127,12 @@ impl Report {
 
     /// Returns the resources that an apply after this rehearsal may change.
     pub fn rehearsed_changes(&self) -> BTreeSet<ResourceId> {
-        let changes = self.resources.iter().filter(|it| it.may_change_after_rehearsal());
-        changes.map(|it| it.id.clone()).collect()
+        let may_change = |it: &&ResourceReport| {
+            matches!(it.outcome, Outcome::Changed | Outcome::NotRehearsed)
+                || it.ran_without_change
+                || it.is_failed_deletion()
+        };
+        self.resources.iter().filter(may_change).map(|it| it.id.clone()).collect()
     }
 
     /// Counts the resources by outcome.
@@ -259,13 +263,6 @@ impl ResourceReport {
     /// has failed.
     pub fn is_planned(&self) -> bool {
         self.outcome == Outcome::WouldChange || self.is_failed_deletion()
-    }
-
-    /// Returns true if this result of a rehearsal announces a change on the node, or leaves it open.
-    pub fn may_change_after_rehearsal(&self) -> bool {
-        matches!(self.outcome, Outcome::Changed | Outcome::NotRehearsed)
-            || self.ran_without_change
-            || self.is_failed_deletion()
     }
 
     /// Returns true if a rehearsal has left the resource alone, but another change may affect it on the node.
@@ -568,7 +565,7 @@ pub struct Summary {
     pub not_rehearsed: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
-    /// Number of unchanged and skipped resources for which a rehearsal can speak only of its copy.
+    /// Number of unchanged and skipped resources whose outcome holds only for the copy of a rehearsal.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub idle_in_copy: usize,
 }

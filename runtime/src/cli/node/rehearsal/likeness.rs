@@ -85,7 +85,6 @@ impl<'a> PlanComparison<'a> {
             }
         }
         has_unconfirmed |= self.mark_dependents(report, &declarations);
-        self.limit_to_copy(report, &declarations);
         let mut notes = Vec::new();
         if !needless.is_empty() {
             let names = list(needless.into_iter());
@@ -227,19 +226,19 @@ impl<'a> PlanComparison<'a> {
         has_open_cause
     }
 
-    /// Limits all idle outcomes to the copy, unless the changes only write stored files. A package script, service or
-    /// command can change any object of the node, with or without an order to its resource.
-    fn limit_to_copy(&self, report: &mut Report, declarations: &BTreeMap<&ResourceId, &Resource>) {
-        let only_writes_files = |id: &ResourceId| {
-            declarations.get(id).is_some_and(|resource| {
-                resource.all_effects().all(|it| it.domain == PATH && self.copy_shares(it))
-            })
+    /// Marks all idle resources as idle in the copy, unless the changes only write stored files without other names.
+    /// A package script, service or command can change any object of the node, even without an order to its resource.
+    pub(super) fn mark_idle_in_copy(&self, report: &mut Report, has_shared_file: bool) {
+        let only_writes_files = |resource: &&Resource| {
+            !has_shared_file
+                && resource.all_effects().all(|it| it.domain == PATH && self.copy_shares(it))
         };
-        let mut changes = report.resources.iter().filter(|it| it.may_change_after_rehearsal());
-        let Some(cause) = changes.find(|it| !only_writes_files(&it.id)) else { return };
+        let changed_ids = report.rehearsed_changes();
+        let changed = self.catalog.resources.iter().filter(|it| changed_ids.contains(&it.id));
+        let file_changes = BTreeSet::from_iter(changed.filter(only_writes_files).map(|it| &it.id));
+        let Some(cause) = changed_ids.iter().find(|it| !file_changes.contains(it)) else { return };
         let reason = format!(
-            "`{}` may do more on the node; `apply --rehearse` refuses a change that this causes",
-            cause.id
+            "`{cause}` may do more on the node; `apply --rehearse` refuses a change that this causes"
         );
         for resource in report.resources.iter_mut().filter(|it| is_idle(it.outcome)) {
             resource.incomplete_preview = Some(reason.clone());

@@ -135,13 +135,17 @@ fn rehearse(
         arguments.extend(set_flags([("--full", !request.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
-    if let Some(comparison) = comparison {
+    if let Some(comparison) = &comparison {
         notes.extend(comparison.correct(&mut report));
     }
     let after = Survey::of(copy)?;
     findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, options.files));
     // Even a run without changes writes its state, which may lie in a bind mount.
     findings.retain(|it| it.kind != FindingKind::SharedFile || report.summary().changed > 0);
+    if let Some(comparison) = &comparison {
+        let has_shared_file = findings.iter().any(|it| it.kind == FindingKind::SharedFile);
+        comparison.mark_idle_in_copy(&mut report, has_shared_file);
+    }
     notes.extend(copy.relay.note(&secrecy));
     let texts = findings.iter().flat_map(|it| [&it.subject, &it.message]);
     notes.extend(secrecy::note_on_withheld(texts.chain(notes.iter().map(|it| &it.message))));
