@@ -19,9 +19,9 @@ fn fresh() -> PackageTestMachine {
 fn next_run_installs_missing_after_kill() {
     let moments = killed_run::apply_until(&fresh().machine, 0);
     assert!(moments.iter().any(|moment| moment.ends_with("package.needs")), "{moments:?}");
-    for (index, moment) in moments.iter().enumerate() {
+    for (number, moment) in killed_run::select(&moments) {
         let node = fresh();
-        let _ = killed_run::apply_until(&node.machine, index + 1);
+        let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.site("apply", &[]).success();
         let installed = node
             .machine

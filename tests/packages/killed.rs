@@ -1,6 +1,7 @@
 //! Runs that end while the script of a package prints. The package manager finishes, and the next
 //! run needs no help.
 
+use testkit::cases;
 use testkit::machine::repositories::Manager;
 
 use crate::packages::fixture::PackageTestMachine;
@@ -35,7 +36,7 @@ fn next_run_completes(node: &PackageTestMachine, moment: u32, ended: &str) {
 /// Ends runs with this signal.
 fn ends_with(signal: &str) {
     let node = fresh();
-    for moment in (1..=MOMENTS).map(|number| number * STEP) {
+    for moment in cases::every_nth(3, 1..=MOMENTS).map(|number| number * STEP) {
         let script = format!(
             "runtime apply /root/site/site.wasm.tar 2>&1 | tail -n 20 & sleep {}.{:03}; pkill -{signal} -x runtime; wait",
             moment / 1000,

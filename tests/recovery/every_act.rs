@@ -6,6 +6,7 @@ use std::os::unix::fs::{chown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use testkit::cases;
 use testkit::steps::{Verdict, watch};
 use testkit::{InProcessNode, Ledger, Tree};
 
@@ -222,7 +223,7 @@ impl RecoveryFixture {
             }
             _ => false,
         };
-        (1..).filter(move |number| number % 4 == 0 || !is_in_a_row(*number))
+        cases::every_nth(5, (1..).filter(move |number| number % 4 == 0 || !is_in_a_row(*number)))
     }
 
     /// Returns a command that applies the bundle, one resource at a time.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::{Duration, Instant};
 
+use testkit::cases;
 use testkit::steps::{Change, Disk, Errno, SyscallStep, Verdict, watch};
 use testkit::{InProcessNode, Ledger};
 
@@ -206,7 +207,7 @@ fn intended(ledger: &Ledger, root: &Path) -> Vec<PathBuf> {
 /// Makes each sync of the state fail in turn, followed by another run. Returns the number of
 /// syncs.
 fn each_wait_fails(site: &RecoveryFixture, is_killed: bool) -> usize {
-    for failing in 1.. {
+    for failing in cases::every_nth(3, 1..) {
         let moment = format!("wait {failing} failed");
         let mut follower = DurabilityTracker::new(site);
         let (first, waits) = follower.run(Some(failing), is_killed, &moment);

@@ -1,5 +1,5 @@
 //! Runs killed at each system call that changes a file, on the node or in the state. The calls are
-//! counted from outside. Each run is killed one call later, until a run ends by itself.
+//! counted from outside. Each run is killed later than the last, until a run ends by itself.
 
 use std::os::unix::process::ExitStatusExt as _;
 

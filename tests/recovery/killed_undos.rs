@@ -3,6 +3,7 @@
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::Command;
 
+use testkit::cases;
 use testkit::steps::{SyscallStep, Verdict, watch};
 
 use crate::recovery::every_act::RecoveryFixture;
@@ -19,12 +20,11 @@ fn command(site: &RecoveryFixture, arguments: &[&str]) -> Command {
     command
 }
 
-/// Kills an undo before each step whose number `is_tried` accepts. The next run ends with the old
-/// state or the new one.
-fn kill_undos(is_tried: impl Fn(usize) -> bool) {
+#[test]
+fn killed_undo_ends_with_old_or_new_state() {
     let site = RecoveryFixture::of_every_act();
     let old = site.node.state();
-    for last in (1..).filter(|last| is_tried(*last)) {
+    for last in cases::select(1.., |step| step % 11 == 0) {
         site.again();
         assert_eq!(site.apply().output().unwrap().status.code(), Some(2));
         let verdict =
@@ -49,15 +49,4 @@ fn kill_undos(is_tried: impl Fn(usize) -> bool) {
             _ => panic!("killed before step {last}: {next:?}"),
         }
     }
-}
-
-#[test]
-fn killed_undo_ends_with_old_or_new_state() {
-    kill_undos(|step| step % 11 == 0);
-}
-
-#[test]
-#[ignore = "slow"]
-fn undo_survives_kill_at_every_step() {
-    kill_undos(|_| true);
 }

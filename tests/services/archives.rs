@@ -107,19 +107,14 @@ fn interrupted_run_converges_in_next_one() {
     make_archives(&node);
     node.compile(&format!("{SITE}{APP}"));
     let moments = killed_run::apply_until(&node.machine, 0);
-    for moment in 1..=moments.len() {
+    for (number, moment) in killed_run::select(&moments) {
         node.machine.shell("rm -rf /opt/app /var/lib/runtime");
         node.compile(&format!("{SITE}{APP}"));
-        let _ = killed_run::apply_until(&node.machine, moment);
+        let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
-        assert_eq!(
-            node.machine.shell("ls -A /opt/app"),
-            "bin\nlib\nrun\n",
-            "{}",
-            moments[moment - 1]
-        );
+        assert_eq!(node.machine.shell("ls -A /opt/app"), "bin\nlib\nrun\n", "{moment}");
         let _ = node.converges(&format!("{SITE}{APP}").replace("app-1.tar.gz", "app-2.tar"));
-        assert_eq!(files(&node), "./bin/app ./lib/new ./lib/same\n", "{}", moments[moment - 1]);
+        assert_eq!(files(&node), "./bin/app ./lib/new ./lib/same\n", "{moment}");
     }
 }
 

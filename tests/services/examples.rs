@@ -268,6 +268,7 @@ fn new_site_changes_no_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn django_application_comes_from_git() {
     let node = new_node().with_packages("git curl");
     node.machine.shell(include_str!("django_project.sh"));

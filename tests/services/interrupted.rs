@@ -37,9 +37,9 @@ fn next_run_restarts_service_after_kill() {
     let moments = killed_run::apply_until(&whole.machine, 0);
     assert_eq!(starts(&whole), 2);
     assert!(moments.iter().any(|moment| moment.ends_with("service.demo")), "{moments:?}");
-    for (index, moment) in moments.iter().enumerate() {
+    for (number, moment) in killed_run::select(&moments) {
         let node = about_to_restart();
-        let _ = killed_run::apply_until(&node.machine, index + 1);
+        let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         // A run killed between the restart and its journal entry leads to a second restart: the
         // next run cannot know that it happened.
@@ -68,9 +68,9 @@ fn next_run_starts_new_service_once() {
     };
     let whole = fresh();
     let moments = killed_run::apply_until(&whole.machine, 0);
-    for (index, moment) in moments.iter().enumerate() {
+    for (number, moment) in killed_run::select(&moments) {
         let node = fresh();
-        let _ = killed_run::apply_until(&node.machine, index + 1);
+        let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         let at_most = if moment == "before done service.demo" { 2 } else { 1 };
         assert!((1..=at_most).contains(&starts(&node)), "{moment}: {} times", starts(&node));

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use runtime_model::report::RunMode;
 use runtime_node::NodeRequest;
 use runtime_state::journal::{CommitPhase, JournalEntry, JournalObserver};
+use testkit::cases;
 use testkit::in_process_node::Recorder;
 use testkit::machine::Machine;
 
@@ -101,4 +102,14 @@ pub fn apply_until(machine: &Machine, moment: usize) -> Vec<String> {
         .filter_map(|line| line.strip_prefix(MOMENT_PREFIX))
         .map(str::to_owned)
         .collect()
+}
+
+/// Returns the moments at which a test kills the run, each with its number for [`apply_until`]. It
+/// [selects](cases::select) those from the record of an intent to that of its result.
+pub fn select(moments: &[String]) -> impl Iterator<Item = (usize, &String)> {
+    let events_of_run = ["run_began", "admitted", "reported", "run_ended"];
+    cases::select((1..).zip(moments), move |(_, moment)| {
+        !moment.starts_with("before intended")
+            && !events_of_run.iter().any(|event| moment.split(' ').nth(1) == Some(event))
+    })
 }

@@ -18,6 +18,7 @@ use runtime_bundle::Bundle;
 use runtime_model::builtins::Builtin;
 use runtime_model::catalog::{Catalog, Effect};
 use serde_json::Value as Json;
+use testkit::cases;
 
 use crate::services::fixture::ServiceTestMachine;
 
@@ -86,6 +87,17 @@ fn samples(builtin: &Builtin) -> Vec<String> {
             .any(|word| block.contains(word))
     };
     blocks.filter(|block| !is_outside(block)).collect()
+}
+
+/// Returns the [`samples`] that a test tries. It [selects](cases::select) the first one that declares the type.
+fn selected_samples(builtin: &Builtin) -> impl Iterator<Item = String> {
+    let samples = samples(builtin);
+    let first = samples.iter().find(|sample| declares(sample, builtin)).cloned();
+    cases::select(samples, move |sample| Some(sample) == first.as_ref())
+}
+
+fn declares(sample: &str, builtin: &Builtin) -> bool {
+    sample.contains(&format!("resource \"{}\"", builtin.name))
 }
 
 /// Returns the line of a sample with its path.
@@ -300,7 +312,7 @@ fn setting(for_applications: bool) -> (ServiceTestMachine, Vec<&'static Builtin>
     let node = ServiceTestMachine::systemd().with_packages(packages);
     node.machine.shell(fixture);
     let types = builtins::ALL.iter().filter(|builtin| {
-        builtin.samples.contains(&format!("resource \"{}\"", builtin.name))
+        declares(builtin.samples, builtin)
             && APPLICATION_TYPES.contains(&builtin.name) == for_applications
     });
     (node, types.collect())
@@ -341,7 +353,7 @@ fn check_samples(node: &ServiceTestMachine, types: &[&Builtin]) {
         .collect();
     for builtin in types {
         let mut successes = 0;
-        for sample in samples(builtin) {
+        for sample in selected_samples(builtin) {
             let partner = random.choose(&with_path);
             let pair = path_line(&sample)
                 .zip(path_line(partner))
@@ -382,10 +394,7 @@ fn undo_and_delete_samples(
     let mut random = Random(seed);
     let (mut undone, mut violations) = (BTreeSet::new(), Vec::new());
     for builtin in types {
-        for sample in samples(builtin)
-            .into_iter()
-            .filter(|sample| sample.contains(&format!("resource \"{}\"", builtin.name)))
-        {
+        for sample in selected_samples(builtin).filter(|sample| declares(sample, builtin)) {
             let Some(catalog) = compile(node, &sample) else { continue };
             let mut case = format!("seed {seed}\n{sample}");
             let claimed = catalog

@@ -78,11 +78,11 @@ pub fn survives(
 
     let moments = interrupt(0);
     let _ = node.site("apply").success();
-    for moment in 1..=moments.len() {
+    for (number, moment) in killed_run::select(&moments) {
         reset();
-        let _ = interrupt(moment);
+        let _ = interrupt(number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
-        assert_eq!(node.site("plan").code, Some(0), "{}", moments[moment - 1]);
+        assert_eq!(node.site("plan").code, Some(0), "{moment}");
     }
 
     node.machine.shell(damage);

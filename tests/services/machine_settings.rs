@@ -141,10 +141,10 @@ fn keys_dropped_from_list_are_removed() {
     let _ = node.converges(&team(&[ONE, TWO, &long]));
     node.compile(&team(&[ONE, TWO]));
     assert_contains(&node.site("plan").exits_with(2), "1 to delete");
-    for moment in 1..=killed_run::apply_until(&node.machine, 0).len() {
+    for (number, moment) in killed_run::select(&killed_run::apply_until(&node.machine, 0)) {
         let _ = node.converges(&team(&[ONE, TWO, &long]));
         node.compile(&team(&[ONE, TWO]));
-        let _ = killed_run::apply_until(&node.machine, moment);
+        let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         assert_eq!(names(), "admin one two\n", "killed at {moment}");
     }

@@ -65,9 +65,9 @@ fn interrupted_run_converges_in_next_one() {
     node.machine.shell("mkdir -p /root/site/sites; cd /root/site/sites; echo a > a; echo b > b");
     node.compile(&format!("{SITE}{TREE}"));
     let moments = killed_run::apply_until(&node.machine, 0);
-    for (index, moment) in moments.iter().enumerate() {
+    for (number, moment) in killed_run::select(&moments) {
         node.machine.shell("rm -rf /etc/apps /var/lib/runtime");
-        let _ = killed_run::apply_until(&node.machine, index + 1);
+        let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         assert_eq!(found(&node), "./a ./b ./own\n", "{moment}");
     }

@@ -34,8 +34,7 @@ pub(crate) fn run() -> Result<(), Failure> {
         "sources",
     ])?;
     check_advisories()?;
-    docs::check()?;
-    document()
+    docs::check()
 }
 
 /// Lints guest crates for WebAssembly, because some of their code is compiled only for that
@@ -77,20 +76,5 @@ fn check_advisories() -> Result<(), Failure> {
         "check",
         "--disable-fetch",
         "advisories",
-    ])
-}
-
-/// Builds the documentation of our own crates. Warnings, such as broken links, are errors.
-fn document() -> Result<(), Failure> {
-    let flags = "build.rustdocflags=[\"-D\", \"warnings\"]";
-    run_command(&[
-        "cargo",
-        "doc",
-        "--locked",
-        "--no-deps",
-        "--workspace",
-        "--document-private-items",
-        "--config",
-        flags,
     ])
 }

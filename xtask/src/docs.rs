@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use crate::Failure;
 use crate::command::{built_directory, run as run_command, workspace};
 use crate::files::{copy, failed, recreate, text, write};
 use crate::tools::{FOR_SITE, install, lacks_micromamba_for};
+use crate::{Failure, setup};
 
 const CONTENTS: &str = "docs/README.md";
 const TYPE_INDEX: &str = "docs/reference/types/README.md";
@@ -35,6 +35,22 @@ pub(crate) fn check() -> Result<(), Failure> {
         return Ok(());
     }
     build_book(&built_directory()?.with_file_name("docs-build").join("check"))
+}
+
+/// Builds the documentation of our own crates. Warnings, such as broken links, are errors.
+pub(crate) fn check_comments() -> Result<(), Failure> {
+    setup::wasm()?;
+    let flags = "build.rustdocflags=[\"-D\", \"warnings\"]";
+    run_command(&[
+        "cargo",
+        "doc",
+        "--locked",
+        "--no-deps",
+        "--workspace",
+        "--document-private-items",
+        "--config",
+        flags,
+    ])
 }
 
 fn build_book(site: &Path) -> Result<(), Failure> {

@@ -3,13 +3,14 @@
 
 use crate::command::require_root;
 use crate::tools::{FOR_EMULATED_HOSTS, FOR_SLOW_TESTS, install};
-use crate::{Failure, cross, fuzz, package, test};
+use crate::{Failure, cross, docs, fuzz, package, test};
 
 type Part = (&'static str, fn() -> Result<(), Failure>);
 
-const PARTS: [Part; 9] = [
+const PARTS: [Part; 11] = [
     ("package", static_package),
     ("slow-tests", slow_tests),
+    ("all-cases", all_cases),
     ("rehearsals", rehearsals),
     ("properties", properties),
     ("fuzz", || fuzz::run(&[])),
@@ -17,6 +18,7 @@ const PARTS: [Part; 9] = [
     ("soak-steps", || soak("recovery::killed_at_steps::killed_recoveries_end_converged")),
     ("cross", cross::all),
     ("arm64", arm64),
+    ("doc-comments", docs::check_comments),
 ];
 
 /// Selects the ignored tests that other tests start, inside machines.
@@ -52,6 +54,13 @@ fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
         ));
     }
     Ok(PARTS.into_iter().filter(|(name, _)| names.is_empty() || names.contains(name)).collect())
+}
+
+/// Runs the tests of machines and of recovery with each of their steps, moments and samples.
+fn all_cases() -> Result<(), Failure> {
+    test::build()?;
+    let arguments = ["--filterset", "binary(machines) | test(/^recovery::/)"];
+    test::run_long(&arguments, &[("RUNTIME_TEST_ALL_CASES", "1")])
 }
 
 /// Rehearses each apply of each example, and compares the outcomes. Attacks a real kernel from a copy.

@@ -41,8 +41,9 @@ pub fn hosts(directory: &Path, names: &[&str], start: impl Fn(Setup) -> Machine)
         machine
     });
     let machines = machines.collect();
+    // The default exchange of keys takes most of the processor time of a connection.
     config += &format!(
-        "Host *\n  User admin\n  IdentityFile {}\n  StrictHostKeyChecking no\n  UserKnownHostsFile /dev/null\n  LogLevel ERROR\n",
+        "Host *\n  KexAlgorithms curve25519-sha256\n  User admin\n  IdentityFile {}\n  StrictHostKeyChecking no\n  UserKnownHostsFile /dev/null\n  LogLevel ERROR\n",
         at("key").display()
     );
     std::fs::write(at("config"), config).unwrap();

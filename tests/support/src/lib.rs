@@ -19,6 +19,7 @@ pub use test_node::TestNode;
 pub use tree::Tree;
 
 pub mod account_tools;
+pub mod cases;
 pub mod code_cache;
 pub mod guests;
 pub mod https;
