@@ -63,6 +63,7 @@ fn packages_survive_termination() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn packages_survive_deadline() {
     let node = fresh();
     let mut codes = Vec::new();

@@ -58,6 +58,7 @@ fn fingerprint(node: &ServiceTestMachine) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn certificate_is_renewed_and_replaced() {
     let node = ServiceTestMachine::systemd();
     repositories::offer_servers(&node.machine);

@@ -87,6 +87,7 @@ impl Example {
 }
 
 #[test]
+#[ignore = "slow"]
 fn database_has_role_and_backup() {
     let mut example = Example::new(include_str!("../../docs/examples/database/site.hcl"), "true");
     example.shell("cd /; su app -c 'psql --quiet --command \"create table note (text text)\"'");
@@ -101,6 +102,7 @@ fn database_has_role_and_backup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mail_relay_logs_in_at_provider() {
     let mut example = Example::new(
         include_str!("../../docs/examples/mail/site.hcl"),
@@ -176,6 +178,7 @@ fn monitoring_takes_collectors() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exporter_runs_from_archive() {
     let manifest = include_str!("../../docs/examples/exporter/site.hcl");
     let (start, rest) = manifest.split_once("  source   = ").unwrap();
@@ -214,6 +217,7 @@ gpg --armor --export docker > /root/docker.asc
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn docker_host_uses_signed_repository() {
     let manifest = include_str!("../../docs/examples/docker/site.hcl");
     let (start, rest) = manifest.split_once("  url        = ").unwrap();
@@ -230,6 +234,7 @@ fn docker_host_uses_signed_repository() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn server_is_hardened() {
     // Containers of this test can only read these parameters.
     let manifest = include_str!("../../docs/examples/hardening/site.hcl");

@@ -105,6 +105,7 @@ impl ClientFixture {
 const WITH_SECRET: &str = r#"secret = secret("password")"#;
 
 #[test]
+#[ignore = "slow"]
 fn role_logs_in_with_each_password() {
     let node = ServiceTestMachine::systemd().with_packages("postgresql");
     node.machine

@@ -193,6 +193,7 @@ fn hosts_are_configured_over_ssh() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn guide_configures_three_machines() {
     let (_, section) = GUIDE.split_once("## From one machine to three").unwrap();
     let names = ["web1", "web2", "docs1"];

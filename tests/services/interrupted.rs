@@ -60,6 +60,7 @@ fn next_run_restarts_service_after_kill() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn next_run_starts_new_service_once() {
     let fresh = || {
         let node = ServiceTestMachine::with_program(killed_run::program());

@@ -11,6 +11,7 @@
 //!
 //! `RUNTIME_TEST_SEED` chooses other states and pairs.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use runtime::builtins;
@@ -87,13 +88,6 @@ fn samples(builtin: &Builtin) -> Vec<String> {
             .any(|word| block.contains(word))
     };
     blocks.filter(|block| !is_outside(block)).collect()
-}
-
-/// Returns the [`samples`] that a test tries. It [selects](cases::select) the first one that declares the type.
-fn selected_samples(builtin: &Builtin) -> impl Iterator<Item = String> {
-    let samples = samples(builtin);
-    let first = samples.iter().find(|sample| declares(sample, builtin)).cloned();
-    cases::select(samples, move |sample| Some(sample) == first.as_ref())
 }
 
 fn declares(sample: &str, builtin: &Builtin) -> bool {
@@ -332,12 +326,14 @@ fn samples_can_be_undone_and_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn samples_for_applications_keep_the_laws() {
     let (node, types) = setting(true);
     check_samples(&node, &types);
 }
 
 #[test]
+#[ignore = "slow"]
 fn samples_for_applications_can_be_undone_and_deleted() {
     let (node, types) = setting(true);
     undo_and_delete_samples(&node, &types);
@@ -352,8 +348,8 @@ fn check_samples(node: &ServiceTestMachine, types: &[&Builtin]) {
         .filter(|sample| path_line(sample).is_some())
         .collect();
     for builtin in types {
-        let mut successes = 0;
-        for sample in selected_samples(builtin) {
+        let has_converged = Cell::new(false);
+        for sample in cases::select(samples(builtin), |_| !has_converged.get()) {
             let partner = random.choose(&with_path);
             let pair = path_line(&sample)
                 .zip(path_line(partner))
@@ -374,11 +370,11 @@ fn check_samples(node: &ServiceTestMachine, types: &[&Builtin]) {
                     let _ = node.machine.run(&["sh", "-c", &script, "sh", &path]);
                     case += &format!("{path}: {script}\n");
                 }
-                successes += usize::from(check(node, &catalog, &case));
+                has_converged.set(check(node, &catalog, &case) || has_converged.get());
             }
         }
         assert!(
-            successes > 0,
+            has_converged.get(),
             "no sample of `{}` converged, so the type was not tested",
             builtin.name
         );
@@ -394,7 +390,9 @@ fn undo_and_delete_samples(
     let mut random = Random(seed);
     let (mut undone, mut violations) = (BTreeSet::new(), Vec::new());
     for builtin in types {
-        for sample in selected_samples(builtin).filter(|sample| declares(sample, builtin)) {
+        let is_undone = Cell::new(false);
+        let samples = samples(builtin).into_iter().filter(|sample| declares(sample, builtin));
+        for sample in cases::select(samples, |_| !is_undone.get()) {
             let Some(catalog) = compile(node, &sample) else { continue };
             let mut case = format!("seed {seed}\n{sample}");
             let claimed = catalog
@@ -416,7 +414,8 @@ fn undo_and_delete_samples(
                 ]);
                 case += &format!("{path}: {accident}\n");
             }
-            undone.extend(check_undo(node, &case, &mut violations).then_some(builtin.name));
+            is_undone.set(check_undo(node, &case, &mut violations));
+            undone.extend(is_undone.get().then_some(builtin.name));
             let _ = node.run(&["release", "site"]);
             check_removal(node, &sample, &case, &mut violations);
         }

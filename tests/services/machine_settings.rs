@@ -19,6 +19,7 @@ fn cron_job_is_managed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn timer_is_managed() {
     let timer = "resource \"timer\" \"mark\" {\n  name = \"mark\"\n  schedule = \"*:0/5\"\n  command = [\"/bin/touch\", \"/run/a b\"]\n}\n";
     is_managed_with_programs(

@@ -57,6 +57,7 @@ fn push(server: &Machine, manifest: &str, address: &str) -> MachineOutput {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_push_reaches_five_machines() {
     const ADDRESS: &str = "oci+http://10.0.0.1:5000/acme/site:stable";
     let server = server("prometheus");
@@ -287,6 +288,7 @@ fn firewall_that_cuts_the_source_off_is_taken_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_follows_a_repository_over_ssh() {
     const FROM: &str = "git+ssh://127.0.0.1/root/work/infra#main:site.hcl";
     let node = ServiceTestMachine::systemd().with_packages("git openssh-server").machine;
@@ -337,6 +339,7 @@ fn node_follows_a_repository_over_ssh() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn module_reaches_a_stranger_and_is_upgraded_twice() {
     let machine = server("minisign skopeo");
     let on_loopback = |text: String| text.replace("registry.example.org", "127.0.0.1:5000");

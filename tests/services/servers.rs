@@ -103,6 +103,7 @@ fn postgresql_role_converges() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shop_example_converges() {
     let node = converges(SHOP);
     let ask = "exec 3<> /dev/tcp/127.0.0.1/80 && printf 'GET / HTTP/1.0\\r\\nHost: shop.example.org\\r\\n\\r\\n' >&3 && cat <&3";

@@ -76,6 +76,7 @@ impl ForeignSite {
 }
 
 #[test]
+#[ignore = "slow"]
 fn postgresql_grants_exactly_what_is_declared() {
     let site =
         ForeignSite::new("postgresql", &["postgres_role", "postgres_database", "postgres_grant"]);
@@ -131,6 +132,7 @@ fn postgresql_grants_exactly_what_is_declared() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mariadb_account_has_its_password_and_grants() {
     let site = ForeignSite::new("mariadb-server", &["mysql_database", "mysql_user"]);
     site.shell("systemctl start mariadb; mariadb -e 'create database myxapp'");
@@ -193,6 +195,7 @@ GRANT ALL ON *.* FROM app@localhost;GRANT ALL ON *.* TO app;#` to app@localhost'
 }
 
 #[test]
+#[ignore = "slow"]
 fn checkout_follows_its_revision_and_loses_no_work() {
     let site = ForeignSite::new("git", &["git"]);
     let commit = |directory: &str, script: &str| {
@@ -269,6 +272,7 @@ fn checkout_follows_its_revision_and_loses_no_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pip_repairs_its_environment() {
     let site = ForeignSite::new("python3-venv", &["pip"]);
     site.shell("useradd app");
@@ -290,6 +294,7 @@ fn pip_repairs_its_environment() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn debian_tools_show_the_declared_choices() {
     let site = ForeignSite::new("less", &["alternative", "debconf"]);
     let resources = [
@@ -399,6 +404,7 @@ fn key_is_never_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ufw_has_exactly_its_rules() {
     let site = ForeignSite::new("ufw", &["ufw"]);
     site.shell("ufw allow 'WWW Full'; ufw allow out 25; ufw allow from 10.1.0.0/16 to any port 53");
@@ -432,6 +438,7 @@ fn ufw_has_exactly_its_rules() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn declared_type_converges_under_its_row() {
     let text = include_str!("../../docs/examples/modules/postgres_schema.type.hcl");
     assert!(text.lines().count() <= 30);
@@ -470,6 +477,7 @@ fn declared_type_converges_under_its_row() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn renamed_role_leaves_no_access_behind() {
     let node = ServiceTestMachine::systemd().with_packages("postgresql");
     let sql = |script: &str| {

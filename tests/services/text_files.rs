@@ -127,6 +127,7 @@ fn kernel_parameters_are_managed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn text_types_survive_kills() {
     let resources = r#"
         resource "line" "shell" {

@@ -8,6 +8,7 @@ use crate::services::fixture::resource;
 use crate::services::hosts::Hosts;
 
 #[test]
+#[ignore = "slow"]
 fn full_disk_can_be_freed() {
     let hosts = Hosts::new(&["web1"]);
     let machine = &hosts.machines[0].1;

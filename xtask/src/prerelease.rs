@@ -7,9 +7,10 @@ use crate::{Failure, cross, docs, fuzz, package, test};
 
 type Part = (&'static str, fn() -> Result<(), Failure>);
 
-const PARTS: [Part; 11] = [
+const PARTS: [Part; 12] = [
     ("package", static_package),
-    ("slow-tests", slow_tests),
+    ("slow-tests", || slow_tests("not binary(machines)")),
+    ("slow-machines", || slow_tests("binary(machines)")),
     ("all-cases", all_cases),
     ("rehearsals", rehearsals),
     ("properties", properties),
@@ -23,6 +24,9 @@ const PARTS: [Part; 11] = [
 
 /// Selects the ignored tests that other tests start, inside machines.
 const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tests::/))";
+
+/// Makes a test try each of its steps, moments and samples.
+const ALL_CASES: (&str, &str) = ("RUNTIME_TEST_ALL_CASES", "1");
 
 const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_architectures)";
 
@@ -60,7 +64,7 @@ fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
 fn all_cases() -> Result<(), Failure> {
     test::build()?;
     let arguments = ["--filterset", "binary(machines) | test(/^recovery::/)"];
-    test::run_long(&arguments, &[("RUNTIME_TEST_ALL_CASES", "1")])
+    test::run_long(&arguments, &[ALL_CASES])
 }
 
 /// Rehearses each apply of each example, and compares the outcomes. Attacks a real kernel from a copy.
@@ -87,14 +91,15 @@ fn arm64() -> Result<(), Failure> {
     test::run_long(&arguments, &[("RUNTIME_ARM64", &program.display().to_string())])
 }
 
-fn slow_tests() -> Result<(), Failure> {
+/// Runs the slow tests that the filter `scope` selects, with all their cases.
+fn slow_tests(scope: &str) -> Result<(), Failure> {
     install(&[FOR_SLOW_TESTS])?;
     test::build()?;
     let filter = format!(
-        "not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {KERNEL_FILTER} & not {}",
+        "{scope} & not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {KERNEL_FILTER} & not {}",
         test::GUIDE_FILTER
     );
-    test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
+    test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[ALL_CASES])
 }
 
 /// Repeats the property tests, with new cases each time.

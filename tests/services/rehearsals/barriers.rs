@@ -118,6 +118,7 @@ fn killed_rehearsals_leave_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn database_of_the_node_is_not_disturbed() {
     let node = node().with_packages("postgresql");
     node.machine.shell(

@@ -62,6 +62,7 @@ fn rehearsal_finds_what_a_plan_cannot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rehearsal_finds_what_only_the_node_has() {
     let node = node();
     let udp = listener(51820).replace("Listen => 1", "Proto => q(udp)");

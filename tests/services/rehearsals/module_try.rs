@@ -79,6 +79,7 @@ fn sound_module_passes_all_rules() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn flawed_modules_fail_their_rules() {
     let machine = node_without_init();
     let rules = [
@@ -110,6 +111,7 @@ fn module_is_tried_on_a_host() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn declared_type_is_tried_on_a_server() {
     let node = super::node().with_packages("postgresql");
     node.machine.shell("pg_ctlcluster 15 main stop || true");
