@@ -8,7 +8,7 @@
 
 use std::fs;
 use std::hash::{Hash, Hasher};
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use host_access::text::error_chain;
@@ -88,9 +88,9 @@ pub(super) fn read_checked(path: &Path) -> Option<Vec<u8>> {
     if fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?.len() > MAX_FILE_BYTES {
         return None;
     }
-    let mut bytes = fs::read(path).ok()?;
-    let code = bytes.split_off(bytes.len().min(32));
-    (Sha256::digest(&code).as_slice() == bytes).then_some(code)
+    let (mut file, mut digest, mut code) = (fs::File::open(path).ok()?, [0; 32], Vec::new());
+    file.read_exact(&mut digest).and_then(|()| file.read_to_end(&mut code)).ok()?;
+    (Sha256::digest(&code).as_slice() == digest).then_some(code)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the code cache writes its own directory")]
