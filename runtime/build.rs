@@ -14,6 +14,7 @@ use component_build::{BuildScript, Environment, ScriptError, explain};
 const GIVEN_VARIABLE: &str = "RUNTIME_COMPONENTS";
 
 fn main() -> ExitCode {
+    skip_relocations();
     let Err(error) = embed_components() else {
         return ExitCode::SUCCESS;
     };
@@ -28,4 +29,13 @@ fn embed_components() -> Result<(), ScriptError> {
     script.embed_compressed(&names, GIVEN_VARIABLE)?;
     print!("{}", script.rerun_directives());
     Ok(())
+}
+
+/// Links the development program and its tests at a fixed address. The tests start them 30,000
+/// times, and each start would otherwise relocate 400,000 pointers.
+fn skip_relocations() {
+    let is = |name: &str, expected: &str| std::env::var(name).is_ok_and(|value| value == expected);
+    if is("PROFILE", "debug") && is("TARGET", "x86_64-unknown-linux-gnu") {
+        println!("cargo::rustc-link-arg=-no-pie");
+    }
 }

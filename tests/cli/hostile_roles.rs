@@ -78,7 +78,6 @@ fn fetch_follows_no_link_and_lists_no_bomb() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn costly_manifests_are_refused() {
     let node = node();
     let grow = |step: &str| {

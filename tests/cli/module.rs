@@ -168,7 +168,6 @@ fn new_never_overwrites_crate() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn new_module_runs_within_grant() {
     let node = node();
     let digest = build_greeting(&node);

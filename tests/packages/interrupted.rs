@@ -9,18 +9,15 @@ use crate::services::killed_run;
 const SITE: &str = "resource \"package\" \"needs\" {\n  name = \"needs\"\n}\n\
                     resource \"package\" \"other\" {\n  name = \"other\"\n  hold = true\n}\n";
 
-fn fresh() -> PackageTestMachine {
-    let node = PackageTestMachine::with_program(Manager::Apt, killed_run::program());
-    node.compile(SITE, &[]);
-    node
-}
-
 #[test]
 fn next_run_installs_missing_after_kill() {
-    let moments = killed_run::apply_until(&fresh().machine, 0);
+    let node = PackageTestMachine::with_program(Manager::Apt, killed_run::program());
+    node.compile(SITE, &[]);
+    let moments = killed_run::apply_until(&node.machine, 0);
     assert!(moments.iter().any(|moment| moment.ends_with("package.needs")), "{moments:?}");
     for (number, moment) in killed_run::select(&moments) {
-        let node = fresh();
+        node.machine
+            .shell("apt-mark unhold other; dpkg --purge demo needs other; rm -r /var/lib/runtime");
         let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.site("apply", &[]).success();
         let installed = node

@@ -63,7 +63,6 @@ fn packages_survive_termination() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn packages_survive_deadline() {
     let node = fresh();
     let mut codes = Vec::new();

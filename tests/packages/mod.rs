@@ -9,7 +9,7 @@
 mod conflicts;
 mod converge;
 mod first_run;
-mod fixture;
+pub(crate) mod fixture;
 mod interrupted;
 mod killed;
 mod reads;

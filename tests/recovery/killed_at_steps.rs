@@ -49,7 +49,7 @@ fn kill_during_first_run_is_recovered() {
     assert!(steps > 20, "too few steps were observed: {steps}");
 }
 
-/// `cargo xtask prerelease soak-steps` runs this test with thousands of kills.
+/// `cargo xtask prerelease stress` runs this test with thousands of kills.
 #[test]
 fn killed_recoveries_end_converged() {
     let (site, mut random, mut killed) = (RecoveryFixture::of_every_act(), Random::new(), 0);

@@ -67,7 +67,6 @@ fn kill(node: &InProcessNode, version: &str, count: usize, micros: u64) {
 }
 
 #[test]
-#[ignore = "slow"]
 fn killed_run_keeps_each_backup_once() {
     let mut random = Random::new();
     let node = node();

@@ -1,5 +1,5 @@
 //! Runs killed at random moments while kinds of objects, contents, refreshes and removals change.
-//! `cargo xtask prerelease soak-times` kills thousands of runs, the ordinary test a few.
+//! `cargo xtask prerelease stress` kills thousands of runs, the ordinary test a few.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt as _;

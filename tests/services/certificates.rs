@@ -1,7 +1,5 @@
 //! Certificates made by the `openssl` of a real system.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains, unit};
 
 const SITE: &str = r#"
@@ -58,10 +56,8 @@ fn fingerprint(node: &ServiceTestMachine) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
 fn certificate_is_renewed_and_replaced() {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
+    let node = ServiceTestMachine::with_repository();
     node.machine
         .write("/etc/systemd/system/web.service", unit("ExecStart=/usr/bin/sleep infinity"));
     node.machine.shell("systemctl daemon-reload");

@@ -9,13 +9,20 @@ use crate::services::rehearsals::compare_with_apply;
 /// Logs in with a password over TLS, as mail providers require, and keeps the first mail.
 const PROVIDER: &str = include_str!("provider.py");
 
-/// Returns true if each apply is rehearsed first, as `cargo xtask prerelease rehearsals` asks.
+/// Returns true if each apply is rehearsed first, as `cargo xtask prerelease all-cases` asks.
 fn rehearses() -> bool {
     std::env::var_os("RUNTIME_TEST_REHEARSALS").is_some()
 }
 
-fn new_node() -> ServiceTestMachine {
-    if rehearses() { ServiceTestMachine::rehearsing() } else { ServiceTestMachine::systemd() }
+/// Returns a machine with the packages that the test itself needs. The example installs its own.
+fn new_node(packages: &str) -> ServiceTestMachine {
+    let node = if rehearses() {
+        ServiceTestMachine::rehearsing_with(packages)
+    } else {
+        ServiceTestMachine::systemd_with(packages)
+    };
+    repositories::offer_servers(&node.machine);
+    node
 }
 
 /// An example on its machine.
@@ -28,8 +35,7 @@ impl Example {
     /// Applies the manifest to a new machine after `prepare`.
     #[track_caller]
     fn new(manifest: &str, prepare: &str) -> Self {
-        let node = new_node();
-        repositories::offer_servers(&node.machine);
+        let node = new_node("");
         node.machine.shell(prepare);
         let example = Self { node, manifest: manifest.to_owned() };
         example.apply();
@@ -87,7 +93,6 @@ impl Example {
 }
 
 #[test]
-#[ignore = "slow"]
 fn database_has_role_and_backup() {
     let mut example = Example::new(include_str!("../../docs/examples/database/site.hcl"), "true");
     example.shell("cd /; su app -c 'psql --quiet --command \"create table note (text text)\"'");
@@ -102,7 +107,6 @@ fn database_has_role_and_backup() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn mail_relay_logs_in_at_provider() {
     let mut example = Example::new(
         include_str!("../../docs/examples/mail/site.hcl"),
@@ -178,7 +182,6 @@ fn monitoring_takes_collectors() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn exporter_runs_from_archive() {
     let manifest = include_str!("../../docs/examples/exporter/site.hcl");
     let (start, rest) = manifest.split_once("  source   = ").unwrap();
@@ -217,7 +220,6 @@ gpg --armor --export docker > /root/docker.asc
 "#;
 
 #[test]
-#[ignore = "slow"]
 fn docker_host_uses_signed_repository() {
     let manifest = include_str!("../../docs/examples/docker/site.hcl");
     let (start, rest) = manifest.split_once("  url        = ").unwrap();
@@ -234,7 +236,6 @@ fn docker_host_uses_signed_repository() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn server_is_hardened() {
     // Containers of this test can only read these parameters.
     let manifest = include_str!("../../docs/examples/hardening/site.hcl");
@@ -273,9 +274,8 @@ fn new_site_changes_no_other() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn django_application_comes_from_git() {
-    let node = new_node().with_packages("git curl");
+    let node = new_node("git curl");
     node.machine.shell(include_str!("django_project.sh"));
     let manifest = include_str!("../../docs/examples/django/site.hcl")
         .replace("https://git.example.org/notes.git", "/opt/notes")
@@ -311,9 +311,14 @@ fn django_application_comes_from_git() {
 }
 
 #[test]
-#[ignore = "slow"]
+fn shop_serves_its_page() {
+    let example = Example::new(include_str!("../../docs/examples/shop/site.hcl"), "true");
+    let page = example.shell("curl --silent --header 'Host: shop.example.org' http://localhost/");
+    assert!(page.contains("Teapot"), "{page}");
+}
+
+#[test]
 fn remaining_examples_converge() {
-    Example::new(include_str!("../../docs/examples/shop/site.hcl"), "true");
     Example::new(include_str!("../../docs/examples/sites/site.hcl"), "true");
     let banner = include_str!("../../docs/examples/motd/files/banner.txt");
     Example::new(

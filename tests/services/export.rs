@@ -1,14 +1,11 @@
 //! `runtime export` on a real system: the manifest declares what is there, so applying it changes
 //! nothing.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 #[test]
 fn exported_manifest_changes_nothing() {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
+    let node = ServiceTestMachine::with_repository();
     let _ = node.converges(
         r#"
         resource "package" "ssh" { name = "openssh-server" }

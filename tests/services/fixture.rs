@@ -2,7 +2,14 @@
 
 use std::path::PathBuf;
 
-use testkit::machine::{Machine, MachineOutput, System};
+use testkit::machine::{Machine, MachineOutput, Setup, System, repositories};
+
+/// Packages that the types for the system itself need.
+pub const SERVER_PACKAGES: &str = "openssh-server sudo nftables nginx openssl";
+
+/// Packages that the types for applications need.
+pub const APPLICATION_PACKAGES: &str =
+    "postgresql mariadb-server ufw git kmod openssh-client python3-venv";
 
 pub struct ServiceTestMachine {
     pub machine: Machine,
@@ -18,15 +25,31 @@ pub fn resource(type_name: &str, name: &str, attributes: &str) -> String {
     format!("resource \"{type_name}\" \"{name}\" {{\n  {}\n}}\n", attributes.replace("; ", "\n  "))
 }
 
+fn debian_with(packages: &str) -> Setup {
+    crate::with_runtime(System::Debian).with_packages(packages)
+}
+
 impl ServiceTestMachine {
     /// Returns a Debian booted with systemd.
     pub fn systemd() -> Self {
-        Self::with(crate::with_runtime(System::Debian).boot())
+        Self::systemd_with("")
     }
 
-    /// Like `systemd`, with what a rehearsal needs.
-    pub fn rehearsing() -> Self {
-        let machine = crate::with_runtime(System::Debian).without_overlay().boot();
+    /// Like `systemd`, with [installed packages](Setup::with_packages).
+    pub fn systemd_with(packages: &str) -> Self {
+        Self::with(debian_with(packages).boot())
+    }
+
+    /// Like `systemd`, with a repository from which the test can install servers.
+    pub fn with_repository() -> Self {
+        let node = Self::systemd();
+        repositories::offer_servers(&node.machine);
+        node
+    }
+
+    /// Like `systemd_with`, with what a rehearsal needs.
+    pub fn rehearsing_with(packages: &str) -> Self {
+        let machine = debian_with(packages).without_overlay().boot();
         machine.mount_controllers();
         Self::with(machine)
     }
@@ -47,16 +70,12 @@ impl ServiceTestMachine {
 
     /// Returns a Debian without a running init system.
     pub fn without_init() -> Self {
-        Self::with(crate::with_runtime(System::Debian).enter())
+        Self::without_init_with("")
     }
 
-    /// Installs packages of a usual server.
-    #[track_caller]
-    pub fn with_packages(self, packages: &str) -> Self {
-        testkit::machine::repositories::offer_servers(&self.machine);
-        self.machine
-            .shell(&format!("apt-get install -qq -y {packages} > /dev/null; mkdir -p /run/sshd"));
-        self
+    /// Like `without_init`, with [installed packages](Setup::with_packages).
+    pub fn without_init_with(packages: &str) -> Self {
+        Self::with(debian_with(packages).enter())
     }
 
     pub fn with(machine: Machine) -> Self {

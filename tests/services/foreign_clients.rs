@@ -48,7 +48,7 @@ impl ClientFixture {
     }
 
     fn errand(packages: &str) -> Self {
-        let node = ServiceTestMachine::systemd().with_packages(packages);
+        let node = ServiceTestMachine::systemd_with(packages);
         Self::new(
             node,
             "errand",
@@ -105,9 +105,8 @@ impl ClientFixture {
 const WITH_SECRET: &str = r#"secret = secret("password")"#;
 
 #[test]
-#[ignore = "slow"]
 fn role_logs_in_with_each_password() {
-    let node = ServiceTestMachine::systemd().with_packages("postgresql");
+    let node = ServiceTestMachine::systemd_with("postgresql");
     node.machine
         .shell("echo \"log_statement = 'all'\" | tee -a /etc/postgresql/*/main/postgresql.conf");
     node.machine.shell("systemctl stop postgresql 'postgresql@*'");
@@ -283,7 +282,7 @@ http.server.HTTPServer(("127.0.0.1", 8500), Handler).serve_forever()
 
 #[test]
 fn declared_type_talks_to_a_server_with_its_token() {
-    let node = ServiceTestMachine::systemd().with_packages("python3");
+    let node = ServiceTestMachine::systemd_with("python3");
     let text = include_bytes!("../../docs/examples/modules/consul_key.type.hcl");
     let site = ClientFixture::new(node, "consul_key", text, r#""header http://127.0.0.1:8500""#);
     site.node.machine.write("/root/server.py", KEY_SERVER);

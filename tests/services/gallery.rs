@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::ServiceTestMachine;
 
 const BEFORE_MANIFEST: &str = "## Example\n\n```hcl\n";
@@ -11,11 +9,10 @@ const BEFORE_PLAN: &str = "```\n\n```text\n";
 
 #[test]
 fn examples_have_these_plans() {
-    let on = ServiceTestMachine::systemd();
-    repositories::offer_servers(&on.machine);
+    let on = ServiceTestMachine::with_repository();
     on.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     on.machine.shell("cd /root/site && mkdir -p app-1.2/bin && cp /bin/true app-1.2/bin/app && tar -czf app-1.2.tar.gz app-1.2");
-    let with_servers = ServiceTestMachine::systemd().with_packages("mariadb-server postgresql ufw");
+    let with_servers = ServiceTestMachine::systemd_with("postgresql mariadb-server ufw");
     with_servers.machine.shell("pg_ctlcluster 15 main start || true; systemctl start mariadb; until pg_isready -q; do sleep 0.1; done");
     for builtin in runtime::builtins::ALL.iter() {
         let needs_server =

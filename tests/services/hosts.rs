@@ -7,7 +7,7 @@ use std::io::{Read as _, Write as _};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use sha2::{Digest as _, Sha256};
+use testkit::code_cache;
 use testkit::machine::{Machine, Setup, ssh};
 use testkit::markdown::blocks;
 
@@ -42,15 +42,9 @@ impl Hosts {
     pub(crate) fn with(names: &[&'static str], start: impl Fn(Setup) -> Machine) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name);
-        let run =
-            |command: &mut Command| assert!(command.status().unwrap().success(), "{command:?}");
-        run(Command::new("strip").arg("-o").arg(at("program")).arg(env!("CARGO_BIN_EXE_runtime")));
-        // The program of the tests is large, so the machines have it already.
-        let digest = hex::encode(Sha256::digest(std::fs::read(at("program")).unwrap()));
-        let programs = at("layer/var/cache/runtime/programs");
-        std::fs::create_dir_all(&programs).unwrap();
-        std::fs::hard_link(at("program"), programs.join(format!("program-{digest}"))).unwrap();
-        let start = |setup| start(testkit::code_cache::share_with(setup).with_layer(at("layer")));
+        let (program, layer) = code_cache::stripped_program(env!("CARGO_BIN_EXE_runtime").as_ref());
+        std::os::unix::fs::symlink(program, at("program")).unwrap();
+        let start = |setup| start(code_cache::share_with(setup).with_layer(layer.clone()));
         let machines =
             Vec::from_iter(names.iter().copied().zip(ssh::hosts(directory.path(), names, start)));
         let ssh = format!("ssh -F {}", at("config").display());
@@ -91,7 +85,7 @@ impl Hosts {
         runtime.args(command).args(program).args(node).args(rest);
         runtime.env("RUNTIME_SSH", &self.ssh);
         runtime
-            .env("RUNTIME_CACHE_DIR", testkit::code_cache::directory())
+            .env("RUNTIME_CACHE_DIR", code_cache::directory())
             .current_dir(self.directory.path());
         runtime
     }
@@ -193,7 +187,6 @@ fn hosts_are_configured_over_ssh() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn guide_configures_three_machines() {
     let (_, section) = GUIDE.split_once("## From one machine to three").unwrap();
     let names = ["web1", "web2", "docs1"];
@@ -360,11 +353,9 @@ fn host_that_locks_the_controller_out_undoes_the_run() {
 
 #[test]
 fn firewall_that_locks_the_controller_out_is_undone() {
-    let hosts = Hosts::with(&["web1"], Setup::boot);
+    let hosts = Hosts::with(&["web1"], |setup| setup.with_packages("nftables").boot());
     let machine = &hosts.machines[0].1;
-    machine.shell(
-        "apt-get install -qq -y nftables > /dev/null; ip link set lo up; systemctl restart ssh",
-    );
+    machine.shell("ip link set lo up; systemctl restart ssh");
     // From now on, each login passes the firewall of the machine.
     let relay = machine.command(&[
         "bash",

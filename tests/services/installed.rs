@@ -1,7 +1,5 @@
 //! Services whose package is installed in the same run.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 /// The package starts the unit `ssh.service` and gives it the alias `sshd.service`.
@@ -44,8 +42,7 @@ impl ServiceTestMachine {
 
 #[test]
 fn service_of_new_package_restarts_once() {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
+    let node = ServiceTestMachine::with_repository();
     node.converges(SSH);
     assert_eq!(
         node.ssh_starts(),
@@ -60,8 +57,7 @@ fn service_of_new_package_restarts_once() {
 
 #[test]
 fn alias_of_new_service_conflicts() {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
+    let node = ServiceTestMachine::with_repository();
     node.compile(&format!("{SSH}{SSHD}"));
     let output = node.site("apply").exits_with(1);
     assert_contains(

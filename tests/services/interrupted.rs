@@ -18,13 +18,21 @@ fn site(content: &str) -> String {
     )
 }
 
-/// Returns a machine whose service still runs with an older configuration than the compiled
-/// manifest declares.
-fn about_to_restart() -> ServiceTestMachine {
-    let node = ServiceTestMachine::with_program(killed_run::program());
+/// Makes the service run with an older configuration than the compiled manifest declares.
+fn prepare_restart(node: &ServiceTestMachine) {
+    // Many restarts in a row would reach the start limit of systemd.
+    node.machine.shell("systemctl reset-failed; : > /var/starts");
     node.converges(&site("one"));
+    assert_eq!(starts(node), 1);
     node.compile(&site("two"));
-    node
+}
+
+/// Removes the service and all records of earlier runs.
+fn remove_service(node: &ServiceTestMachine) {
+    node.machine.shell(
+        "systemctl disable --now demo; rm -r /etc/systemd/system/demo.service /etc/demo.conf /var/starts /var/lib/runtime
+         systemctl daemon-reload; systemctl reset-failed",
+    );
 }
 
 fn starts(node: &ServiceTestMachine) -> usize {
@@ -33,12 +41,13 @@ fn starts(node: &ServiceTestMachine) -> usize {
 
 #[test]
 fn next_run_restarts_service_after_kill() {
-    let whole = about_to_restart();
-    let moments = killed_run::apply_until(&whole.machine, 0);
-    assert_eq!(starts(&whole), 2);
+    let node = ServiceTestMachine::with_program(killed_run::program());
+    prepare_restart(&node);
+    let moments = killed_run::apply_until(&node.machine, 0);
+    assert_eq!(starts(&node), 2);
     assert!(moments.iter().any(|moment| moment.ends_with("service.demo")), "{moments:?}");
     for (number, moment) in killed_run::select(&moments) {
-        let node = about_to_restart();
+        prepare_restart(&node);
         let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         // A run killed between the restart and its journal entry leads to a second restart: the
@@ -60,17 +69,12 @@ fn next_run_restarts_service_after_kill() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn next_run_starts_new_service_once() {
-    let fresh = || {
-        let node = ServiceTestMachine::with_program(killed_run::program());
-        node.compile(&site("one"));
-        node
-    };
-    let whole = fresh();
-    let moments = killed_run::apply_until(&whole.machine, 0);
+    let node = ServiceTestMachine::with_program(killed_run::program());
+    node.compile(&site("one"));
+    let moments = killed_run::apply_until(&node.machine, 0);
     for (number, moment) in killed_run::select(&moments) {
-        let node = fresh();
+        remove_service(&node);
         let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         let at_most = if moment == "before done service.demo" { 2 } else { 1 };

@@ -32,13 +32,6 @@ fn site(port: u16) -> String {
 }
 
 impl ServiceTestMachine {
-    /// Returns a booted Debian that can install servers.
-    fn with_repository() -> Self {
-        let node = Self::systemd();
-        repositories::offer_servers(&node.machine);
-        node
-    }
-
     /// Returns the page that the server sends, and how often the service was started since boot.
     fn served(&self, port: u16) -> (String, usize) {
         let ask = format!(

@@ -12,6 +12,8 @@ use testkit::cases;
 use testkit::in_process_node::Recorder;
 use testkit::machine::Machine;
 
+use crate::services::fixture::{ServiceTestMachine, resource};
+
 const MOMENT: &str = "RUNTIME_TEST_LOST_MOMENT";
 
 /// Name of the test below. It performs the run if the variable above is set, and otherwise passes
@@ -107,9 +109,30 @@ pub fn apply_until(machine: &Machine, moment: usize) -> Vec<String> {
 /// Returns the moments at which a test kills the run, each with its number for [`apply_until`]. It
 /// [selects](cases::select) those from the record of an intent to that of its result.
 pub fn select(moments: &[String]) -> impl Iterator<Item = (usize, &String)> {
+    cases::select((1..).zip(moments), |(_, moment)| is_during_change(moment))
+}
+
+fn is_during_change(moment: &str) -> bool {
     let events_of_run = ["run_began", "admitted", "reported", "run_ended"];
-    cases::select((1..).zip(moments), move |(_, moment)| {
-        !moment.starts_with("before intended")
-            && !events_of_run.iter().any(|event| moment.split(' ').nth(1) == Some(event))
-    })
+    !moment.starts_with("before intended")
+        && !events_of_run.iter().any(|event| moment.split(' ').nth(1) == Some(event))
+}
+
+#[test]
+fn selected_moments_kill_run_around_its_change() {
+    let node = ServiceTestMachine::with_program(program());
+    node.compile(&resource("file", "a", r#"path = "/srv/a"; content = "a""#));
+    let moments = apply_until(&node.machine, 0);
+    let mut kills = Vec::new();
+    for (number, moment) in select(&moments).filter(|(_, moment)| is_during_change(moment)) {
+        node.machine.shell("rm -rf /srv/a /var/lib/runtime");
+        let _ = apply_until(&node.machine, number);
+        kills.push((moment.as_str(), node.machine.has("/srv/a")));
+    }
+    let expected = [
+        ("after intended file.a", false),
+        ("before done file.a", true),
+        ("after done file.a", true),
+    ];
+    assert_eq!(kills, expected, "{moments:#?}");
 }

@@ -21,7 +21,7 @@ use runtime_model::catalog::{Catalog, Effect};
 use serde_json::Value as Json;
 use testkit::cases;
 
-use crate::services::fixture::ServiceTestMachine;
+use crate::services::fixture::{APPLICATION_PACKAGES, SERVER_PACKAGES, ServiceTestMachine};
 
 const BUNDLE: &str = "/root/site/site.wasm.tar";
 
@@ -122,7 +122,7 @@ fn run(node: &ServiceTestMachine, command: &str) -> (Option<i32>, Vec<Json>) {
 /// Returns the metadata of all files that the samples could reach, by path.
 fn files(node: &ServiceTestMachine) -> BTreeMap<String, String> {
     let found =
-        node.machine.shell("find /etc /home /mnt /opt /srv -type d -printf '%p\\t%m %U %G\\n' -o -printf '%p\\t%i %C@\\n'");
+        node.machine.shell("find /etc /home /mnt /opt /srv -path /srv/servers -prune -o -type d -printf '%p\\t%m %U %G\\n' -o -printf '%p\\t%i %C@\\n'");
     found
         .lines()
         .filter_map(|line| line.split_once('\t'))
@@ -297,13 +297,10 @@ fn check(node: &ServiceTestMachine, catalog: &Catalog, case: &str) -> bool {
 /// Returns a machine for the samples, and their types.
 fn setting(for_applications: bool) -> (ServiceTestMachine, Vec<&'static Builtin>) {
     let (packages, fixture) = match for_applications {
-        true => (
-            "git kmod mariadb-server openssh-client postgresql python3-venv ufw",
-            APPLICATION_FIXTURE,
-        ),
-        false => ("openssh-server openssl nftables sudo nginx", FIXTURE),
+        true => (APPLICATION_PACKAGES, APPLICATION_FIXTURE),
+        false => (SERVER_PACKAGES, FIXTURE),
     };
-    let node = ServiceTestMachine::systemd().with_packages(packages);
+    let node = ServiceTestMachine::systemd_with(packages);
     node.machine.shell(fixture);
     let types = builtins::ALL.iter().filter(|builtin| {
         declares(builtin.samples, builtin)
@@ -326,14 +323,12 @@ fn samples_can_be_undone_and_deleted() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn samples_for_applications_keep_the_laws() {
     let (node, types) = setting(true);
     check_samples(&node, &types);
 }
 
 #[test]
-#[ignore = "slow"]
 fn samples_for_applications_can_be_undone_and_deleted() {
     let (node, types) = setting(true);
     undo_and_delete_samples(&node, &types);

@@ -60,7 +60,7 @@ fn repository_that_apt_refuses_is_not_kept() {
 
 #[test]
 fn user_without_password_logs_in_without_pam() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server");
+    let node = ServiceTestMachine::without_init_with("openssh-server");
     node.machine.write("/etc/ssh/sshd_config.d/a.conf", "UsePAM no\n");
     let key = node
         .machine

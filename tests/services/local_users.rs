@@ -1,7 +1,5 @@
 //! Attacks by `mallory`, a user of the node without rights. She owns `/srv/site`.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
 fn with_mallory(node: ServiceTestMachine) -> ServiceTestMachine {
@@ -120,8 +118,6 @@ fn planted_file_gives_secret_nothing() {
     // An access list that lets the user 1000 read, in the form of the kernel.
     let list = "python3 -c \"import os,struct,sys; os.setxattr(sys.argv[1], 'system.posix_acl_' + sys.argv[2], struct.pack('<I' + \
                 'HHi' * 5, 2, 1,7,-1, 2,4,os.getuid(), 4,0,-1, 16,4,-1, 32,0,-1))\"";
-    repositories::offer_servers(&node.machine);
-    node.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null");
     assert_eq!(
         mallory(
             &node,
@@ -325,7 +321,7 @@ fn permissions_come_after_editors() {
 
 #[test]
 fn planted_keys_are_not_adopted() {
-    let node = with_mallory(ServiceTestMachine::without_init().with_packages("openssl"));
+    let node = with_mallory(ServiceTestMachine::without_init_with("openssl"));
     mallory(&node, "openssl genpkey -algorithm ed25519 > /tmp/a.key; touch /tmp/keys");
     let certificate = resource(
         "certificate",
@@ -344,8 +340,7 @@ fn planted_keys_are_not_adopted() {
 #[test]
 fn change_through_memory_map_is_found() {
     let node = with_mallory(ServiceTestMachine::without_init());
-    repositories::offer_servers(&node.machine);
-    node.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null; mount -t tmpfs none /srv/site");
+    node.machine.shell("mount -t tmpfs none /srv/site");
     let manifest =
         resource("file", "a", r#"path = "/srv/site/a"; content = "declared"; owner = "mallory""#);
     for _ in 0..3 {
@@ -363,10 +358,9 @@ fn change_through_memory_map_is_found() {
 
 #[test]
 fn revoked_key_cannot_log_in() {
-    let node = with_mallory(ServiceTestMachine::without_init());
-    repositories::offer_servers(&node.machine);
+    let node = with_mallory(ServiceTestMachine::without_init_with("openssh-server"));
     node.machine.shell(
-        "apt-get install -qq -y openssh-server > /dev/null; mkdir -p /run/sshd; useradd --create-home --home-dir /srv/carol carol
+        "useradd --create-home --home-dir /srv/carol carol
          ssh-keygen -q -t rsa -b 1024 -N '' -f /root/old; ssh-keygen -q -t ed25519 -N '' -f /root/new",
     );
     let [old, new] = ["old", "new"]

@@ -1,8 +1,6 @@
 //! Types that manage settings of the machine, on a real system: `cron`, `timer`, `ssh_key`,
 //! `mount`, `host` and `firewall`.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
 use crate::services::killed_run;
 use crate::services::lifecycle::{SITE, is_managed, is_managed_with_programs, live, survives};
@@ -19,7 +17,6 @@ fn cron_job_is_managed() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn timer_is_managed() {
     let timer = "resource \"timer\" \"mark\" {\n  name = \"mark\"\n  schedule = \"*:0/5\"\n  command = [\"/bin/touch\", \"/run/a b\"]\n}\n";
     is_managed_with_programs(
@@ -246,15 +243,9 @@ fn repository_is_managed() {
 const FILTER: &str = "resource \"firewall\" \"filter\" {\n  name = \"filter\"\n  rules = <<-EOT\n    chain input {\n      \
     type filter hook input priority 0; policy accept;\n      tcp dport { 22, 23 } accept # both\n    }\n  EOT\n}\n";
 
-fn with_nftables() -> ServiceTestMachine {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
-    node
-}
-
 #[test]
 fn firewall_waits_for_its_program() {
-    let node = with_nftables();
+    let node = ServiceTestMachine::with_repository();
     let _ = node
         .converges(&format!("resource \"package\" \"nft\" {{ name = \"nftables\" }}\n{FILTER}"));
     let rules = node.machine.shell("systemctl start firewall-filter; nft list ruleset");
@@ -264,8 +255,8 @@ fn firewall_waits_for_its_program() {
 
 #[test]
 fn firewall_is_managed() {
-    let node = with_nftables();
-    node.machine.shell("apt-get install -qq nftables; nft add table inet other");
+    let node = ServiceTestMachine::systemd_with("nftables");
+    node.machine.shell("nft add table inet other");
     live(
         &node,
         FILTER,

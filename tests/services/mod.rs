@@ -9,6 +9,7 @@
 mod archives;
 mod attacks;
 mod boot;
+mod builtin_types;
 mod certificates;
 mod examples;
 mod export;

@@ -185,7 +185,7 @@ fn secret_inherits_no_group_that_the_row_lacks() {
 
 #[test]
 fn suggested_policy_allows_certificate() {
-    let node = ServiceTestMachine::without_init().with_packages("openssl");
+    let node = ServiceTestMachine::without_init_with("openssl");
     let certificate = resource(
         "certificate",
         "a",

@@ -21,7 +21,7 @@ fn block(page: &str, language: &str, text: &str) -> String {
 /// Returns a machine with the servers, and with the key `ops` in `/root/work`.
 fn server(packages: &str) -> Machine {
     let packages = format!("docker-registry nginx openssl {packages}");
-    let machine = ServiceTestMachine::systemd().with_packages(&packages).machine;
+    let machine = ServiceTestMachine::systemd_with(&packages).machine;
     machine.shell(include_str!("publishing/servers.sh"));
     let _ = typed(&machine, "runtime key new ops").success();
     machine
@@ -57,7 +57,6 @@ fn push(server: &Machine, manifest: &str, address: &str) -> MachineOutput {
 }
 
 #[test]
-#[ignore = "slow"]
 fn one_push_reaches_five_machines() {
     const ADDRESS: &str = "oci+http://10.0.0.1:5000/acme/site:stable";
     let server = server("prometheus");
@@ -288,10 +287,9 @@ fn firewall_that_cuts_the_source_off_is_taken_back() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn node_follows_a_repository_over_ssh() {
     const FROM: &str = "git+ssh://127.0.0.1/root/work/infra#main:site.hcl";
-    let node = ServiceTestMachine::systemd().with_packages("git openssh-server").machine;
+    let node = ServiceTestMachine::systemd_with("openssh-server git").machine;
     node.shell(
         "systemctl restart ssh; mkdir -p /root/.ssh; cd /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f id_ed25519; cp id_ed25519.pub authorized_keys
         ssh-keyscan 127.0.0.1 > known_hosts 2> /dev/null; git init -q -b main /root/work/infra; echo web1 > /etc/hostname; hostname web1",
@@ -339,7 +337,6 @@ fn node_follows_a_repository_over_ssh() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn module_reaches_a_stranger_and_is_upgraded_twice() {
     let machine = server("minisign skopeo");
     let on_loopback = |text: String| text.replace("registry.example.org", "127.0.0.1:5000");

@@ -60,7 +60,7 @@ fn missing_answer_is_never_empty() {
 
 #[test]
 fn guard_that_cannot_ask_is_no_answer() {
-    let node = ServiceTestMachine::systemd().with_packages("curl nginx");
+    let node = ServiceTestMachine::systemd_with("nginx curl");
     node.machine.shell("systemctl start nginx");
     let guarded = |guard: &str| {
         node.manifest(

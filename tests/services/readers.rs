@@ -4,7 +4,7 @@ use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
 #[test]
 fn value_that_sshd_overrides_is_reported() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server");
+    let node = ServiceTestMachine::without_init_with("openssh-server");
     let in_force = |options: &str| {
         node.machine.shell(&format!(
             "sshd -T {options} | grep -E '^(passwordauthentication|x11forwarding) ' | xargs"
@@ -100,7 +100,7 @@ fn source_that_would_break_apt_is_not_written() {
 
 #[test]
 fn table_returns_after_nftables_flushes_it() {
-    let node = ServiceTestMachine::systemd().with_packages("nftables");
+    let node = ServiceTestMachine::systemd_with("nftables");
     node.machine.shell("systemctl start nftables");
     let _ = node.converges(&resource("firewall", "a", r#"name = "own"; rules = "chain a {}""#));
     for verb in ["restart", "reload"] {
@@ -124,7 +124,7 @@ fn timer_hides_no_service() {
 
 #[test]
 fn first_plan_counts_on_what_the_manifest_provides() {
-    let node = ServiceTestMachine::systemd().with_packages("cron");
+    let node = ServiceTestMachine::systemd_with("cron");
     let site = [
         resource("user", "job", r#"name = "job"; system = true; expires = "2040-01-01""#),
         resource("package", "ssh", r#"name = "openssh-server""#),
@@ -204,7 +204,7 @@ fn mount_comes_first_and_gets_its_options() {
 
 #[test]
 fn file_that_would_break_its_reader_is_not_written() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server sudo");
+    let node = ServiceTestMachine::without_init_with("openssh-server sudo");
     for (type_name, attributes) in [
         ("file", r#"path = "/etc/ssh/sshd_config.d/a.conf"; content = "Prot 22\n""#),
         ("setting", r#"path = "/etc/ssh/sshd_config"; values = { MaxAuthTries = "many" }"#),
@@ -288,7 +288,7 @@ fn mount_point_may_have_spaces() {
 
 #[test]
 fn revoked_key_does_not_log_in() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server");
+    let node = ServiceTestMachine::without_init_with("openssh-server");
     let key =
         node.machine.shell("useradd -md /srv/deploy -p '*' deploy; ssh-keygen -qN '' -t ed25519 -f /root/key; cat /root/key.pub");
     let (key, path) = (key.trim(), "/srv/deploy/.ssh/authorized_keys");
@@ -321,7 +321,7 @@ fn revoked_key_does_not_log_in() {
 
 #[test]
 fn cron_runs_the_declared_command() {
-    let node = ServiceTestMachine::without_init().with_packages("cron");
+    let node = ServiceTestMachine::without_init_with("cron");
     let job = |command: &str| {
         resource(
             "cron",
@@ -377,7 +377,7 @@ fn timer_passes_secret_and_options() {
 
 #[test]
 fn package_can_leave_the_start_to_its_service() {
-    let node = ServiceTestMachine::systemd().with_packages("cron");
+    let node = ServiceTestMachine::systemd_with("cron");
     let package = "resource \"package\" \"a\" {\n  name = \"memcached\"\n  apt { start_services = false }\n}\n";
     let _ = node.converges(package);
     assert_eq!(node.states("memcached"), "inactive enabled");
@@ -389,7 +389,7 @@ fn package_can_leave_the_start_to_its_service() {
 
 #[test]
 fn mariadb_reads_the_declared_options() {
-    let node = ServiceTestMachine::without_init().with_packages("mariadb-server-core");
+    let node = ServiceTestMachine::without_init_with("mariadb-server-core");
     let path = "/etc/mysql/mariadb.conf.d/50-server.cnf";
     node.machine.write(path, "[mysqld] # ours\nlog-bin\n[client]\nport=1\n[mysqld]\nbind_address = 0.0.0.0\nskip-grant-tables\n");
     let values = r#"{ bind-address = "::1", log-bin = "/var/log/bin", skip-grant-tables = null, skip-name-resolve = "" }"#;
@@ -411,7 +411,7 @@ fn mariadb_reads_the_declared_options() {
 
 #[test]
 fn php_reads_the_declared_values() {
-    let node = ServiceTestMachine::without_init().with_packages("php-cli");
+    let node = ServiceTestMachine::without_init_with("php-cli");
     let values = r#"{ upload_max_filesize = "64M", PHP = { "session.gc_maxlifetime" = 60, user_agent = "a (b)!" } }"#;
     let manifest = resource(
         "setting",
@@ -431,7 +431,7 @@ fn php_reads_the_declared_values() {
 
 #[test]
 fn sudo_reads_the_replaced_line() {
-    let node = ServiceTestMachine::without_init().with_packages("sudo");
+    let node = ServiceTestMachine::without_init_with("sudo");
     node.machine.shell(r"printf '# caf\351\n' >> /etc/sudoers");
     let line = r#"path = "/etc/sudoers"; pattern = "^Defaults\\s+secure_path="; line = "Defaults secure_path=/opt:/usr/bin""#;
     let _ = node.converges(&resource("line", "a", line));
@@ -456,7 +456,7 @@ fn kernel_prints_values_in_its_own_form() {
 
 #[test]
 fn certificate_gets_its_new_validity() {
-    let node = ServiceTestMachine::without_init().with_packages("openssl");
+    let node = ServiceTestMachine::without_init_with("openssl");
     for days in [3650, 90] {
         let attributes = format!(
             r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]; days = {days}"#
@@ -468,7 +468,7 @@ fn certificate_gets_its_new_validity() {
 
 #[test]
 fn sshd_reads_what_a_resource_reports() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server");
+    let node = ServiceTestMachine::without_init_with("openssh-server");
     let setting = |values: &str| {
         resource(
             "setting",
@@ -519,7 +519,7 @@ fn sshd_reads_what_a_resource_reports() {
 
 #[test]
 fn keys_that_sshd_ignores_are_reported() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server");
+    let node = ServiceTestMachine::without_init_with("openssh-server");
     let key = node
         .machine
         .shell("useradd -m ann; ssh-keygen -qN '' -t ed25519 -f /root/key; cat /root/key.pub");
@@ -542,7 +542,7 @@ fn keys_that_sshd_ignores_are_reported() {
 
 #[test]
 fn what_overrides_a_resource_is_reported() {
-    let node = ServiceTestMachine::systemd().with_packages("cron");
+    let node = ServiceTestMachine::systemd_with("cron");
     let timer = ("timer", r#"name = "app"; schedule = "daily"; command = ["/bin/true"]"#);
     let repository = r#"name = "a"; url = "http://a.example"; suites = ["b"]; components = ["main"]; priority = 900"#;
     let units = "cd /etc/systemd/system";

@@ -58,7 +58,7 @@ fn application_leaves_in_one_run() {
 
 #[test]
 fn leaver_cannot_log_in() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server sudo");
+    let node = ServiceTestMachine::without_init_with("openssh-server sudo");
     let key = node.machine.shell("for name in key own; do ssh-keygen -qN '' -t ed25519 -f /root/$name; done; cat /root/key.pub");
     let person = |name: &str, exclusive: bool| {
         resource(
@@ -121,7 +121,7 @@ fn leaver_cannot_log_in() {
 
 #[test]
 fn what_no_run_created_stays() {
-    let node = ServiceTestMachine::systemd().with_packages("nftables");
+    let node = ServiceTestMachine::systemd_with("nftables");
     node.unit("a.service", "ExecStart=/bin/true");
     let drop_in = r#"path = "/etc/systemd/system/a.service.d/b.conf"; parents = true; content = "[Service]\nEnvironment=A=1\n""#;
     for (before, (type_name, attributes), between, judge) in [
@@ -229,7 +229,7 @@ fn only_added_values_leave_a_file() {
 
 #[test]
 fn held_package_leaves() {
-    let node = ServiceTestMachine::systemd().with_packages("");
+    let node = ServiceTestMachine::with_repository();
     let _ = apply(&node, &resource("package", "a", r#"name = "nftables"; hold = true"#)).success();
     let _ = apply(&node, "").success();
     assert_eq!(
@@ -414,7 +414,7 @@ fn undo_of_command_hits_only_its_own_effect() {
 
 #[test]
 fn sudo_rules_and_spools_end() {
-    let node = ServiceTestMachine::without_init().with_packages("sudo");
+    let node = ServiceTestMachine::without_init_with("sudo");
     let (rule, has_no_rights) =
         ("daemon ALL=(ALL) NOPASSWD: ALL", "! runuser -u daemon -- sudo -n true");
     let tree = resource(

@@ -17,7 +17,6 @@ const SITE: &str = include_str!("rolling/site.hcl");
 const CLIENT: &str = r#"until [ -e /run/stop ]; do curl -s -m 5 -o /dev/null -w '%{http_code}\n' http://127.0.0.1/; sleep 0.05; done > /run/statuses"#;
 
 #[test]
-#[ignore = "slow"]
 fn no_request_fails_during_a_rollout() {
     let mut hosts = Hosts::with(&["lb1", "web1", "web2"], |setup| setup.with_reboots().boot());
     let switch = Machine::enter(testkit::machine::System::Debian);

@@ -105,7 +105,7 @@ fn forged_label_lets_no_secret_into_planted_file() {
 
 #[test]
 fn keys_and_password_hashes_are_secrets() {
-    let node = ServiceTestMachine::without_init().with_packages("openssl");
+    let node = ServiceTestMachine::without_init_with("openssl");
     node.machine
         .shell("usermod -p '$6$hunter2' root; usermod -p '$6$hunter2b' root; openssl genpkey -algorithm ed25519 > /srv/own.key");
     let _ = node.converges(&resource(

@@ -1,12 +1,7 @@
 //! Configurations of common servers with the real packages. They converge in the first run on a
 //! new Debian.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
-
-/// The largest example of the documentation.
-const SHOP: &str = include_str!("../../docs/examples/shop/site.hcl");
 
 const OPENSSH: &str = r#"
 resource "package" "server" { name = "openssh-server" }
@@ -65,8 +60,7 @@ resource "exec" "role" {
 /// do.
 #[track_caller]
 fn converges(manifest: &str) -> ServiceTestMachine {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
+    let node = ServiceTestMachine::with_repository();
     node.compile(manifest);
     let _ = node.site("apply").exits_with(2);
     let _ = node.site("apply").success();
@@ -100,12 +94,4 @@ fn postgresql_role_converges() {
     let roles =
         "su postgres -c \"psql -Atc \\\"select count(*) from pg_roles where rolname = 'app'\\\"\"";
     assert_eq!(node.machine.shell(roles).trim(), "1");
-}
-
-#[test]
-#[ignore = "slow"]
-fn shop_example_converges() {
-    let node = converges(SHOP);
-    let ask = "exec 3<> /dev/tcp/127.0.0.1/80 && printf 'GET / HTTP/1.0\\r\\nHost: shop.example.org\\r\\n\\r\\n' >&3 && cat <&3";
-    assert_contains(&node.machine.run(&["bash", "-c", ask]), "Teapot");
 }

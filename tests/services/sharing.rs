@@ -216,7 +216,7 @@ fn deletion_spares_what_others_have_written() {
 
 #[test]
 fn dropped_key_is_removed_from_shared_home() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-client");
+    let node = ServiceTestMachine::without_init_with("openssh-client");
     let keys =
         node.machine.shell("useradd -m ann; for n in a b; do ssh-keygen -qN '' -t ed25519 -f /root/$n; cat /root/$n.pub; done");
     let keys: Vec<&str> = keys.lines().collect();

@@ -20,7 +20,7 @@ fn foreign_name(name: &str) -> String {
 
 impl ForeignSite {
     fn new(packages: &str, types: &'static [&'static str]) -> Self {
-        let node = ServiceTestMachine::systemd().with_packages(packages);
+        let node = ServiceTestMachine::systemd_with(packages);
         let mut policy = testkit::ALLOW_BUILTINS.to_owned();
         for name in types {
             let mut component = runtime::builtins::ALL.named(name).unwrap().bytes().to_vec();
@@ -76,7 +76,6 @@ impl ForeignSite {
 }
 
 #[test]
-#[ignore = "slow"]
 fn postgresql_grants_exactly_what_is_declared() {
     let site =
         ForeignSite::new("postgresql", &["postgres_role", "postgres_database", "postgres_grant"]);
@@ -132,7 +131,6 @@ fn postgresql_grants_exactly_what_is_declared() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn mariadb_account_has_its_password_and_grants() {
     let site = ForeignSite::new("mariadb-server", &["mysql_database", "mysql_user"]);
     site.shell("systemctl start mariadb; mariadb -e 'create database myxapp'");
@@ -195,7 +193,6 @@ GRANT ALL ON *.* FROM app@localhost;GRANT ALL ON *.* TO app;#` to app@localhost'
 }
 
 #[test]
-#[ignore = "slow"]
 fn checkout_follows_its_revision_and_loses_no_work() {
     let site = ForeignSite::new("git", &["git"]);
     let commit = |directory: &str, script: &str| {
@@ -272,7 +269,6 @@ fn checkout_follows_its_revision_and_loses_no_work() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn pip_repairs_its_environment() {
     let site = ForeignSite::new("python3-venv", &["pip"]);
     site.shell("useradd app");
@@ -294,7 +290,6 @@ fn pip_repairs_its_environment() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn debian_tools_show_the_declared_choices() {
     let site = ForeignSite::new("less", &["alternative", "debconf"]);
     let resources = [
@@ -404,7 +399,6 @@ fn key_is_never_replaced() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn ufw_has_exactly_its_rules() {
     let site = ForeignSite::new("ufw", &["ufw"]);
     site.shell("ufw allow 'WWW Full'; ufw allow out 25; ufw allow from 10.1.0.0/16 to any port 53");
@@ -438,11 +432,10 @@ fn ufw_has_exactly_its_rules() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn declared_type_converges_under_its_row() {
     let text = include_str!("../../docs/examples/modules/postgres_schema.type.hcl");
     assert!(text.lines().count() <= 30);
-    let node = ServiceTestMachine::systemd().with_packages("postgresql");
+    let node = ServiceTestMachine::systemd_with("postgresql");
     node.machine.shell("! command -v cargo; pg_ctlcluster 15 main start || true; until pg_isready -q; do sleep 0.1; done");
     let path = "/root/site/postgres_schema.type.hcl";
     node.machine.write(path, text);
@@ -477,9 +470,8 @@ fn declared_type_converges_under_its_row() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn renamed_role_leaves_no_access_behind() {
-    let node = ServiceTestMachine::systemd().with_packages("postgresql");
+    let node = ServiceTestMachine::systemd_with("postgresql");
     let sql = |script: &str| {
         node.machine.write("/tmp/script.sql", script);
         node.machine.shell("cd /; su postgres -c 'psql -vON_ERROR_STOP=1 -Atqf /tmp/script.sql'")

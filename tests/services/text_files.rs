@@ -1,7 +1,5 @@
 //! Parts of text files on a real system: `line`, `block` and `setting`.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
 use crate::services::lifecycle::is_managed;
 
@@ -49,8 +47,7 @@ resource "setting" "docker" {
 
 #[test]
 fn parts_of_files_are_managed() {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
+    let node = ServiceTestMachine::with_repository();
     node.machine.write("/etc/docker.json", "{\n  // kept\n  \"debug\": true\n}\n");
     node.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     let (shells, hosts) = (node.machine.read("/etc/shells"), node.machine.read("/etc/hosts"));
@@ -127,7 +124,6 @@ fn kernel_parameters_are_managed() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn text_types_survive_kills() {
     let resources = r#"
         resource "line" "shell" {

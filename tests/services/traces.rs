@@ -48,7 +48,7 @@ fn repeated_run_finds_each_change() {
 
 #[test]
 fn repeated_run_asks_guards_and_readers_again() {
-    let node = ServiceTestMachine::without_init().with_packages("openssh-server");
+    let node = ServiceTestMachine::without_init_with("openssh-server");
     let _ = node.converges(
         r#"
 resource "exec" "flag" {

@@ -1,7 +1,5 @@
 //! The resource type `tree` on a real system.
 
-use testkit::machine::repositories;
-
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
 use crate::services::killed_run;
 
@@ -75,8 +73,7 @@ fn interrupted_run_converges_in_next_one() {
 
 #[test]
 fn changes_are_validated_together() {
-    let node = ServiceTestMachine::systemd();
-    repositories::offer_servers(&node.machine);
+    let node = ServiceTestMachine::with_repository();
     let nginx = |rest: &str| {
         format!(
             r#"

@@ -8,7 +8,6 @@ use crate::services::fixture::resource;
 use crate::services::hosts::Hosts;
 
 #[test]
-#[ignore = "slow"]
 fn full_disk_can_be_freed() {
     let hosts = Hosts::new(&["web1"]);
     let machine = &hosts.machines[0].1;
@@ -128,7 +127,7 @@ fn linux_5_10_confines_programs() {
 
 /// The machine runs the program for arm64 through a `binfmt_misc` entry of the kernel, and its `uname` says so.
 #[test]
-#[ignore = "needs the program for arm64: `cargo xtask prerelease arm64`"]
+#[ignore = "needs the program for arm64: `cargo xtask prerelease package`"]
 fn one_run_has_two_architectures() {
     let hosts = Hosts::new(&["web1", "web2"]);
     let arm = &hosts.machines[1].1;

@@ -136,7 +136,7 @@ fn set_id_bit_returns_only_with_its_content() {
 
 #[test]
 fn failed_release_leaves_the_site_as_before() {
-    let node = ServiceTestMachine::systemd().with_packages("nginx");
+    let node = ServiceTestMachine::systemd_with("nginx");
     let get = r#"["/usr/bin/python3", "-c", "import urllib.request as r; r.urlopen('http://127.0.0.1:81')"]"#;
     let site = |status: u16| {
         let content = format!(r#"content = sensitive("server {{ listen 81;return {status};}}")"#);
@@ -161,7 +161,7 @@ fn failed_release_leaves_the_site_as_before() {
 
 #[test]
 fn new_package_goes_and_its_configuration_stays() {
-    let node = ServiceTestMachine::systemd().with_packages("");
+    let node = ServiceTestMachine::with_repository();
     let _ = node.converges(&resource("package", "a", r#"name = "nginx"; hold = true"#));
     let _ = node.run(&["undo"]).success();
     assert!(!node.machine.has("/usr/sbin/nginx") && node.machine.has("/etc/nginx/nginx.conf"));

@@ -3,26 +3,19 @@
 use component_build::{Environment, Names, Target, Toolchain, ToolchainOrigin, explain};
 
 use crate::command::{output, run as run_command, workspace};
-use crate::tools::{FOR_CHECKS, FOR_WINDOWS, install};
-use crate::{Failure, cross, docs, setup};
+use crate::tools::{FOR_CHECKS, install};
+use crate::{Failure, docs, setup, test};
 
 /// Checks format, lints of native and guest crates, dependencies and documentation.
 pub(crate) fn run() -> Result<(), Failure> {
-    install(&[FOR_CHECKS, FOR_WINDOWS])?;
+    install(&[FOR_CHECKS])?;
     setup::wasm()?;
     run_command(&["cargo", "fmt", "--all", "--check"])?;
-    run_command(&[
-        "cargo",
-        "clippy",
-        "--locked",
-        "--workspace",
-        "--all-targets",
-        "--",
-        "-D",
-        "warnings",
-    ])?;
+    // The libraries of modules and guests are linted below, for the target on which they run.
+    let clippy = ["cargo", "clippy", "--bins"].map(str::to_owned).into();
+    let options = ["--", "-D", "warnings"].map(str::to_owned).into();
+    run_command(&[clippy, test::selection()?, options].concat())?;
     lint_guests()?;
-    cross::check_windows()?;
     run_command(&[
         "cargo",
         "deny",

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::command::{built_directory, output, run, run_with, workspace};
 use crate::files::{make_directory, text, write};
-use crate::tools::{FOR_CROSS, FOR_WINDOWS, install};
+use crate::tools::{FOR_CROSS, install};
 use crate::{Failure, setup};
 
 const WINDOWS: &str = "x86_64-pc-windows-gnu";
@@ -32,9 +32,8 @@ done
 exec "${0%/*}/bin/python" -m ziglang cc -target TARGET "$@"
 "#;
 
-/// Checks that the controller compiles without the code for nodes. Runs in `cargo xtask check`.
-pub(crate) fn check_windows() -> Result<(), Failure> {
-    run(&["rustup", "target", "add", WINDOWS])?;
+/// Checks that the controller compiles without the code for nodes.
+fn lint_windows() -> Result<(), Failure> {
     run(&[
         "cargo",
         "clippy",
@@ -51,7 +50,9 @@ pub(crate) fn check_windows() -> Result<(), Failure> {
 
 pub(crate) fn all() -> Result<(), Failure> {
     setup::wasm()?;
-    install(&[FOR_WINDOWS, FOR_CROSS])?;
+    install(&[FOR_CROSS])?;
+    run(&["rustup", "target", "add", WINDOWS])?;
+    lint_windows()?;
     let directory = built_directory()?.with_file_name("cross");
     make_directory(&directory)?;
     compare_bundles(&directory)?;
@@ -59,7 +60,6 @@ pub(crate) fn all() -> Result<(), Failure> {
 }
 
 fn compare_bundles(directory: &Path) -> Result<(), Failure> {
-    run(&["rustup", "target", "add", WINDOWS])?;
     run(&["cargo", "build", "--locked", "--package", "runtime"])?;
     let linker = [("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_LINKER", "x86_64-w64-mingw32-gcc")];
     run_with(

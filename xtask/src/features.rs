@@ -3,7 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::output;
+use component_build::{Names, Target};
+
+use crate::command::{output, workspace};
+use crate::files::text;
 
 /// Packages that depend on wasmtime.
 const WASMTIME_DEPENDENTS: [&str; 9] = [
@@ -20,16 +23,9 @@ const WASMTIME_DEPENDENTS: [&str; 9] = [
 
 /// Returns a line `NAME VERSION FEATURES` for each dependency.
 fn dependencies(selection: &str, edges: &str) -> BTreeSet<String> {
-    let command = [
-        "cargo",
-        "tree",
-        "--locked",
-        "--prefix=none",
-        "--format={p} {f}",
-        selection,
-        "--edges",
-        edges,
-    ];
+    let command =
+        ["cargo", "tree", "--locked", "--prefix=none", "--format={p} {f}", "--edges", edges];
+    let command = Vec::from_iter(command.into_iter().chain(selection.split_whitespace()));
     let tree = output(&command).expect("`cargo tree` succeeds");
     let lines = tree.lines().filter(|line| !line.is_empty());
     lines.map(|line| line.trim_end_matches("(*)").trim_end().to_owned()).collect()
@@ -56,6 +52,37 @@ fn dependencies_have_one_set_of_features() {
                     "`{package}` has fewer features; add to xtask/features/Cargo.toml: {workspace_features:#?}"
                 );
             }
+        }
+    }
+}
+
+#[test]
+fn guests_have_features_of_builtin_modules() {
+    let of_components = |names: Names| {
+        let packages = String::from_iter(names.iter().map(|name| format!(" --package={name}")));
+        let selection = format!("--target={}{packages}", Target::Bare.triple());
+        let mut tree = dependencies(&selection, "normal,build");
+        tree.retain(|line| !line.contains("/tests/guests/"));
+        tree
+    };
+    let builtins = of_components(Names::read(&workspace().join("modules/builtin.list")).unwrap());
+    let guests = of_components(Names::of_directories(&workspace().join("tests/guests")).unwrap());
+    let compiled_twice = Vec::from_iter(guests.difference(&builtins));
+    assert!(
+        compiled_twice.is_empty(),
+        "add the missing features to tests/guests/hostile/Cargo.toml: {compiled_twice:#?}"
+    );
+}
+
+/// `test = false` saves a test program, but would also hide a test that somebody adds later.
+#[test]
+fn modules_without_test_program_have_no_tests() {
+    for module in std::fs::read_dir(workspace().join("modules")).unwrap() {
+        let directory = module.unwrap().path();
+        let manifest = std::fs::read_to_string(directory.join("Cargo.toml")).unwrap_or_default();
+        if manifest.lines().any(|line| line == "test = false") {
+            let found = output(&["grep", "-rlF", "#[test]", &text(&directory)]);
+            assert_eq!(found, None, "remove `test = false` from Cargo.toml in {directory:?}");
         }
     }
 }

@@ -23,6 +23,7 @@ mod package;
 mod prerelease;
 mod setup;
 mod test;
+mod test_times;
 mod tools;
 
 const USAGE: &str = "\
@@ -38,8 +39,7 @@ Commands:
   package     build a static program, a .deb and an .rpm, in target/package
               amd64, arm64: for these processors instead of this computer's
   prerelease  run the long checks (as root), or only the named parts:
-              package, slow-tests, slow-machines, all-cases, rehearsals, properties, fuzz,
-              soak-times, soak-steps, cross, arm64, doc-comments
+              all-cases, slow, stress, package, cross
   fuzz        fuzz the code that reads untrusted input, each target for a minute
               TARGET: only this target; --seconds N: duration of each target;
               --seed N: repeat the same inputs; TARGET --replay FILE: run one input

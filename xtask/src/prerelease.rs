@@ -1,36 +1,32 @@
-//! Checks that take too long for each commit. Each part can run alone. Split one that takes over 45
-//! minutes.
+//! Checks that take too long for each commit. Each part can run alone.
+
+use std::time::{Duration, Instant};
 
 use crate::command::require_root;
 use crate::tools::{FOR_EMULATED_HOSTS, FOR_SLOW_TESTS, install};
 use crate::{Failure, cross, docs, fuzz, package, test};
 
-type Part = (&'static str, fn() -> Result<(), Failure>);
+type Step = fn() -> Result<(), Failure>;
 
-const PARTS: [Part; 12] = [
-    ("package", static_package),
-    ("slow-tests", || slow_tests("not binary(machines)")),
-    ("slow-machines", || slow_tests("binary(machines)")),
-    ("all-cases", all_cases),
-    ("rehearsals", rehearsals),
-    ("properties", properties),
-    ("fuzz", || fuzz::run(&[])),
-    ("soak-times", || soak("recovery::soak::killed_runs_recover_without_loss")),
-    ("soak-steps", || soak("recovery::killed_at_steps::killed_recoveries_end_converged")),
-    ("cross", cross::all),
-    ("arm64", arm64),
-    ("doc-comments", docs::check_comments),
+/// The name of a part, and its steps.
+type Part = (&'static str, &'static [Step]);
+
+const PARTS: [Part; 5] = [
+    ("all-cases", &[all_cases]),
+    ("slow", &[slow_tests, docs::check_comments]),
+    ("stress", &[properties, soak, || fuzz::run(&[])]),
+    ("package", &[static_package, arm64]),
+    ("cross", &[cross::all]),
 ];
 
 /// Selects the ignored tests that other tests start, inside machines.
 const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tests::/))";
 
-/// Makes a test try each of its steps, moments and samples.
-const ALL_CASES: (&str, &str) = ("RUNTIME_TEST_ALL_CASES", "1");
-
 const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_architectures)";
 
-const KERNEL_FILTER: &str = "test(=services::rehearsals::barriers::real_kernel_stays_as_it_is)";
+/// Selects the tests that kill runs at random times, and at random steps.
+const SOAK_FILTER: &str = "test(=recovery::soak::killed_runs_recover_without_loss) \
+    | test(=recovery::killed_at_steps::killed_recoveries_end_converged)";
 
 /// Selects the modules with property tests.
 const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | package(runtime-model) \
@@ -42,11 +38,26 @@ const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk
 pub(crate) fn run(names: &[&str]) -> Result<(), Failure> {
     let parts = select(names)?;
     require_root("the checks create containers", "prerelease")?;
-    for (name, part) in parts {
+    run_parts(&parts)
+}
+
+/// Runs each step, also after a failure: all parts take hours, so one run must show all failures.
+fn run_parts(parts: &[Part]) -> Result<(), Failure> {
+    let (mut summary, mut failures) = (String::new(), Vec::new());
+    for (name, steps) in parts {
         eprintln!("\nxtask: part `{name}`");
-        part()?;
+        let start = Instant::now();
+        let errors = Vec::from_iter(steps.iter().filter_map(|step| step().err()));
+        summary += &summary_line(name, errors.is_empty(), start.elapsed());
+        failures.extend(errors.iter().map(|error| format!("part `{name}`: {error}")));
     }
-    Ok(())
+    eprint!("\n{summary}");
+    if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
+}
+
+fn summary_line(name: &str, has_passed: bool, duration: Duration) -> String {
+    let result = if has_passed { "passed" } else { "FAILED" };
+    format!("{name:10} {result} {:5.1} min\n", duration.as_secs_f64() / 60.0)
 }
 
 fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
@@ -60,19 +71,39 @@ fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
     Ok(PARTS.into_iter().filter(|(name, _)| names.is_empty() || names.contains(name)).collect())
 }
 
-/// Runs the tests of machines and of recovery with each of their steps, moments and samples.
+/// Runs the tests of machines and of recovery with each of their steps, moments and samples, and
+/// rehearses each apply of each example.
 fn all_cases() -> Result<(), Failure> {
     test::build()?;
     let arguments = ["--filterset", "binary(machines) | test(/^recovery::/)"];
-    test::run_long(&arguments, &[ALL_CASES])
+    test::run_long(&arguments, &[("RUNTIME_TEST_ALL_CASES", "1"), ("RUNTIME_TEST_REHEARSALS", "1")])
 }
 
-/// Rehearses each apply of each example, and compares the outcomes. Attacks a real kernel from a copy.
-fn rehearsals() -> Result<(), Failure> {
+/// Runs the ignored tests, except those that another step or test runs.
+fn slow_tests() -> Result<(), Failure> {
+    install(&[FOR_SLOW_TESTS])?;
     test::build()?;
-    let filter = format!("test(/^services::examples::/) | {KERNEL_FILTER}");
-    let arguments = ["--run-ignored=all", "--success-output=final", "--filterset", &filter];
-    test::run_long(&arguments, &[("RUNTIME_TEST_REHEARSALS", "1")])
+    let filter =
+        format!("not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {}", test::GUIDE_FILTER);
+    test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
+}
+
+/// Repeats the property tests, with new cases each time.
+fn properties() -> Result<(), Failure> {
+    test::build()?;
+    test::run_long(
+        &["--stress-count=20", "--status-level=fail", "--filterset", PROPERTY_FILTER],
+        &[],
+    )
+}
+
+/// Kills thousands of runs, and checks their recovery.
+fn soak() -> Result<(), Failure> {
+    test::build()?;
+    test::run_long(
+        &["--success-output=final", "--filterset", SOAK_FILTER],
+        &[("RUNTIME_TEST_KILLS", "2000")],
+    )
 }
 
 /// Builds the package that people install, and follows the guide with it on a new Debian.
@@ -91,35 +122,6 @@ fn arm64() -> Result<(), Failure> {
     test::run_long(&arguments, &[("RUNTIME_ARM64", &program.display().to_string())])
 }
 
-/// Runs the slow tests that the filter `scope` selects, with all their cases.
-fn slow_tests(scope: &str) -> Result<(), Failure> {
-    install(&[FOR_SLOW_TESTS])?;
-    test::build()?;
-    let filter = format!(
-        "{scope} & not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {KERNEL_FILTER} & not {}",
-        test::GUIDE_FILTER
-    );
-    test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[ALL_CASES])
-}
-
-/// Repeats the property tests, with new cases each time.
-fn properties() -> Result<(), Failure> {
-    test::build()?;
-    test::run_long(
-        &["--stress-count=20", "--status-level=fail", "--filterset", PROPERTY_FILTER],
-        &[],
-    )
-}
-
-/// Runs a test that kills runs and checks their recovery, with thousands of kills.
-fn soak(test: &str) -> Result<(), Failure> {
-    test::build()?;
-    test::run_long(
-        &["--no-capture", "--filterset", &format!("test(={test})")],
-        &[("RUNTIME_TEST_KILLS", "2000")],
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -129,8 +131,19 @@ mod tests {
         let selected = |names| {
             select(names).map(|parts| parts.into_iter().map(|(name, _)| name).collect::<Vec<_>>())
         };
-        assert_eq!(selected(&["cross", "fuzz"]), Ok(vec!["fuzz", "cross"]));
+        assert_eq!(selected(&["cross", "slow"]), Ok(vec!["slow", "cross"]));
         assert_eq!(selected(&[]).unwrap().len(), PARTS.len());
-        assert!(selected(&["fuzz", "sok"]).is_err_and(|failure| failure.contains("no part `sok`")));
+        assert!(selected(&["slow", "sok"]).is_err_and(|failure| failure.contains("no part `sok`")));
+    }
+
+    #[test]
+    fn failed_step_stops_no_other() {
+        let parts: [Part; 3] = [
+            ("a", &[|| Err("one".to_owned()), || Err("two".to_owned())]),
+            ("b", &[|| Err("three".to_owned())]),
+            ("c", &[|| Ok(())]),
+        ];
+        assert_eq!(run_parts(&parts).unwrap_err(), "part `a`: one\npart `a`: two\npart `b`: three");
+        assert_eq!(run_parts(&parts[2..]), Ok(()));
     }
 }

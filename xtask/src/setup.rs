@@ -3,9 +3,7 @@
 use component_build::{Environment, Target, explain, prepare};
 
 use crate::Failure;
-use crate::tools::{
-    FOR_CHECKS, FOR_FLEETS, FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, FOR_WINDOWS, install,
-};
+use crate::tools::{FOR_CHECKS, FOR_FLEETS, FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, install};
 
 /// Prepares the machine for compiling to WebAssembly.
 pub(crate) fn wasm() -> Result<(), Failure> {
@@ -18,6 +16,6 @@ pub(crate) fn wasm() -> Result<(), Failure> {
 
 /// Installs all programs that the tests and checks need.
 pub(crate) fn all() -> Result<(), Failure> {
-    install(&[FOR_UNPRIVILEGED_TESTS, FOR_ROOT_TESTS, FOR_FLEETS, FOR_WINDOWS, FOR_CHECKS])?;
+    install(&[FOR_UNPRIVILEGED_TESTS, FOR_ROOT_TESTS, FOR_FLEETS, FOR_CHECKS])?;
     wasm()
 }

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::thread;
 
 use crate::command::{self, built_directory, is_root, output, workspace};
-use crate::files::failed;
+use crate::files::{failed, write};
+use crate::test_times::{self, TestTime};
 use crate::tools::{FOR_FLEETS, FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, install};
 use crate::{Failure, package, setup};
 
@@ -13,7 +14,7 @@ pub(crate) const GUIDE_FILTER: &str = "test(=services::package::guide_manages_ne
 
 /// Selects the tests of all crates, except the guests of tests, which only compile to WebAssembly.
 /// Each call of nextest uses this selection, so that no test is built twice.
-fn selection() -> Result<Vec<String>, Failure> {
+pub(crate) fn selection() -> Result<Vec<String>, Failure> {
     let guests = component_build::Names::of_directories(&workspace().join("tests/guests"));
     let guests = guests.map_err(|error| component_build::explain(&error, None))?;
     let excluded = guests.iter().map(|name| format!("--exclude={name}"));
@@ -33,17 +34,13 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     let report = workspace().join("target/nextest").join(profile).join("junit.xml");
     // A run that fails to start must not show the times of an earlier one.
     let _ = std::fs::remove_file(&report);
-    // The same commit gives the same result. `prerelease properties` tries new cases.
+    // The same commit gives the same result. `prerelease stress` tries new cases.
     let seed = std::env::var("PROPTEST_RNG_SEED").unwrap_or_else(|_| "1".to_owned());
     let result =
         command::run_with(&nextest("run", profile, arguments)?, &[("PROPTEST_RNG_SEED", &seed)]);
     let junit = std::fs::read_to_string(&report).map_err(failed(&report));
-    let mut durations = parse_durations(junit.as_deref().unwrap_or_default());
-    durations.sort_by(|(left, _), (right, _)| right.total_cmp(left));
-    if durations.len() > 20 {
-        eprintln!("\nThe 20 slowest tests:");
-        durations.iter().take(20).for_each(|(seconds, name)| eprintln!("{seconds:7.1} s  {name}"));
-    }
+    let times = test_times::parse(junit.as_deref().unwrap_or_default());
+    keep_times(&times, &report.with_file_name("times.txt"))?;
     result?;
     if !arguments.is_empty() {
         return Ok(());
@@ -63,17 +60,28 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
         follow_guide(&package::build_for_tests()?)?;
         eprintln!(
             "\nxtask: {} tests passed; `cargo xtask prerelease` runs the slow ones",
-            durations.len() + 1
+            times.len() + 1
         );
     } else {
         let list = output(&nextest("list", "default", &["--message-format=oneline"])?)
             .ok_or("cannot list the tests")?;
         // The test of the package is not in the list.
-        let left_out = list.lines().count() + 1 - durations.len();
+        let left_out = list.lines().count() + 1 - times.len();
         eprintln!(
             "\nxtask: {} tests passed; {left_out} tests that need root were left out",
-            durations.len()
+            times.len()
         );
+    }
+    Ok(())
+}
+
+/// Writes the time of each test to `path`, and prints the files whose tests took longest.
+fn keep_times(times: &[TestTime], path: &Path) -> Result<(), Failure> {
+    let list = test_times::by_file(times);
+    write(path, &list)?;
+    eprintln!("\nThe costliest files ({} has all tests):", path.display());
+    for file in list.lines().filter(|line| !line.starts_with('\t')).take(10) {
+        eprintln!("{file}");
     }
     Ok(())
 }
@@ -113,30 +121,4 @@ fn nextest(subcommand: &str, profile: &str, arguments: &[&str]) -> Result<Vec<St
         ["cargo", "nextest", subcommand, "--config-file=xtask/nextest.toml", "--profile", profile];
     let arguments = arguments.iter().map(|&argument| argument.to_owned());
     Ok(command.map(str::to_owned).into_iter().chain(selection()?).chain(arguments).collect())
-}
-
-/// Returns the seconds and the name of each test in nextest's JUnit report.
-fn parse_durations(report: &str) -> Vec<(f64, String)> {
-    let testcases = report.lines().filter_map(|line| line.trim_start().strip_prefix("<testcase"));
-    let parse = |testcase: &str| {
-        let attribute =
-            |name: &str| testcase.split_once(&format!(" {name}=\""))?.1.split('"').next();
-        Some((
-            attribute("time")?.parse().ok()?,
-            format!("{} {}", attribute("classname")?, attribute("name")?),
-        ))
-    };
-    testcases.filter_map(parse).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_are_read_from_report() {
-        let report = r#"<testsuite name="runtime" tests="1" time="9">
-            <testcase name="cli::plan" classname="runtime::program" timestamp="2026-01-01T00:00:00Z" time="1.250">"#;
-        assert_eq!(parse_durations(report), [(1.25, "runtime::program cli::plan".to_owned())]);
-    }
 }

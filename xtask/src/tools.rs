@@ -135,14 +135,13 @@ pub(crate) const FOR_SLOW_TESTS: &[Tool] = &[
     },
 ];
 
-pub(crate) const FOR_WINDOWS: &[Tool] = &[tool!(
-    Debian("gcc-mingw-w64-x86-64"),
-    "the controller for Windows",
-    ["x86_64-w64-mingw32-gcc", "--version"]
-)];
-
 pub(crate) const FOR_CROSS: &[Tool] = &[
     tool!(Debian("wine wine64"), "running the controller for Windows", ["wine", "--version"]),
+    tool!(
+        Debian("gcc-mingw-w64-x86-64"),
+        "the controller for Windows",
+        ["x86_64-w64-mingw32-gcc", "--version"]
+    ),
     VENV,
 ];
 

@@ -2,8 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use runtime_machine::AddedFile;
+
+use crate::System;
 use crate::program::run;
 use crate::system::write;
 
@@ -116,17 +119,51 @@ const OFFERED: &[&str] = &[
 /// Python packages in `SERVERS/wheels`, with their dependencies.
 const WHEELS: [&str; 3] = ["django==5.2.1", "gunicorn==23.0.0", "psycopg==3.2.9"];
 
-/// Path of the server repository in the root.
+/// Path at which a machine mounts the server repository.
 pub(crate) const SERVERS: &str = "/srv/servers";
 
 /// Creates the server repository. `$1` is the new root.
 const DOWNLOAD: &str = "\
     set -e; mkdir \"$1$SERVERS\"; \
-    for name in $OFFERED; do \
-        APT_CONFIG=\"$MMDEBSTRAP_APT_CONFIG\" apt-get --quiet=2 --yes --download-only install \"$name\" > /dev/null; \
+    for names in \"$USUAL\" $OFFERED; do \
+        APT_CONFIG=\"$MMDEBSTRAP_APT_CONFIG\" apt-get --quiet=2 --yes --download-only install $names > /dev/null; \
     done; \
     mv \"$1\"/var/cache/apt/archives/*.deb \"$1$SERVERS\"; \
     env --unset=APT_CONFIG chroot \"$1\" sh -ec \"cd $SERVERS; apt-ftparchive packages . > Packages\"";
+
+/// Units and generators of systemd for hardware, a console or a first boot. A machine has none of
+/// these. The tests boot hundreds of machines, and each reload of systemd runs all generators.
+const UNUSED_UNITS: [&str; 9] = [
+    "dev-hugepages.mount",
+    "dev-mqueue.mount",
+    "e2scrub_reap.service",
+    "modprobe@.service",
+    "sys-fs-fuse-connections.mount",
+    "sys-kernel-debug.mount",
+    "sys-kernel-tracing.mount",
+    "systemd-modules-load.service",
+    "systemd-sysusers.service",
+];
+const UNUSED_GENERATORS: [&str; 10] = [
+    "cryptsetup",
+    "debug",
+    "getty",
+    "gpt-auto",
+    "hibernate-resume",
+    "integritysetup",
+    "rc-local",
+    "run",
+    "system-update",
+    "veritysetup",
+];
+
+/// Returns the empty files that make systemd skip its unused units and generators.
+pub(crate) fn masks() -> Vec<AddedFile> {
+    let units = UNUSED_UNITS.map(|name| format!("/run/systemd/system/{name}"));
+    let generators = UNUSED_GENERATORS
+        .map(|name| format!("/run/systemd/system-generators/systemd-{name}-generator"));
+    units.into_iter().chain(generators).map(|path| AddedFile::new(path, "")).collect()
+}
 
 const NEEDS: &str = "tests on real machines need `mmdebstrap` and Debian's archive (`cargo xtask setup --all` installs the program)";
 
@@ -135,7 +172,7 @@ pub(crate) fn make(directory: &Path) {
     let include = format!("--include={}", PACKAGES.join(","));
     // The root need not survive a power failure, because an interrupted build starts again.
     let hook = format!(
-        "--customize-hook=SERVERS={SERVERS}; OFFERED='{} {}'; {DOWNLOAD}",
+        "--customize-hook=SERVERS={SERVERS}; USUAL='{}'; OFFERED='{}'; {DOWNLOAD}",
         USUAL.join(" "),
         OFFERED.join(" ")
     );
@@ -166,7 +203,26 @@ pub(crate) fn make(directory: &Path) {
         parent,
         "tests on real machines need pip and its index",
     );
+    move_servers_out(directory);
     configure(directory);
+}
+
+/// Returns the server repository on this computer.
+pub(crate) fn server_repository() -> PathBuf {
+    System::Debian.root().with_file_name(repository_name())
+}
+
+fn repository_name() -> String {
+    format!("{}.servers", System::Debian.name())
+}
+
+/// The repository is a third of the root, and each test of a rehearsal copies the root.
+fn move_servers_out(root: &Path) {
+    let outside = root.with_file_name(repository_name());
+    if outside.exists() {
+        fs::remove_dir_all(&outside).expect("a stale directory can be removed");
+    }
+    fs::rename(root.join(&SERVERS[1..]), outside).expect("a directory can be renamed");
 }
 
 fn configure(root: &Path) {
@@ -175,6 +231,11 @@ fn configure(root: &Path) {
     write(root, "etc/machine-id", "5ca1ab1e5ca1ab1e5ca1ab1e5ca1ab1e\n");
     for name in ["etc/hostname", "etc/resolv.conf"] {
         let _ = fs::remove_file(root.join(name));
+    }
+    // No test reads these, and they are a quarter of each copy of the root.
+    for name in ["usr/share/doc", "usr/share/locale"] {
+        fs::remove_dir_all(root.join(name)).expect("a directory can be removed");
+        fs::create_dir(root.join(name)).expect("a directory can be made");
     }
     // The machine has no console, and a failed unit would change the system state to `degraded`.
     fs::create_dir_all(root.join("etc/systemd/system")).expect("a directory can be made");

@@ -1,8 +1,9 @@
 //! Machines for tests: a real Debian or Alpine in namespaces, with its own process 1, network and
 //! devices.
 //!
-//! Each root directory is created once and kept in the user's cache. A machine writes to an overlay
-//! in memory, which disappears with the machine. [`Machine::boot`] runs systemd as process 1, and
+//! Each root directory is created once and kept in the user's cache, and so is each layer of
+//! [`Setup::with_packages`]. A machine writes to an overlay in memory, which disappears with the
+//! machine. [`Machine::boot`] runs systemd as process 1, and
 //! [`Machine::enter`] a process that only waits. Machines cannot change this computer: everything
 //! shared with it is read-only. They end with their test, even if the test is killed.
 //!
@@ -21,6 +22,7 @@ pub use output::MachineOutput;
 pub use system::System;
 
 mod alpine;
+mod cache;
 mod debian;
 mod emulator;
 mod machine;

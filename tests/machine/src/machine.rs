@@ -1,6 +1,7 @@
 //! A running machine: its start, its commands and files, and its end.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
@@ -9,9 +10,16 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use nix::sched::CloneFlags;
 use runtime_machine::{Isolation, MachineRoot, MachineSpec};
+use rustix::fs::CWD;
+use rustix::mount::{
+    MountFlags, MountPropagationFlags, MoveMountFlags, OpenTreeFlags, mount_change, mount_remount,
+    move_mount, open_tree,
+};
 
-use crate::{MachineOutput, System};
+use crate::program::run;
+use crate::{MachineOutput, System, cache, debian, repositories};
 
 /// Makes each test program a helper of its machines. The test runner has the function `main`.
 #[used]
@@ -33,6 +41,8 @@ extern "C" fn become_helper() {
 pub struct Setup {
     system: System,
     programs: Vec<PathBuf>,
+    /// Installed packages, in the order of their installation.
+    packages: Vec<String>,
     layers: Vec<PathBuf>,
     reboots: bool,
     has_overlay: bool,
@@ -41,7 +51,26 @@ pub struct Setup {
 impl Setup {
     /// Configures a machine with this system.
     pub fn new(system: System) -> Self {
-        Self { system, programs: Vec::new(), layers: Vec::new(), reboots: false, has_overlay: true }
+        Self {
+            system,
+            programs: Vec::new(),
+            packages: Vec::new(),
+            layers: Vec::new(),
+            reboots: false,
+            has_overlay: true,
+        }
+    }
+
+    /// Gives the machine installed packages of [`repositories::offer_servers`], and that repository.
+    /// `names` has spaces between the names. A boot starts the services of the packages.
+    ///
+    /// Each package is installed once for all tests, in a layer over the packages before it. So name
+    /// the largest package first: lists with the same start share their layers. All machines with a
+    /// layer have the same generated files, such as host keys.
+    #[must_use]
+    pub fn with_packages(mut self, names: &str) -> Self {
+        self.packages.extend(names.split_whitespace().map(str::to_owned));
+        self
     }
 
     /// Adds a program of this computer, such as `env!("CARGO_BIN_EXE_runtime")`. The machine has
@@ -80,7 +109,7 @@ impl Setup {
     /// # Panics
     /// If the machine cannot be started.
     pub fn enter(self) -> Machine {
-        Machine::start(&self.spec())
+        self.finish(Machine::start(&self.spec()))
     }
 
     /// Starts the machine with systemd as process 1, and waits until the boot has finished.
@@ -90,14 +119,42 @@ impl Setup {
     pub fn boot(self) -> Machine {
         assert_eq!(self.system, System::Debian, "only the Debian root has systemd");
         let init = ["/lib/systemd/systemd", "--system"].map(str::to_owned).into();
-        let machine = Machine::start(&MachineSpec { init, ..self.spec() });
+        // A rehearsal must cope with all of Debian's units, so its node keeps them.
+        let files = if self.has_overlay { debian::masks() } else { Vec::new() };
+        let machine = Machine::start(&MachineSpec { init, files, ..self.spec() });
         machine.wait_for_systemd();
+        self.finish(machine)
+    }
+
+    /// Adds what no layer can hold.
+    fn finish(&self, machine: Machine) -> Machine {
+        if !self.packages.is_empty() {
+            repositories::offer_servers(&machine);
+            // Tests also run `sshd` without its unit, which would create this directory.
+            machine.shell("mkdir -p /run/sshd");
+        }
         machine
+    }
+
+    /// Returns a layer for each package, the top one first. Creates those that the cache lacks.
+    fn package_layers(&self) -> Vec<PathBuf> {
+        let (mut name, mut layers) = (self.system.name().to_owned(), Vec::new());
+        for package in &self.packages {
+            name += &format!("+{package}");
+            let layer = cache::get_or_create(&name, |directory| {
+                let machine = Self { layers: layers.clone(), ..Self::new(self.system) }.enter();
+                repositories::install_for_layer(&machine, package);
+                machine.save_written(directory);
+            });
+            layers.insert(0, layer);
+        }
+        layers
     }
 
     fn spec(&self) -> MachineSpec {
         static NEXT: AtomicU32 = AtomicU32::new(0);
-        let layers = self.layers.iter().cloned().chain([self.system.root()]).collect();
+        let layers =
+            [self.layers.clone(), self.package_layers(), vec![self.system.root()]].concat();
         let root =
             if self.has_overlay { MachineRoot::Layers(layers) } else { MachineRoot::Copy(layers) };
         let program = |path: &PathBuf| {
@@ -216,6 +273,35 @@ impl Machine {
         self.0.written().next().expect("the machine has an overlay").1
     }
 
+    /// Copies [`Machine::written`] to a new directory, which can then be a layer.
+    fn save_written(&self, directory: &Path) {
+        // The extended attributes are the overlay's own notes. A copy of the root would show them.
+        let options = ["-aT", "--no-preserve=xattr"].map(PathBuf::from);
+        let arguments = options.into_iter().chain([self.written(), directory.to_owned()]);
+        run("cp", arguments, Path::new("/"), "a layer needs room in the user's cache");
+    }
+
+    /// Mounts a directory of this computer in the machine, unless `target` already has files.
+    pub(crate) fn mount_read_only(&self, directory: &Path, target: &str) {
+        let mount = || {
+            let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
+            let tree = open_tree(CWD, directory, flags)?;
+            let namespace = File::open(format!("/proc/{}/ns/mnt", self.pid()))?;
+            // Only a thread with its own root directory can enter another mount namespace.
+            nix::sched::unshare(CloneFlags::CLONE_FS)?;
+            nix::sched::setns(namespace, CloneFlags::CLONE_NEWNS)?;
+            std::fs::create_dir_all(target)?;
+            if std::fs::read_dir(target)?.next().is_none() {
+                move_mount(tree, "", CWD, target, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+                mount_change(target, MountPropagationFlags::PRIVATE)?;
+                mount_remount(target, MountFlags::BIND | MountFlags::RDONLY, "")?;
+            }
+            std::io::Result::Ok(())
+        };
+        let mounted = std::thread::scope(|scope| scope.spawn(mount).join());
+        mounted.unwrap().unwrap_or_else(|error| panic!("cannot mount {target}: {error}"));
+    }
+
     /// Returns a command that runs in the machine as root, in `/`, with a clean environment.
     pub fn command(&self, command: &[&str]) -> Command {
         // Tests pass its words on to shells, so these must be complete.
@@ -248,7 +334,8 @@ impl Machine {
     /// If the command cannot be started.
     #[track_caller]
     pub fn run_with_input(&self, command: &[&str], input: &[u8]) -> MachineOutput {
-        let mut entered = self.command(command);
+        let mut entered = self.0.command(command);
+        entered.env("DEBIAN_FRONTEND", "noninteractive");
         entered.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = entered.spawn().expect("this program can be run");
         let mut stdin = child.stdin.take().expect("standard input is a pipe");
@@ -275,7 +362,7 @@ impl Machine {
     /// If the file cannot be written.
     #[track_caller]
     pub fn write(&self, path: &str, content: impl AsRef<[u8]>) {
-        let script = "mkdir -p \"$(dirname \"$0\")\" && cat > \"$0\"";
+        let script = r#"test -d "${0%/*}/" || mkdir -p "$(dirname "$0")"; exec cat > "$0""#;
         let _ = self.run_with_input(&["sh", "-ec", script, path], content.as_ref()).success();
     }
 

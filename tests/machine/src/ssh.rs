@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use crate::program::run;
-use crate::{Machine, Setup, System, repositories};
+use crate::{Machine, Setup, System};
 
 /// Starts a machine for each name, and writes the file `config` for `ssh -F` into `directory`. The
 /// machines also have the addresses 10.0.0.5, 10.0.0.6 and so on. Only `admin` can log in, and may
@@ -23,12 +23,10 @@ pub fn hosts(directory: &Path, names: &[&str], start: impl Fn(Setup) -> Machine)
     let key = std::fs::read_to_string(at("key.pub")).unwrap();
     let mut config = String::new();
     let machines = names.iter().zip(5..).map(|(name, number)| {
-        let machine = start(Setup::new(System::Debian));
-        repositories::offer_servers(&machine);
+        let machine = start(Setup::new(System::Debian).with_packages("openssh-server sudo"));
         machine.write("/root/key", &key);
         machine.shell(&format!(
-            "apt-get install -qq -y openssh-server sudo > /dev/null
-            echo {name} > /etc/hostname; hostname {name}; mkdir -p /run/sshd
+            "echo {name} > /etc/hostname; hostname {name}
             useradd --create-home --shell /bin/bash admin
             echo 'admin ALL=(root) NOPASSWD: ALL' > /etc/sudoers.d/admin
             echo 'PermitRootLogin no' > /etc/ssh/sshd_config.d/root.conf

@@ -1,9 +1,9 @@
 //! Roots of machines. Each is created once, kept in the user's cache, and not changed afterwards.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::{alpine, debian, emulator};
+use crate::{alpine, cache, debian, emulator};
 
 /// Operating system of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,31 +26,13 @@ impl System {
     /// # Panics
     /// If the root cannot be created.
     pub fn root(self) -> PathBuf {
-        let directory = cache();
-        fs::create_dir_all(&directory)
-            .unwrap_or_else(|error| panic!("cannot make {}: {error}", directory.display()));
-        let root = directory.join(self.name());
-        if root.is_dir() {
-            return root;
-        }
-        let lock = File::create(directory.join(format!("{}.lock", self.name())))
-            .expect("a lock file can be made");
-        lock.lock().expect("a file can be locked");
-        if !root.is_dir() {
-            let partial = directory.join(format!("{}.partial", self.name()));
-            if partial.exists() {
-                fs::remove_dir_all(&partial).expect("a stale directory can be removed");
-            }
-            self.make(&partial);
-            fs::rename(&partial, &root).expect("a directory can be renamed");
-        }
-        root
+        cache::get_or_create(self.name(), |directory| self.make(directory))
     }
 
     /// Returns the name of the directory. Increase its last number with every change of the root.
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
-            System::Debian => "debian-12-8",
+            System::Debian => "debian-12-9",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",
         }
@@ -63,14 +45,6 @@ impl System {
             System::Emulator => emulator::make(directory),
         }
     }
-}
-
-fn cache() -> PathBuf {
-    let path_from_env =
-        |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = path_from_env("XDG_CACHE_HOME")
-        .or_else(|| path_from_env("HOME").map(|home| home.join(".cache")));
-    cache.expect("`HOME` or `XDG_CACHE_HOME` names a directory").join("runtime-tests")
 }
 
 /// Writes a file in a new root, and creates its parent directories.

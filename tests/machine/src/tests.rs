@@ -74,6 +74,18 @@ fn written_files_disappear_with_machine() {
 }
 
 #[test]
+fn package_layers_start_their_services_and_stay_unchanged() {
+    let setup = Setup::new(System::Debian).with_packages("openssh-server sudo");
+    let changed = setup.clone().enter();
+    changed.shell("rm /usr/bin/sudo; ! touch /srv/servers/file 2> /dev/null");
+    for machine in [setup.clone().boot(), setup.without_overlay().boot()] {
+        assert_eq!(machine.shell("systemctl is-active ssh; sudo id -un"), "active\nroot\n");
+        assert_eq!(machine.shell("dpkg --audit; find /etc /usr /var -type c"), "");
+        machine.shell("apt-get install -qq -y tree; tree --version");
+    }
+}
+
+#[test]
 fn machine_runs_programs_and_reaps_orphans() {
     let machine = Setup::new(System::Debian).with_program("/usr/bin/nproc").enter();
     let _ = machine.run(&["nproc"]).success();

@@ -92,7 +92,7 @@ fn copy_cannot_reach_the_node() {
 
 #[test]
 fn open_network_reaches_other_servers_only() {
-    let node = node().with_packages("curl mini-httpd");
+    let node = ServiceTestMachine::rehearsing_with("curl mini-httpd");
     node.machine.shell(FAR_SERVER);
     let script = "for host in 1 2; do curl -fs 198.51.100.$host:8099/page || echo closed; done";
     let (closed, open) = (in_copy(&node, &[], script), in_copy(&node, &["--network"], script));
@@ -118,9 +118,8 @@ fn killed_rehearsals_leave_nothing() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn database_of_the_node_is_not_disturbed() {
-    let node = node().with_packages("postgresql");
+    let node = ServiceTestMachine::rehearsing_with("postgresql");
     node.machine.shell(
         "cd /; pg_ctlcluster 15 main start || true; until pg_isready -q; do sleep 0.1; done
         su postgres -c 'psql -qc \"create table note (n serial)\"; pg_basebackup -c fast -R -h /run/postgresql -D /tmp/replica
@@ -193,7 +192,7 @@ fn shell_has_a_terminal_of_the_copy() {
 }
 
 #[test]
-#[ignore = "boots a virtual machine: `cargo xtask prerelease rehearsals`"]
+#[ignore = "boots a virtual machine: `cargo xtask prerelease slow`"]
 fn real_kernel_stays_as_it_is() {
     let emulator = crate::with_runtime(System::Emulator).enter();
     insta::assert_snapshot!(emulator.shell_in_virtual_machine(include_str!("real_kernel.sh")), @r#"
@@ -244,7 +243,7 @@ fn socket_for_core_dumps_is_refused() {
 
 #[test]
 fn relay_opens_only_for_sources_in_use() {
-    let node = node().with_packages("curl mini-httpd");
+    let node = ServiceTestMachine::rehearsing_with("curl mini-httpd");
     node.machine.shell(FAR_SERVER);
     let reaches = |host: u8, manifest: &str, options: &[&str]| {
         let fetch = format!(

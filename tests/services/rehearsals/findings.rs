@@ -3,7 +3,7 @@
 use super::{
     SNAPSHOT, compare_with_apply, in_copy, listener, node, rehearse, service, shell_command,
 };
-use crate::services::fixture::{assert_contains, resource};
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
 const NGINX: &str = r#"
 resource "package" "nginx" { name = "nginx" }
@@ -62,7 +62,6 @@ fn rehearsal_finds_what_a_plan_cannot() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn rehearsal_finds_what_only_the_node_has() {
     let node = node();
     let udp = listener(51820).replace("Listen => 1", "Proto => q(udp)");
@@ -275,7 +274,7 @@ fn impossible_resources_are_not_rehearsed() {
 
 #[test]
 fn run_with_a_secret_withholds_new_names() {
-    let node = node().with_packages("curl");
+    let node = ServiceTestMachine::rehearsing_with("curl");
     let script = "name=$(echo $KEY | rev); useradd $name; mkdir /etc/$name; touch /etc/$name/a /etc/apt/$name
         echo >> /etc/motd; systemd-run -qu $name --wait false; systemd-run -qu $name-port -p Type=forking \
         perl -MIO::Socket::INET -e 'fork or sleep if *S = IO::Socket::INET->new(LocalPort => 7007, Listen => 1)'

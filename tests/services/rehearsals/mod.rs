@@ -19,7 +19,7 @@ ps -eo comm,user --sort comm,user; ip -o address; hostname
 sysctl kernel.core_pattern kernel.printk vm.swappiness net.ipv4.ip_forward fs.protected_regular";
 
 fn node() -> ServiceTestMachine {
-    let node = ServiceTestMachine::rehearsing();
+    let node = ServiceTestMachine::rehearsing_with("");
     repositories::offer_servers(&node.machine);
     node
 }
@@ -175,7 +175,7 @@ fn host_without_rehearsal_refuses_changes() {
 
 #[test]
 fn roles_are_tested_on_images() {
-    let node = node().with_packages("docker-registry skopeo");
+    let node = ServiceTestMachine::rehearsing_with("docker-registry skopeo");
     let manifest = "variable \"again\" { default = false }\nvariable \"key\" {\n  default = \"hunter2\"\n  sensitive = true\n}\n".to_owned()
         + &resource("file", "key", "path = \"/etc/key\"; content = \"key=${var.key}\"")
         + &resource("file", "motd", "path = \"/etc/motd\"; content = facts.os.id")

@@ -3,7 +3,7 @@
 use testkit::guests;
 use testkit::machine::{Machine, MachineOutput, System};
 
-use crate::services::fixture::{assert_contains, resource};
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 use crate::services::hosts::Hosts;
 
 /// Returns a `try.hcl` in which the second object has this flaw. That of `plan-was-true` is in the first.
@@ -79,7 +79,6 @@ fn sound_module_passes_all_rules() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn flawed_modules_fail_their_rules() {
     let machine = node_without_init();
     let rules = [
@@ -111,9 +110,8 @@ fn module_is_tried_on_a_host() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn declared_type_is_tried_on_a_server() {
-    let node = super::node().with_packages("postgresql");
+    let node = ServiceTestMachine::rehearsing_with("postgresql");
     node.machine.shell("pg_ctlcluster 15 main stop || true");
     let declared_type = include_str!("../../../docs/examples/modules/postgres_schema.type.hcl");
     node.machine.write("/root/schema/postgres_schema.type.hcl", declared_type);

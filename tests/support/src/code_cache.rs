@@ -3,13 +3,22 @@
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use runtime::builtins;
 use runtime_engine::{Engine, EngineOptions};
+use sha2::{Digest as _, Sha256};
 use test_machine::Setup;
 
-const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+use crate::guests;
+
+/// Guests that many tests on machines load. Each machine would compile them again.
+const GUESTS_ON_MACHINES: [&[u8]; 4] =
+    [guests::BUCKET, guests::ERRAND, guests::FLAWED, guests::PACKAGE_ROGUE];
+
+/// Each build leaves a program of over 100 MB.
+const MAX_AGE: Duration = Duration::from_secs(2 * 24 * 3600);
 
 /// Returns the cache directory. Tests can share it, because each file is named by the digest of its
 /// component.
@@ -42,38 +51,27 @@ pub fn share_with(setup: Setup) -> Setup {
 /// Returns the paths of the compiled code of one built-in component. There is one for each version
 /// of the engine.
 pub fn files_of(builtin: &runtime_model::builtins::Builtin) -> Vec<PathBuf> {
+    files_with_digest(&builtin.digest.hex())
+}
+
+fn files_with_digest(digest: &str) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory())
         .expect("the cache can be read")
         .flatten()
         .map(|entry| entry.path());
-    let is_code = |name: &str| name.starts_with(&builtin.digest.hex()) && name.ends_with(".cwasm");
+    let is_code = |name: &str| name.starts_with(digest) && name.ends_with(".cwasm");
     paths
         .filter(|path| path.file_name().is_some_and(|name| is_code(&name.to_string_lossy())))
         .collect()
 }
 
-/// Returns a directory with the code of all built-in components, at the path of a node's code
-/// cache.
-///
-/// The first caller compiles them, while all others wait. The directory never changes afterwards:
-/// tests compare all files of a machine.
+/// Returns a directory with the code of all built-in components and of [`GUESTS_ON_MACHINES`], at
+/// the path of a node's code cache.
 fn ensure_builtins_layer() -> PathBuf {
     // Each build may have other components, or an engine that needs other code.
-    let test_program =
-        std::env::current_exe().and_then(fs::metadata).expect("a test knows its own file");
-    let layer = base_directory().join(format!(
-        "layer-{}.{}",
-        test_program.mtime(),
-        test_program.mtime_nsec()
-    ));
-    let lock = File::create(base_directory().join("lock")).expect("a file can be created");
-    lock.lock().expect("a file can be locked");
-    if !layer.exists() {
-        remove_old_entries(&base_directory());
-        remove_old_entries(&directory());
-        let partial =
-            tempfile::tempdir_in(base_directory()).expect("a temporary directory can be made");
-        let node_cache = create_directory(partial.path().join("root/var/cache/runtime"));
+    let test_program = std::env::current_exe().expect("a test knows its own file");
+    once_for_build("layer", &test_program, |layer| {
+        let node_cache = create_directory(layer.join("var/cache/runtime"));
         let engine =
             Engine::new(EngineOptions { cache: Some(directory()), ..EngineOptions::default() })
                 .expect("it starts");
@@ -83,9 +81,48 @@ fn ensure_builtins_layer() -> PathBuf {
             assert!(loaded.is_ok() || Some(builtin) == builtins::ALL.interpreter(), "{loaded:?}");
             link_into(&node_cache, &files_of(builtin));
         }
-        fs::rename(partial.path().join("root"), &layer).expect("a directory can be renamed");
+        for guest in GUESTS_ON_MACHINES {
+            engine.load_any(guest).expect("the guest loads");
+            link_into(&node_cache, &files_with_digest(&hex::encode(Sha256::digest(guest))));
+        }
+    })
+}
+
+/// Returns the path of `program` without its symbols, and a layer in which a host has already
+/// received that file. The program of the tests is too large to send it in each test.
+pub fn stripped_program(program: &Path) -> (PathBuf, PathBuf) {
+    let directory = once_for_build("program", program, |directory| {
+        let received = create_directory(directory.join("layer/var/cache/runtime/programs"));
+        let stripped = directory.join("program");
+        let status = Command::new("strip").arg("-o").arg(&stripped).arg(program).status();
+        assert!(status.expect("`strip` can be run").success());
+        let digest = hex::encode(Sha256::digest(fs::read(&stripped).expect("it can be read")));
+        fs::hard_link(stripped, received.join(format!("program-{digest}")))
+            .expect("a link can be made");
+    });
+    (directory.join("program"), directory.join("layer"))
+}
+
+/// Returns a directory that `fill` has made for the current build of `program`.
+///
+/// The first caller fills it, while all others wait. The directory never changes afterwards: tests
+/// compare all files of a machine.
+fn once_for_build(name: &str, program: &Path, fill: impl FnOnce(&Path)) -> PathBuf {
+    let built = fs::metadata(program).expect("the program exists");
+    let finished =
+        base_directory().join(format!("{name}-{}.{}", built.mtime(), built.mtime_nsec()));
+    let lock = File::create(base_directory().join("lock")).expect("a file can be created");
+    lock.lock().expect("a file can be locked");
+    if !finished.exists() {
+        remove_old_entries(&base_directory());
+        remove_old_entries(&directory());
+        let scratch =
+            tempfile::tempdir_in(base_directory()).expect("a temporary directory can be made");
+        let partial = create_directory(scratch.path().join("partial"));
+        fill(&partial);
+        fs::rename(partial, &finished).expect("a directory can be renamed");
     }
-    layer
+    finished
 }
 
 /// Removes the layers and the code of earlier builds. A test compiles again what it still needs.

@@ -125,7 +125,6 @@ const SPARSE_FILE_DIGEST: &str =
     "sha256:318e01702cd7413290bc5004d33f5a0bc296ca51e70ed23a0c41922589640900";
 
 #[test]
-#[ignore = "slow"]
 fn files_over_4_gib_are_supported() {
     let mut attempt = TestAttempt::new();
     attempt.context.set_deadline(Instant::now() + Duration::from_secs(600));

@@ -8,6 +8,9 @@
 
 use crate::Machine;
 pub use crate::debian::USUAL;
+use crate::debian::{SERVERS, server_repository};
+
+const SERVERS_LIST: &str = "/etc/apt/sources.list.d/servers.list";
 
 /// A package manager with a local repository in the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,15 +71,28 @@ pub fn offer(machine: &Machine, manager: Manager) {
 }
 
 /// Adds a repository with Debian's own server packages, and fetches its index. It contains
-/// openssh, nginx, postgresql, redis, exim4, postfix and more, with their dependencies.
+/// openssh, nginx, postgresql, redis, exim4, postfix and more, with their dependencies. The
+/// repository is a mount, so a reboot removes it.
 ///
 /// # Panics
 /// If apt rejects the repository.
 #[track_caller]
 pub fn offer_servers(machine: &Machine) {
-    let source = format!("deb [trusted=yes] file:{} ./\n", crate::debian::SERVERS);
-    machine.write("/etc/apt/sources.list.d/servers.list", source);
-    machine.shell("apt-get update -qq");
+    machine.mount_read_only(&server_repository(), SERVERS);
+    machine.shell(&format!(
+        "echo 'deb [trusted=yes] file:{SERVERS} ./' > {SERVERS_LIST}; apt-get update -qq"
+    ));
+}
+
+/// Installs a package of [`offer_servers`], starts no daemon, and leaves no package source.
+pub(crate) fn install_for_layer(machine: &Machine, package: &str) {
+    offer_servers(machine);
+    // The age of an index decides whether a run fetches it, so a layer must not keep one.
+    machine.shell(&format!(
+        "printf '#!/bin/sh\\nexit 101\\n' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
+        apt-get install -qq -y {package}
+        rm /usr/sbin/policy-rc.d {SERVERS_LIST}; apt-get update -qq; apt-get clean"
+    ));
 }
 
 #[track_caller]
