@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 pub(crate) struct TestTime {
     /// Test program and path of the test, such as `runtime::program cli::plan::shows_change`.
     name: String,
-    /// Time on the clock. Other tests share the processors meanwhile.
+    /// Elapsed time, during which other tests also use the processors.
     seconds: f64,
 }
 

@@ -29,7 +29,8 @@ impl System {
         cache::get_or_create(self.name(), |directory| self.make(directory))
     }
 
-    /// Returns the name of the directory. Increase its last number with every change of the root.
+    /// Returns the name of the directory. Increase its last number with every change of the root,
+    /// or of the way in which its layers are made.
     pub(crate) fn name(self) -> &'static str {
         match self {
             System::Debian => "debian-12-9",
