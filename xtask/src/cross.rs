@@ -125,9 +125,9 @@ fn manifests() -> Result<Vec<PathBuf>, Failure> {
         .map_err(|error| format!("cannot read `{}`: {error}", examples.display()))?;
     let mut manifests: Vec<PathBuf> =
         entries.flatten().map(|entry| entry.path().join("site.hcl")).collect();
-    // Some download their sources.
+    // Some directories have no manifest, and some manifests download their sources.
     manifests.retain(|manifest| {
-        !fs::read_to_string(manifest).is_ok_and(|text| text.contains("--allow-url"))
+        fs::read_to_string(manifest).is_ok_and(|text| !text.contains("--allow-url"))
     });
     manifests.sort();
     Ok(manifests)
