@@ -63,7 +63,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 /// object.
 fn check_selected_attributes(
     probe: &Probe<'_>,
-    CompiledSample { sample, desired, .. }: &CompiledSample,
+    CompiledSample { sample, desired, validated, .. }: &CompiledSample,
 ) {
     let (Some(desired), selectors) = (desired, &probe.description().selectors) else { return };
     let is_missing =
@@ -81,6 +81,10 @@ fn check_selected_attributes(
             Some(sample),
             format!("a selector lists `{name}`, but the desired state has no such field"),
         );
+    }
+    // If `validate` fails, another rule reports that, and deleting would fail for the same reason.
+    if validated.is_none() {
+        return;
     }
     let id = ResourceId {
         type_name: sample.type_name.clone(),
