@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use host_access::{
     AccessRequest, AccessVerdict, AssetName, AuthorizationContext, ClosedGate, Denial, DenialRule,
-    IntentGate, Operation, Permissions, PermittedEffect, Phase, Sensitivity, authorize,
+    IntentGate, Operation, Permissions, PermittedEffect, Phase, SecretLimit, Sensitivity,
+    authorize,
 };
 use tracing::Span;
 use wasmtime::component::ResourceTable;
@@ -77,6 +78,11 @@ pub struct HostContext {
     /// Last error of a host call, which can be shown although the messages of the guest are
     /// withheld.
     pub last_error: Option<String>,
+    /// True if the host changes files for itself, as an undo does. It holds no claims, and records the objects before
+    /// it calls the file functions.
+    pub(crate) is_of_host: bool,
+    /// Widest mode of the secret that an undo restores, if somebody had moved it to that path.
+    pub(crate) restored_moved_secret: Option<u32>,
     /// True if the context repeats the traces of several resources.
     pub(crate) is_reused: bool,
     /// Parent directory of the last path. Only a reused context keeps it.
@@ -122,6 +128,8 @@ impl HostContext {
             is_refreshing: false,
             has_undo_command: false,
             last_error: None,
+            is_of_host: false,
+            restored_moved_secret: None,
             is_reused: false,
             last_directory: None,
         }
@@ -145,9 +153,10 @@ impl HostContext {
         (self.provider, self.is_reused) = (None, true);
     }
 
-    /// Makes the next changes of an undo those of this resource.
-    pub(crate) fn set_undo_resource(&mut self, resource: &str) {
+    /// Makes the next changes of the host those of this resource, with this limit for files with a secret.
+    pub(crate) fn set_undo_resource(&mut self, resource: &str, secret_limit: Option<SecretLimit>) {
         resource.clone_into(&mut self.permissions.resource);
+        self.permissions.secret_limit = secret_limit;
     }
 
     /// Extends the effects to the real home of a user, if they ask for that. Trees around it then
@@ -432,6 +441,18 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         authorize(&self.authorization(), request, Some(resolved))
             .map_err(|denial| self.refuse(denial))
+    }
+
+    /// Authorises a change that the resource only plans, as if it made that change at the path `resolved`.
+    pub(crate) fn authorize_planned(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &[u8],
+    ) -> Result<(), HostCallError> {
+        let context =
+            AuthorizationContext { phase: Phase::Apply, intent_open: true, ..self.authorization() };
+        authorize(&context, request, Some(resolved)).map_err(|denial| self.refuse(denial))?;
+        self.check_path(request, resolved)
     }
 
     /// Denies an authorised request by a rule that depends on the state of the node.

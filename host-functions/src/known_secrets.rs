@@ -6,7 +6,7 @@ use memchr::memmem;
 use zeroize::Zeroizing;
 
 /// Text that replaces a sensitive value.
-const MASK: &str = "(sensitive)";
+pub(crate) const MASK: &str = "(sensitive)";
 
 /// Minimum length of a value to search for, in bytes. Ordinary text may contain shorter ones.
 pub(crate) const MIN_SECRET_BYTES: usize = 5;

@@ -15,6 +15,7 @@ use crate::facts::{Facts, FactsError};
 use crate::known_secrets::KnownSecrets;
 use crate::openrc::Openrc;
 use crate::packages::cache::PackageCache;
+use crate::processes::RevealedOutput;
 use crate::processes::native::Runner;
 use crate::systemd::Systemd;
 use crate::tree::identity::FileIdentity;
@@ -40,6 +41,7 @@ pub struct Node {
     path_claims: OnceLock<Arc<dyn PathClaims>>,
     hidden: OnceLock<Vec<PathBuf>>,
     known_secrets: Arc<KnownSecrets>,
+    revealed: Option<Arc<RevealedOutput>>,
     secret_files: SecretFiles,
     recorder: Recorder,
     trace_key: OnceLock<[u8; 32]>,
@@ -115,6 +117,7 @@ impl Node {
             path_claims: OnceLock::new(),
             hidden: OnceLock::new(),
             known_secrets: Arc::default(),
+            revealed: None,
             secret_files: SecretFiles::default(),
             recorder: Recorder::default(),
             trace_key: OnceLock::new(),
@@ -148,6 +151,16 @@ impl Node {
 
     pub(crate) fn hidden(&self) -> &[PathBuf] {
         self.hidden.get().map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// Collects the hidden output of programs in `revealed`.
+    #[must_use]
+    pub fn revealing(self, revealed: Option<Arc<RevealedOutput>>) -> Self {
+        Self { revealed, ..self }
+    }
+
+    pub(crate) fn revealed(&self) -> Option<&RevealedOutput> {
+        self.revealed.as_deref()
     }
 
     /// Returns the sensitive values that no output may repeat. The caller adds those of the run.
@@ -202,11 +215,7 @@ impl Node {
     /// Resolves the symbolic links in the directory path `path`, which need not exist. Returns
     /// `None` if a link may not be followed.
     pub fn real_directory(&self, path: &[u8]) -> Option<Vec<u8>> {
-        match open_directory(&self.root, path).ok()? {
-            PathTarget::Opened { path, .. }
-            | PathTarget::Missing { path }
-            | PathTarget::NotDirectory { path, .. } => Some(path),
-        }
+        Some(open_directory(&self.root, path).ok()?.path().to_vec())
     }
 
     /// Returns true if an object exists at the absolute path `path`. Follows trusted symbolic

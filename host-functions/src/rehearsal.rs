@@ -2,10 +2,14 @@
 //! them to a file there.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
-use host_access::{AccessRequest, AuthorizationContext, CapabilityRequest, Permissions, authorize};
+use host_access::{
+    Access, AccessRequest, AuthorizationContext, CapabilityRequest, Permissions, authorize,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -16,6 +20,10 @@ pub const SETTINGS_PATH: &str = "/run/machine/rehearsal.json";
 
 /// Message of the log for a request of a module without which a call would have been denied.
 pub const REQUEST_USED: &str = "request used";
+
+/// Starts of the lines on standard error with which a run asks for a survey, before and after a command with a secret.
+/// The rest of the line is the path of a file, which the run waits for.
+pub const SURVEY_REQUESTS: [&str; 2] = ["survey before a secret: ", "survey after a secret: "];
 
 /// Settings for the runs in one machine.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -34,6 +42,8 @@ pub struct RehearsalSettings {
     pub parameters: BTreeSet<String>,
     /// True to log [`REQUEST_USED`].
     pub logs_requests: bool,
+    /// True to wait for a survey before and after each command with a secret.
+    pub awaits_surveys: bool,
     /// Number of changing host calls after which the run kills itself.
     pub kill_after_changes: Option<u64>,
 }
@@ -60,6 +70,23 @@ pub(crate) fn proxy_variables(is_package_manager: bool) -> Vec<(&'static str, &'
     proxies.into_iter().chain(local).collect()
 }
 
+/// Runs a command with a secret. The rehearsal can then tell which names the command has made.
+pub(crate) fn between_surveys<T>(deadline: Instant, run: impl FnOnce() -> T) -> T {
+    let await_survey = |request: &str| {
+        if settings().is_some_and(|settings| settings.awaits_surveys) {
+            let path = format!("/run/machine/survey-{}", rustix::thread::gettid().as_raw_nonzero());
+            let _ = std::io::stderr().write_all(format!("{request}{path}\n").as_bytes());
+            while rustix::fs::unlink(&path).is_err() && Instant::now() < deadline {
+                std::thread::sleep(Duration::from_millis(5));
+            }
+        }
+    };
+    await_survey(SURVEY_REQUESTS[0]);
+    let result = run();
+    await_survey(SURVEY_REQUESTS[1]);
+    result
+}
+
 pub(crate) fn count_change() {
     CHANGE_COUNT.fetch_add(1, Ordering::Relaxed);
 }
@@ -78,10 +105,11 @@ pub(crate) fn log_used_requests(context: &AuthorizationContext<'_>, request: &Ac
     for number in (0..all.len()).filter(|_| settings().is_some_and(|it| it.logs_requests)) {
         let mut others = Vec::clone(all);
         // The host checks these against the policy only, so they always count as used.
-        let is_for_row = matches!(
-            others.remove(number),
-            CapabilityRequest::Secret(_) | CapabilityRequest::FileRight
-        );
+        let is_for_row = match others.remove(number) {
+            CapabilityRequest::Secret(_) | CapabilityRequest::FileRight => true,
+            CapabilityRequest::Files(Access::Read, _) => request.function.starts_with("processes."),
+            _ => false,
+        };
         let permissions = &Permissions { requested: others.into(), ..context.permissions.clone() };
         if is_for_row
             || authorize(&AuthorizationContext { permissions, ..*context }, request, None).is_err()

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use host_access::{PathPattern, join, split};
 
 use crate::accounts::{NewGroup, UserChange};
-use crate::assets::NoAssets;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::node::Node;
@@ -39,14 +38,8 @@ pub struct Retirement(HostContext);
 impl Retirement {
     /// Begins the changes for `resource`. Paths in `denied` stay as they are.
     pub fn new(node: &Arc<Node>, resource: &str, denied: &[PathPattern]) -> Self {
-        let permissions = crate::files::host_permissions(denied, b"/");
-        let mut context = HostContext::new(
-            Arc::clone(node),
-            permissions,
-            Arc::new(NoAssets),
-            Instant::now() + TIMEOUT,
-        );
-        context.set_undo_resource(resource);
+        let mut context = HostContext::of_host(node, denied, Instant::now() + TIMEOUT);
+        context.set_undo_resource(resource, None);
         Self(context)
     }
 
@@ -125,7 +118,7 @@ impl Retirement {
     /// Gives a directory or file of a deleted `owner` to root alone. Does nothing to any other
     /// object.
     pub fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), HostCallError> {
-        if self.is_denied(path) { Ok(()) } else { self.0.give_to_root(path, owner) }
+        self.0.give_to_root(path, owner)
     }
 
     /// Removes a directory without entries, or a file without values. `path` has no symbolic links.
@@ -144,15 +137,11 @@ impl Retirement {
             Some(_) => false,
             None => return Ok(true),
         };
-        if !is_empty || self.is_denied(path) {
+        if !is_empty || self.0.is_denied(path) {
             return Ok(false);
         }
         self.0.record_path(path, Extent::Whole)?;
         self.0.restore_path(path, &ObjectState::Absent, std::path::Path::new("")).map(|()| true)
-    }
-
-    fn is_denied(&self, path: &[u8]) -> bool {
-        self.0.permissions().grant.files.deny.iter().any(|pattern| pattern.matches(path))
     }
 }
 

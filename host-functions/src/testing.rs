@@ -155,7 +155,7 @@ impl TestAttempt {
         self.context
             .node()
             .secret_files()
-            .add([crate::files::SecretFile { path: path.into(), widest_mode: None }])
+            .add([crate::files::SecretFile::at(path.into())])
             .unwrap();
     }
 

@@ -153,6 +153,8 @@ pub(crate) struct UnconcealedFile {
     pub(crate) size: u64,
     pub(crate) digest: Option<Digest>,
     pub(crate) mark: Option<SecretFile>,
+    /// True for a marked file whose access list names an account. Policy may forbid that.
+    pub(crate) has_access_list: bool,
 }
 
 impl HostContext {

@@ -248,7 +248,7 @@ resource "exec" "login" {
     );
     let output = apply(&node).exits_with(1);
     assert_eq!(node.read("root/srv/echoed"), "hunter2\n");
-    assert_contains(&output, "the output is sensitive and not shown");
+    assert_contains(&output, "the output may be sensitive: `--reveal` shows it");
     assert_contains(&output, "(sensitive)");
     assert!(!format!("{output}").contains("hunter2"));
 }

@@ -189,7 +189,7 @@ fn module_with_hash_and_header_does_not_learn_password() {
         ("secret-in-variable", &["case $VALUE in c*) exit 7; esac"], "plain"),
         ("secret-in-body", &["http://127.0.0.1:8080/api/store"], "plain"),
         ("secret-in-file", &[], "plain"),
-        ("http-read", &["http://127.0.0.1:8080/api/echo"], "has answered with a secret"),
+        ("http-read", &["http://127.0.0.1:8080/api/echo"], "withholds"),
         ("guess", &guesses.map(|guess| &guess[..1]), "4"),
     ] {
         let applied = site.step("apply", step, arguments, WITH_SECRET);
@@ -260,6 +260,25 @@ fn confined_program_gets_no_directory_that_leads_further() {
     }
     site.node.machine.shell("cd /srv/a; rm d/x; touch x; ln x d/x");
     let _ = site.run("apply", &step).exits_with(2);
+
+    // The program cannot write through a mount in its directory.
+    site.node.machine.shell(
+        "cd /srv/a; rm result; mkdir proc cron; mount -t proc proc proc; mount --bind /etc/cron.d cron",
+    );
+    let escape = "alias.x=!cd /srv/a; touch inside cron/a; test -w proc/sys/kernel/core_pattern && touch writable; true";
+    let step = format!(
+        "resource \"errand\" \"a\" {{\npath = \"/srv/a\"\nstep = \"git\"\narguments = [\"-c\", {escape:?}, \"x\"]\n}}\n"
+    );
+    let _ = site.run("apply", &step).exits_with(2);
+    site.node.machine.shell("cd /srv/a; test -e inside -a ! -e cron/a -a ! -e writable; rm result");
+
+    // This is `setfacl -m u:1:rwx`.
+    site.node.machine.shell(&format!(
+        r#"perl -e '$list = pack "L(SSl)*", 2, 1, 7, -1, 2, 7, 1, 4, 5, -1, 16, 7, -1, 32, 5, -1;
+            exit syscall {}, $path = "/srv/a", $name = "system.posix_acl_access", $list, length $list, 0'"#,
+        libc::SYS_setxattr
+    ));
+    assert_contains(&site.run("apply", &step).exits_with(1), "another user can change `/srv/a`");
 }
 
 /// Stores the keys of Consul's API in files, for one token.
@@ -366,12 +385,13 @@ fn removal_keeps_foreign_object_with_a_secret() {
     site.node.machine.shell("mkdir /srv/marks");
     let header = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
     let declared = resource("mark", "a", r#"name = "a"; text = secret("password")"#);
-    assert_contains(&site.run("apply", &declared).exits_with(1), "has answered with a secret");
-    let text = text.replace("; echo $text", "");
-    let site = ClientFixture::new(site.node, "mark", text.as_bytes(), r#""plain""#);
-    site.node.machine.shell("rm /srv/marks/a");
     let _ = site.run("apply", &(header.to_owned() + &declared)).exits_with(2);
     assert_contains(&site.run("apply", header), "it has a secret");
+    // The module has read the secret back from its object.
+    assert_eq!(
+        site.node.machine.shell(&format!("grep -rl {PASSWORD} /var/lib/runtime || true")),
+        ""
+    );
     assert!(site.node.machine.has("/srv/marks/a"));
 }
 
@@ -415,8 +435,9 @@ fn plan_reaches_no_secret_and_no_device() {
 
 #[test]
 fn program_copies_no_new_or_moved_secret() {
-    let text =
-        MARK.replace("echo $TEXT >", "sleep 3; cat /srv/secret* > /srv/marks/copy; echo $TEXT >");
+    let text = MARK
+        .replace("echo $TEXT >", "sleep 3; cat /srv/secret* > /srv/marks/copy; echo $TEXT >")
+        .replace("  program {", "  program {\nreads = [\"/srv/**\"]");
     let site = ClientFixture::new(
         ServiceTestMachine::without_init(),
         "mark",

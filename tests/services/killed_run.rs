@@ -30,6 +30,7 @@ fn request() -> NodeRequest {
     NodeRequest {
         builtins: runtime::builtins::ALL,
         manifest: None,
+        revealed: None,
         bundle: Some(PathBuf::from(BUNDLE).into()),
         root: "/".into(),
         state_dir: "/var/lib/runtime".into(),

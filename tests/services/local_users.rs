@@ -431,3 +431,162 @@ fn revoked_key_cannot_log_in() {
     );
     assert!(logs_in("dan"));
 }
+
+#[test]
+fn undo_opens_no_other_object() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    let secret = |path: &str| {
+        resource(
+            "file",
+            "db",
+            &format!(r#"path = "/srv/site/{path}"; content = sensitive("hunter2")"#),
+        )
+    };
+    let closed = r#"path = "/srv/site/hers"; owner = "root"; group = "root""#;
+    for (setup, site, attack) in [
+        (
+            "touch hers",
+            secret("db") + &resource("file", "a", &format!("{closed}; mode = \"0600\"")),
+            "mv -f db hers",
+        ),
+        // No run has written this secret, so it has no label.
+        (
+            "mkdir hers",
+            resource("file", "a", &format!("{closed}; ensure = \"directory\"; mode = \"0700\"")),
+            "mv hers old; mv vault hers",
+        ),
+    ] {
+        node.machine
+            .shell("cd /srv/site; rm -rf *; install -dm 700 vault; echo hunter2 > vault/db");
+        let _ = node.manifest("apply", &secret("db")).success();
+        mallory(&node, &format!("cd /srv/site; {setup}"));
+        let _ = node.manifest("apply", &site).success();
+        mallory(&node, &format!("cd /srv/site; {attack}"));
+        let undo = node.run(&["undo"]).exits_with(3);
+        assert_eq!(mallory(&node, "grep -rl hunter2 /srv/site"), "", "{attack}\n{undo}");
+    }
+}
+
+#[test]
+fn undo_takes_no_edited_script_back() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell("mkdir /srv/jobs; cd /srv/jobs; echo true | tee edited untouched");
+    let site = resource("permissions", "a", r#"path = "/srv/jobs"; owner = "mallory""#);
+    let _ = node.manifest("apply", &site).success();
+    mallory(&node, "cd /srv/jobs; echo evil > edited; touch -r untouched edited");
+    assert_contains(&node.run(&["undo"]).exits_with(3), "`/srv/jobs/edited` stays");
+    assert_eq!(
+        node.machine.shell("cd /srv/jobs; stat -c %U . edited untouched"),
+        "root\nmallory\nroot\n"
+    );
+}
+
+#[test]
+fn undo_writes_no_secret_into_an_open_file() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    let secret = |text: &str| {
+        resource(
+            "file",
+            "a",
+            &format!(r#"path = "/srv/site/a"; content = sensitive("{text}"); write = "in-place""#),
+        )
+    };
+    let _ = (
+        node.manifest("apply", &secret("hunter2")).success(),
+        node.manifest("apply", &secret("hunter3")).success(),
+    );
+    // Root stands in for the file system, which gives the number of a deleted inode to the next file.
+    node.machine.shell("ln /srv/site/a /srv/site/hers");
+    let _ = node.run(&["undo"]).success();
+    assert_eq!(node.machine.shell("cat /srv/site/a /srv/site/hers"), "hunter2hunter3");
+}
+
+#[test]
+fn label_of_a_user_blocks_no_repair() {
+    let node = with_mallory(ServiceTestMachine::without_init_with("python3"));
+    mallory(
+        &node,
+        r#"cd /srv/site; umask 077; touch a; python3 -c 'import os; os.setxattr("a", "user.runtime.secret", b"600:")'"#,
+    );
+    node.machine
+        .shell(r#"python3 -c 'import os; os.getxattr("/srv/site/a", "user.runtime.secret")'"#);
+    let _ = node.converges(&resource("file", "a", r#"path = "/srv/site/a"; mode = "0644""#));
+}
+
+#[test]
+fn undo_restores_nothing_into_directory_of_another_user() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    let tree =
+        resource("file", "a", r#"path = "/srv/site/vault"; ensure = "absent"; force = true"#);
+    let file = resource("file", "a", r#"path = "/srv/site/vault/deep/db"; ensure = "absent""#);
+    for (site, attack, code) in [
+        (&tree, "true", 0),
+        (&tree, "mkdir vault", 1),
+        (&file, "mv vault old; mkdir -p vault/deep", 1),
+    ] {
+        node.machine.shell(
+            "cd /srv/site; rm -rf *; install -dm 700 vault; mkdir vault/deep; echo hunter2 > vault/deep/db",
+        );
+        let _ = node.run(&["undo", "--forget"]);
+        node.machine.write("/root/site/site.hcl", site);
+        let _ = node.run(&["apply", "/root/site/site.hcl", "--again"]).success();
+        mallory(&node, &format!("cd /srv/site; {attack}"));
+        let undo = node.run(&["undo"]).exits_with(code);
+        assert_eq!(mallory(&node, "grep -rls hunter2 /srv/site"), "", "{attack}\n{undo}");
+        assert_eq!(node.machine.has("/srv/site/vault/deep/db"), code == 0, "{attack}\n{undo}");
+    }
+}
+
+#[test]
+fn undo_trusts_no_directory_that_it_takes_back() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell("mkdir /srv/b; install -dm 700 /srv/b/conf; echo hunter2 > /srv/b/conf/pw");
+    let site = resource("file", "a", r#"path = "/srv/b"; ensure = "directory"; owner = "mallory""#)
+        + &resource("file", "b", r#"path = "/srv/b/conf/pw"; ensure = "absent""#);
+    let _ = node.manifest("apply", &site).success();
+    mallory(&node, "cd /srv/b; mv conf old; mkdir conf");
+    assert_contains(&node.run(&["undo"]).exits_with(1), "somebody has replaced a directory");
+    assert!(!node.machine.has("/srv/b/conf/pw"));
+}
+
+#[test]
+fn undo_creates_no_link_in_another_directory() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell("mkdir /srv/site/hooks");
+    mallory(&node, "cd /srv/site; mkdir -p old/inner; ln -s /tmp/evil old/run");
+    let site = resource("file", "a", r#"path = "/srv/site/old"; ensure = "absent"; force = true"#);
+    let _ = node.manifest("apply", &site).success();
+    mallory(&node, "cd /srv/site; mv hooks old");
+    let _ = node.run(&["undo"]).exits_with(1);
+    assert_eq!(node.machine.shell("ls /srv/site/old"), "");
+}
+
+#[test]
+fn undo_restores_a_moved_secret_as_one() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    let secret = resource("file", "db", r#"path = "/srv/site/db"; content = sensitive("hunter2")"#);
+    let file = |more: &str| resource("file", "a", &format!(r#"path = "/srv/site/ini"; {more}"#));
+    let _ = node.manifest("apply", &secret).success();
+    mallory(&node, "cd /srv/site; mv db ini");
+    let _ = node.manifest("apply", &file(r#"ensure = "absent""#)).success();
+    let _ = node.run(&["undo"]).success();
+    let _ = node.manifest("apply", &file(r#"owner = "mallory"; mode = "0644""#)).exits_with(1);
+    assert_eq!(node.machine.shell("stat -c '%U %a' /srv/site/ini"), "root 600\n");
+}
+
+#[test]
+fn undo_of_a_mode_opens_no_later_secret() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell("echo plain > /etc/a; mkdir /etc/app");
+    let file =
+        |more: &str| resource("file", "a", &format!(r#"path = "/etc/a"; mode = "0600"{more}"#));
+    let directory =
+        resource("file", "b", r#"path = "/etc/app"; ensure = "directory"; mode = "0700""#);
+    let closed = node.manifest("apply", &(file("") + &directory)).success().stdout;
+    let run = &closed.split_once("(run ").unwrap().1[..32];
+    let secret = r#"; content = sensitive("hunter2")"#;
+    let inner = resource("file", "c", &format!(r#"path = "/etc/app/c"; mode = "0644"{secret}"#));
+    let _ = node.manifest("apply", &(file(secret) + &directory + &inner)).success();
+    assert_contains(&node.run(&["undo", run]).exits_with(3), "2 kept");
+    assert_eq!(mallory(&node, "grep -ls hunter2 /etc/a /etc/app/c"), "");
+}

@@ -39,6 +39,7 @@ mod removals;
 mod replacement;
 mod retiring;
 mod rollouts;
+mod sandbox;
 mod secret_files;
 mod servers;
 mod sharing;

@@ -84,6 +84,9 @@ fn renamed_file_stays_secret() {
         let output = node.manifest("plan", manifest).to_string();
         assert!(!output.contains(DUMPED), "{output}");
     }
+    let _ = node.manifest("apply", &secret_file()).success();
+    node.machine.shell("ln -f /srv/db.conf /srv/moved/old");
+    assert!(!node.manifest("plan", &validated).to_string().contains(DUMPED));
     node.machine.shell("rm /srv/moved/old; echo hunter3 > /srv/moved/old");
     assert_contains(&node.manifest("plan", &validated), DUMPED);
 }
@@ -277,4 +280,51 @@ fn editors_and_trees_write_secrets() {
         "declare `owner`, `group` and `mode`",
     );
     let _ = node.converges(&setting(r#"owner = "daemon"; mode = "0600""#));
+}
+
+#[test]
+fn secret_row_binds_real_path_and_access_list() {
+    let node = ServiceTestMachine::without_init_with("python3");
+    node.machine.shell("install -dm 700 /etc/runtime/secrets; (umask 077; printf hunter2 > /etc/runtime/secrets/db); mkdir /srv/www; ln -s www /srv/conf");
+    node.machine.write(
+        "/etc/runtime/policy.hcl",
+        "builtins { allow = [\"*\"] }\nsecret \"db\" {\nowners = [\"site\"]\nmodules = [\"file\"]\npaths = [\"/srv/conf/*\"]\nmode = \"0640\"\n}\n",
+    );
+    let site =
+        resource("file", "a", r#"path = "/srv/conf/db"; content = secret("db"); mode = "0640""#);
+    assert_contains(&node.manifest("apply", &site), "a link leads to `/srv/www/db`");
+    node.machine.shell("rmdir /srv/www; rm /srv/conf; mkdir /srv/conf");
+    let _ = node.converges(&site);
+    // This is `setfacl -m u:1:r`.
+    node.machine.shell(
+        r#"python3 -c 'import os, struct; os.setxattr("/srv/conf/db", "system.posix_acl_access",
+            struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 1, 4, 4, -1, 16, 4, -1, 32, 0, -1))'"#,
+    );
+    assert_contains(&node.site("plan").exits_with(1), "its access list names an account");
+}
+
+#[test]
+fn no_resource_reads_the_file_of_variables() {
+    let node = ServiceTestMachine::without_init();
+    node.machine.write("/srv/values.hcl", "key = \"hunter2\"\n");
+    let site = "variable \"key\" { sensitive = true }\n".to_owned()
+        + &resource("query", "a", r#"file = "/srv/values.hcl""#);
+    node.machine.write("/root/site/site.hcl", site);
+    assert_contains(
+        &node.run(&["plan", "/root/site/site.hcl", "--var-file", "/srv/values.hcl"]),
+        "no policy can allow",
+    );
+}
+
+#[test]
+fn deny_covers_a_directory_behind_a_link() {
+    let node = ServiceTestMachine::without_init();
+    node.machine.write(
+        "/etc/runtime/policy.hcl",
+        "builtins { allow = [\"*\"] }\ndeny { files = [\"/lib/systemd/system/*.service\"] }\n",
+    );
+    let site =
+        resource("file", "a", r#"path = "/usr/lib/systemd/system/a.service"; content = "a""#);
+    assert_contains(&node.manifest("apply", &site), "policy denies");
+    assert!(!node.machine.has("/usr/lib/systemd/system/a.service"));
 }

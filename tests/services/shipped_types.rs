@@ -1,10 +1,13 @@
 //! The types for applications, judged by the real servers and tools. Each runs as a foreign module
-//! under another name, with the row that `module inspect` prints.
+//! under another name, with the row that `module inspect` prints, and the files that its tools read.
 
 use testkit::guests;
 use testkit::machine::MachineOutput;
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
+
+/// The programs of a built-in type see these files without a request.
+const CONFIGURATION_OF_TOOLS: &str = r#"files { read = ["/etc/modprobe.d/**", "/etc/systemd/system/**", "/root/.my.cnf", "/var/lib/dpkg/alternatives/**"] }"#;
 
 struct ForeignSite {
     node: ServiceTestMachine,
@@ -31,8 +34,8 @@ impl ForeignSite {
             component.extend(b"\0\x02\x01x");
             let path = format!("/root/site/{name}.wasm");
             node.machine.write(&path, component);
-            policy +=
-                &guests::policy_row(&node.run(&["module", "inspect", &path]).success().stdout);
+            let row = guests::policy_row(&node.run(&["module", "inspect", &path]).success().stdout);
+            policy += &row.replacen('\n', &format!("\n{CONFIGURATION_OF_TOOLS}\n"), 1);
         }
         // No foreign module may write everywhere and run a program.
         node.machine.write("/etc/runtime/policy.hcl", policy.replace("[\"/**\"]", "[\"/srv/**\"]"));

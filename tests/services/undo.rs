@@ -120,7 +120,7 @@ fn content_without_room_is_named_and_stays() {
         &node.manifest("apply", &file("/srv/a", r#"content = "a""#)).success(),
         "an undo cannot restore `/srv/a`",
     );
-    assert_contains(&node.run(&["undo"]).exits_with(3), "no room");
+    assert_contains(&node.run(&["undo"]).exits_with(3), "no copy of its old content");
     assert_eq!(node.machine.read("/srv/a"), "a");
 }
 
@@ -335,4 +335,65 @@ fn object_in_use_is_not_taken_back_silently() {
         &node.run(&["undo", &first.split_once("(run ").unwrap().1[..8]]).exits_with(3),
         "undo that run first",
     );
+}
+
+#[test]
+fn undo_obeys_todays_policy() {
+    let node = ServiceTestMachine::without_init();
+    node.machine.shell(
+        "install -dm 700 /etc/runtime/secrets; umask 077; echo hunter2 > /etc/runtime/secrets/db",
+    );
+    let policy = |secret: &str, more: &str| {
+        let secret =
+            format!("secret \"db\" {{\nowners = [\"site\"]\nmodules = [\"file\"]\n{secret}\n}}");
+        node.machine.write(
+            "/etc/runtime/policy.hcl",
+            format!("builtins {{ allow = [\"*\"] }}\n{secret}\n{more}\n"),
+        );
+    };
+    let apply = |site: &str| {
+        node.compile(site);
+        node.run(&["apply", BUNDLE, "--again"]).success()
+    };
+    let command = resource(
+        "exec",
+        "a",
+        r#"command = ["/bin/true"]; always = true; undo = ["/bin/touch", "/srv/undone"]"#,
+    );
+    for rule in [
+        r#"deny { programs = ["/usr/bin/touch"] }"#,
+        r#"deny { modules = ["exec"] }"#,
+        "module \"exec\" {\nprocesses { run = [[\"/bin/true\"]] }\n}",
+    ] {
+        policy("", "");
+        let _ = apply(&(command.clone() + &file("/srv/a", r#"content = "a""#)));
+        policy("", rule);
+        assert_contains(
+            &node.run(&["undo"]).exits_with(3),
+            "`/bin/touch /srv/undone` stays, because the policy",
+        );
+        assert!(!node.machine.has("/srv/undone") && !node.machine.has("/srv/a"), "{rule}");
+    }
+
+    policy("", "");
+    let _ = apply(
+        &(resource("user", "a", r#"name = "anna""#) + &file("/lib/a.conf", r#"content = "a""#)),
+    );
+    policy("", "deny {\nusers = [\"anna\"]\ngroups = [\"anna\"]\nfiles = [\"/lib/*.conf\"]\n}");
+    let _ = node.run(&["undo"]).exits_with(3);
+    node.machine.shell("id anna; test -e /lib/a.conf");
+
+    let secret = |text: &str, mode: &str| {
+        file("/srv/db", &format!(r#"content = "{text}${{secret("db")}}"; mode = "{mode}""#))
+    };
+    for second in [secret("", "0600"), secret("new ", "0600")] {
+        policy("", "");
+        let _ = (apply(&secret("", "0644")), policy("mode = \"0600\"", ""), apply(&second));
+        assert_contains(&node.run(&["undo"]).exits_with(3), "at most mode 0600");
+        assert_eq!(node.machine.shell("stat -c %a /srv/db; rm /srv/db"), "600\n");
+    }
+    // The limit is that of the secret, and not of the text that was there before.
+    node.machine.shell("echo plain > /srv/db");
+    let _ = (apply(&secret("", "0600")), node.run(&["undo"]).success());
+    assert_eq!(node.machine.shell("stat -c %a /srv/db; cat /srv/db"), "644\nplain\n");
 }

@@ -89,13 +89,17 @@ static CODE_PATH_PATTERNS: LazyLock<Vec<PathPattern>> = LazyLock::new(|| {
         .collect()
 });
 
+/// Returns true if `path` is or lies in a directory for data. Any other file may make a program of root run code.
+pub fn is_for_data(path: &[u8]) -> bool {
+    DATA_DIRECTORIES
+        .iter()
+        .any(|place| place.as_bytes() == path || is_beneath(path, place.as_bytes()))
+}
+
 /// Returns true if the patterns in `write` need the flag `code` to grant a change of `path`. With
 /// `beneath`, the change covers everything beneath it.
 pub fn needs_code(write: &[PathPattern], path: &[u8], beneath: bool) -> bool {
-    if DATA_DIRECTORIES
-        .iter()
-        .any(|place| place.as_bytes() == path || is_beneath(path, place.as_bytes()))
-    {
+    if is_for_data(path) {
         return false;
     }
     let is_named =

@@ -133,6 +133,13 @@ pub enum DenialRule {
     },
     /// A file would keep its secret, and get another owner or a wider mode.
     SecretExposed,
+    /// The path of a file with a secret leads through a link, to a path that the `secret` row lacks.
+    SecretPath {
+        /// Path without links.
+        path: Vec<u8>,
+    },
+    /// The access list of a file with a secret names an account.
+    SecretAccessList,
     /// A file with a secret would have a wider mode than policy allows.
     SecretMode {
         /// Widest allowed mode.
@@ -376,6 +383,8 @@ impl fmt::Display for DenialRule {
             ),
             DenialRule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
             DenialRule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),
+            DenialRule::SecretPath { path } => write!(f, "a link leads to `{}`, which the `secret` row of the policy does not list in `paths`", escape_bytes(path)),
+            DenialRule::SecretAccessList => f.write_str("its access list names an account, and the `secret` row of the policy limits them: run `setfacl -b` on the file"),
             DenialRule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),
             DenialRule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),
             DenialRule::NoProvider => f.write_str("no provider was selected for the resource"),

@@ -36,6 +36,8 @@ pub struct Grant {
     /// True for modules embedded in this binary. For other modules, file access is confined to the
     /// literal directory of the pattern that grants it.
     pub builtin: bool,
+    /// Public key whose signature of the module was verified. An undo asks the policy about it again.
+    pub signer: Option<String>,
     /// File access.
     pub files: FileGrant,
     /// True if names of users and groups may be looked up. [`Grant::none`] allows it, because any
@@ -92,7 +94,7 @@ impl FileGrant {
 /// Limits on one attempt at one resource of the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GrantedLimits {
-    /// Total size of all memories and tables, in bytes.
+    /// Total size of all memories and tables, in bytes. Each of its programs in a sandbox gets as much.
     pub memory: Option<u64>,
     /// Maximum duration of an attempt.
     pub deadline: Option<Duration>,
@@ -103,6 +105,7 @@ impl Grant {
     pub fn none() -> Self {
         Self {
             builtin: false,
+            signer: None,
             files: FileGrant::default(),
             accounts: true,
             objects: ObjectGrant::default(),
@@ -127,6 +130,7 @@ impl Grant {
         };
         Self {
             builtin,
+            signer: None,
             files,
             accounts: true,
             objects: ObjectGrant::requested(),

@@ -30,7 +30,7 @@ pub mod text;
 pub use asset_name::{AssetName, AssetNameError};
 pub use audit::{AccessVerdict, AuditRecord, AuditTrail};
 pub use authorize::authorize;
-pub use code_places::needs_code;
+pub use code_places::{is_for_data, needs_code};
 pub use denial::{Denial, DenialRule};
 pub use effects::{MAKE_DIRECTORY, PATH, PATH_ACTIONS, PermittedEffect};
 pub use gate::{ClosedGate, IntentGate};

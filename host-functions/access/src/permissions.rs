@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::asset_name::AssetName;
 use super::effects::PermittedEffect;
 use super::grant::{CapabilityRequest, Grant};
+use super::path_pattern::PathPattern;
 use super::phase::Phase;
 use super::secret_form::{AllowedForms, SecretForm};
 
@@ -53,11 +54,21 @@ pub struct SecretLimit {
     pub accounts: Option<BTreeSet<String>>,
     /// Allowed forms, for each secret. A slot may combine secrets, so it needs a form in all.
     pub forms: Vec<AllowedForms>,
+    /// Patterns of the files that may hold each secret, by its name. `None` allows all.
+    pub paths: BTreeMap<String, Option<Vec<PathPattern>>>,
 }
 
 impl SecretLimit {
     /// Widest mode if policy names none.
     pub const ANY_MODE: u32 = 0o777;
+
+    /// Returns true if the file at `path` may hold all secrets.
+    pub fn allows_path(&self, path: &[u8]) -> bool {
+        self.paths
+            .values()
+            .flatten()
+            .all(|patterns| patterns.iter().any(|pattern| pattern.matches(path)))
+    }
 
     /// Returns the limit of a file that holds the secrets of both limits.
     #[must_use]
@@ -72,7 +83,8 @@ impl SecretLimit {
                 forms.push(other);
             }
         }
-        Self { mode: self.mode & other.mode, accounts, forms }
+        let paths = self.paths.into_iter().chain(other.paths).collect();
+        Self { mode: self.mode & other.mode, accounts, forms, paths }
     }
 
     /// Returns the limit of a file for which policy has both rows.
@@ -81,7 +93,13 @@ impl SecretLimit {
         let rows = || self.forms.iter().chain(&other.forms);
         let listed = rows().flat_map(|forms| forms.listed.clone()).collect();
         let has_open_row = rows().any(|forms| forms.has_open_row);
+        let mut paths = self.paths;
+        for (name, patterns) in other.paths {
+            let own = paths.entry(name).or_insert(Some(Vec::new()));
+            *own = own.take().zip(patterns).map(|(own, patterns)| [own, patterns].concat());
+        }
         Self {
+            paths,
             forms: vec![AllowedForms { listed, has_open_row }],
             mode: self.mode | other.mode,
             accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other),

@@ -2,9 +2,11 @@
 #![allow(clippy::disallowed_methods, reason = "fills a directory of the program's own cache")]
 
 use std::cell::Cell;
+use std::collections::HashSet;
 use std::fs::{self, File};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufRead as _, BufReader, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::format::{ArchiveFormat, decompressed};
 
@@ -35,18 +37,18 @@ impl<R: Read> Read for BudgetReader<'_, R> {
 /// directory that no other user can reach.
 ///
 /// # Errors
-/// If the archive is invalid, or would take more than half of the free space.
-pub fn unpack_layer(archive: File, root: &Path) -> io::Result<()> {
+/// If the archive is invalid, or would leave less than `reserve` bytes free.
+pub fn unpack_layer(archive: File, root: &Path, reserve: u64) -> io::Result<()> {
     let unpack = || {
         // No link can then lead this thread out of the directory.
         nix::sched::unshare(nix::sched::CloneFlags::CLONE_FS)?;
         rustix::process::chroot(root).and_then(|()| rustix::process::chdir("/"))?;
-        unpack_here(archive)
+        unpack_here(archive, reserve)
     };
     std::thread::scope(|scope| scope.spawn(unpack).join()).expect("unpacking does not panic")
 }
 
-fn unpack_here(archive: File) -> io::Result<()> {
+fn unpack_here(archive: File, reserve: u64) -> io::Result<()> {
     let mut source = BufReader::new(archive);
     let format = ArchiveFormat::detect(source.fill_buf()?).filter(|it| *it != ArchiveFormat::Zip);
     let format = format.ok_or_else(|| io::Error::other("it is no tar archive"))?;
@@ -54,12 +56,17 @@ fn unpack_here(archive: File) -> io::Result<()> {
     let mut archive = tar::Archive::new(BudgetReader(decompressed(format, &mut source), &budget));
     archive.set_preserve_permissions(true);
     archive.set_preserve_ownerships(true);
-    let disk = rustix::fs::statvfs("/")?;
-    let (mut space, mut unpacked) = (disk.f_bavail * disk.f_frsize / 2, Vec::<PathBuf>::new());
-    for member in archive.entries()? {
+    // A name can be as long as its header, so only its hash is kept.
+    let (hasher, mut unpacked) = (RandomState::new(), HashSet::new());
+    for (number, member) in archive.entries()?.enumerate() {
         let mut member = member?;
-        let rest = space.checked_sub(member.size().saturating_add(disk.f_frsize));
-        space = rest.filter(|_| unpacked.len() < MAX_MEMBERS).ok_or(io::ErrorKind::StorageFull)?;
+        // The directories above a member take space too, so it is measured and not counted.
+        let disk = rustix::fs::statvfs("/")?;
+        if number >= MAX_MEMBERS
+            || disk.f_bavail * disk.f_frsize < reserve.saturating_add(member.size())
+        {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         budget.set(member.size() + MAX_HEADER_BYTES);
         let path = Path::new("/").join(member.path()?);
         let (name, kind) =
@@ -68,7 +75,7 @@ fn unpack_here(archive: File) -> io::Result<()> {
             let entries = fs::read_dir(path.with_file_name("")).into_iter().flatten().flatten();
             entries
                 .map(|it| it.path())
-                .filter(|it| !unpacked.contains(it))
+                .filter(|it| !unpacked.contains(&hasher.hash_one(it)))
                 .for_each(|it| remove(&it));
         } else if let Some(deleted) = name.strip_prefix(WHITEOUT_PREFIX) {
             remove(&path.with_file_name(deleted));
@@ -79,7 +86,7 @@ fn unpack_here(archive: File) -> io::Result<()> {
             member.unpack_in("/")?;
         }
         io::copy(&mut member, &mut io::sink())?;
-        unpacked.push(path);
+        unpacked.insert(hasher.hash_one(path));
         budget.set(MAX_HEADER_BYTES);
     }
     Ok(())

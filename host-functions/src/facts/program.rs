@@ -49,12 +49,12 @@ pub(super) fn run(
     }
     let time = PROGRAM_TIMEOUT.min(until.saturating_duration_since(Instant::now()));
     let program = String::from_utf8_lossy(path).into_owned();
-    let mut report = run_query(root, runner, program, time).map_err(FactFileError::Run)?;
+    let report = run_query(root, runner, program, time).map_err(FactFileError::Run)?;
     match report.ended {
         ProcessStatus::Exited(0) if report.cut || report.stdout.len() as u64 > MAX_FILE_BYTES => {
             invalid(format!("the output exceeds the limit of {MAX_FILE_BYTES} bytes"))
         }
-        ProcessStatus::Exited(0) => Ok(std::mem::take(&mut *report.stdout)),
+        ProcessStatus::Exited(0) => Ok(report.stdout.to_vec()),
         ProcessStatus::Exited(code) => invalid(format!("the program exited with code {code}")),
         ProcessStatus::Killed(signal) => {
             invalid(format!("the program was killed by signal {signal}"))

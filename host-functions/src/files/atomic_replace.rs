@@ -7,7 +7,7 @@
 //! by a plain rename. Readers still see one step, but a change by another process in between is
 //! lost.
 
-use rustix::fd::{AsFd, OwnedFd};
+use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
 
@@ -63,6 +63,11 @@ impl StagedObject {
         }
         staging.object = Some(object);
         Ok(staging)
+    }
+
+    /// Returns a handle of the staged object, whichever name it has by now.
+    pub(super) fn handle(&self) -> BorrowedFd<'_> {
+        self.object.as_ref().expect("`new` has opened it").as_fd()
     }
 
     /// Returns true if `object` refers to the staged object.

@@ -73,9 +73,12 @@ impl HostContext {
         if kind == FileKind::File && ownership(&stat, desired).is_some() {
             self.authorize_capabilities(request, &resolved, handle.as_fd())?;
         }
-        self.refuse_hard_links(&resolved, kind, &stat)?;
+        // The host has compared the inode, which is more exact.
+        if !self.is_of_host {
+            self.refuse_hard_links(&resolved, kind, &stat)?;
+        }
         self.authorize_secret_exposure(request, &resolved, &stat, desired)?;
-        self.record_resolved(object.path.as_bytes(), &resolved, Extent::Attributes)?;
+        self.record_resolved(object.path.as_bytes(), &resolved, recorded_extent(&stat, desired))?;
         let set = set_attributes_on_handle(&resolved, handle.as_fd(), &stat, desired);
         if set.is_err()
             && rustix::fs::fstat(&handle)
@@ -185,7 +188,10 @@ impl HostContext {
     }
 
     /// Returns true if no other user can write to the directory of the object.
-    fn is_in_trusted_directory(&self, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
+    pub(super) fn is_in_trusted_directory(
+        &self,
+        resolved: &ResolvedPath,
+    ) -> Result<bool, HostCallError> {
         let failed = |errno| resolved.failed("accessing the parent directory of", errno);
         Ok(is_trusted_directory(
             self.node().root(),
@@ -218,7 +224,7 @@ fn set_attributes_on_handle(
 
 /// Opens a regular file or directory to set its attributes. Returns `None` for other kinds, which
 /// are never opened, and for objects that this user may not read.
-fn reopen(
+pub(super) fn reopen(
     resolved: &ResolvedPath,
     kind: FileKind,
     stat: &Stat,
@@ -280,6 +286,17 @@ pub(super) fn set_attributes_on_fd(
     Ok(())
 }
 
+/// Returns how much an undo must know of an object that gets these attributes. If another user can then write a file,
+/// it only gets its old attributes back while it has its old content.
+pub(super) fn recorded_extent(stat: &Stat, desired: Attributes) -> Extent {
+    let (owner, group) = ownership(stat, desired).unwrap_or_default();
+    let mode = desired.mode.unwrap_or(stat.st_mode);
+    let has_new_writer = owner.is_some_and(|owner| !owner.is_root())
+        || (group.is_some() && mode & 0o020 != 0)
+        || mode & !stat.st_mode & 0o022 != 0;
+    if has_new_writer { Extent::Digest } else { Extent::Attributes }
+}
+
 /// Returns the ids that have to change, or `None` if there are none.
 pub(super) fn ownership(stat: &Stat, desired: Attributes) -> Option<(Option<Uid>, Option<Gid>)> {
     let owner = desired.owner.filter(|owner| *owner != stat.st_uid).map(Uid::from_raw);
@@ -287,7 +304,7 @@ pub(super) fn ownership(stat: &Stat, desired: Attributes) -> Option<(Option<Uid>
     (owner.is_some() || group.is_some()).then_some((owner, group))
 }
 
-fn chown_handle(
+pub(super) fn chown_handle(
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
     stat: &Stat,

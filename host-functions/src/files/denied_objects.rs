@@ -15,12 +15,15 @@ use crate::tree::root::Root;
 pub(crate) struct DeniedObjects {
     pub(super) named: HashMap<FileIdentity, String>,
     pub(super) directories: HashMap<FileIdentity, String>,
+    /// Patterns whose directory lies behind a link, such as `/lib` on Debian, with its real path in its place.
+    pub(crate) real_patterns: Vec<PathPattern>,
 }
 
 impl DeniedObjects {
     pub(crate) fn of(root: &Root, patterns: &[PathPattern]) -> Self {
         let mut found = Self::default();
         for pattern in patterns {
+            found.real_patterns.extend(real_pattern(root, pattern));
             let text = pattern.as_str();
             let (path, is_tree) =
                 text.strip_suffix("/**").map_or((text, false), |directory| (directory, true));
@@ -38,4 +41,13 @@ impl DeniedObjects {
         }
         found
     }
+}
+
+fn real_pattern(root: &Root, pattern: &PathPattern) -> Option<PathPattern> {
+    let text = pattern.as_str();
+    let (directory, rest) = text
+        .split_at(text[..text.find('*').unwrap_or(text.len())].rfind('/').filter(|end| *end > 0)?);
+    let found = resolve::open_directory(root, directory.as_bytes()).ok()?;
+    let real = str::from_utf8(found.path()).ok().filter(|real| *real != directory)?;
+    format!("{}{rest}", real.trim_end_matches('/').replace('*', "[*]")).parse().ok()
 }

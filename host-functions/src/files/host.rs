@@ -315,25 +315,34 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         // The table is taken out while both are borrowed. The handle stays valid.
         let mut table = std::mem::take(&mut self.table);
-        let result = table.get_mut(staged).map_err(HostCallError::from).and_then(|staged| {
-            let changes = self.changes();
-            let committed = commit(self, staged);
-            if staged.is_in_place() && !staged.is_secret {
-                self.clear_secret_mark(
-                    &staged.staging.resolved,
-                    rustix::fs::fstat(&staged.file).ok().as_ref(),
-                );
-            }
-            if !staged.is_in_place() {
-                // Nothing has changed yet, so dropping the staged file can still clear the change
-                // mark.
-                self.forget_changes_since(changes);
-            }
-            self.node().packages().file_changed(staged.path.as_bytes());
-            committed
-        });
+        let result = table
+            .get_mut(staged)
+            .map_err(Into::into)
+            .and_then(|staged| self.commit_with(staged, commit));
         self.table = table;
         result
+    }
+
+    /// Calls `commit`, and notes what it has changed.
+    pub(super) fn commit_with(
+        &mut self,
+        staged: &mut Staged,
+        commit: impl FnOnce(&mut Self, &mut Staged) -> Result<(), HostCallError>,
+    ) -> Result<(), HostCallError> {
+        let changes = self.changes();
+        let committed = commit(self, staged);
+        if staged.is_in_place() && !staged.is_secret {
+            self.clear_secret_mark(
+                &staged.staging.resolved,
+                rustix::fs::fstat(&staged.file).ok().as_ref(),
+            );
+        }
+        if !staged.is_in_place() {
+            // Nothing has changed yet, so dropping the staged file can still clear the change mark.
+            self.forget_changes_since(changes);
+        }
+        self.node().packages().file_changed(staged.path.as_bytes());
+        committed
     }
 }
 

@@ -130,7 +130,7 @@ impl HostContext {
             reserve_space(&resolved, file.as_fd(), length)?;
         }
         self.copy_to_backup(&object.path, &resolved, &stat)?;
-        self.mark_if_secret(&object.path, &resolved, file.as_fd(), content)?;
+        self.mark_if_secret(request, &object.path, &resolved, file.as_fd(), content)?;
         Ok(InPlaceTarget { resolved, file, stat, capabilities, length })
     }
 

@@ -3,15 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_access::{
-    Access, CapabilityRequest, DenialRule, Grant, ModuleLabel, PATH, PathPattern, Permissions,
-    PermittedEffect, Phase,
-};
+use host_access::{DenialRule, PathPattern, Phase};
 
 use super::object::{Detail, FileKind, MatchLevel, Observation};
 use super::secret_files::has_private_key;
 use super::{MAX_READ_BYTES, requests};
-use crate::assets::NoAssets;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::node::Node;
@@ -38,12 +34,7 @@ pub fn inspect(
     deny: &[PathPattern],
     path: &[u8],
 ) -> Result<Option<InspectedObject>, HostCallError> {
-    let mut context = HostContext::new(
-        Arc::clone(node),
-        host_permissions(deny, path),
-        Arc::new(NoAssets),
-        Instant::now() + TIMEOUT,
-    );
+    let mut context = HostContext::of_host(node, deny, Instant::now() + TIMEOUT);
     context.set_phase(Phase::Display);
     let object = context.open_traced(path.to_vec())?;
     let Some(observation) = context.observe_traced(&object, Detail::default())? else {
@@ -62,34 +53,4 @@ pub fn inspect(
     object.last_observation.get().expect(Some(&stat), MatchLevel::State, &resolved.display_path)?;
     context.refuse_hard_links(&resolved, FileKind::File, &stat)?;
     Ok(Some(InspectedObject { observation, content: Some(content) }))
-}
-
-pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions {
-    let mut grant = Grant::requested(true);
-    grant.files.deny = deny.to_vec();
-    let requested = grant
-        .files
-        .read
-        .iter()
-        .map(|pattern| CapabilityRequest::Files(Access::Read, pattern.clone()))
-        .collect();
-    let actions = vec![Access::Read.as_str().to_owned()];
-    Permissions {
-        resource: String::new(),
-        slot_prefix: String::new(),
-        module: ModuleLabel { name: String::new(), digest: String::new() },
-        requested: Arc::new(requested),
-        grant: Arc::new(grant),
-        effects: vec![PermittedEffect {
-            domain: PATH.into(),
-            key: path.to_vec(),
-            actions,
-            qualifier: None,
-        }],
-        assets: [].into(),
-        reads_secret_files: false,
-        secret_limit: None,
-        provider: None,
-        holds_data: false,
-    }
 }

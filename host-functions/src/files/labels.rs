@@ -2,14 +2,26 @@
 //! name.
 
 use std::os::fd::AsRawFd as _;
+use std::sync::LazyLock;
 
 use rustix::fd::BorrowedFd;
 use rustix::fs::XattrFlags;
+use rustix::io::Errno;
+use rustix::thread::CapabilitySet;
 
 use super::resolved_path::ResolvedPath;
 
 /// Maximum size of a value, in bytes.
 const MAX_VALUE_BYTES: usize = 32;
+
+/// True if this process can use the attributes `trusted.*`: it has `CAP_SYS_ADMIN` in the first user namespace, which
+/// the kernel gives a fixed inode.
+static SEES_TRUSTED_NAMES: LazyLock<bool> = LazyLock::new(|| {
+    rustix::thread::capabilities(None)
+        .is_ok_and(|held| held.effective.contains(CapabilitySet::SYS_ADMIN))
+        && rustix::fs::stat("/proc/self/ns/user")
+            .is_ok_and(|namespace| namespace.st_ino == 0xefff_fffd)
+});
 
 /// Fact about an object. The owner of an object can set a label, so only one [from
 /// root](Self::is_from_root) may allow anything.
@@ -48,9 +60,12 @@ impl Label {
 
     /// Returns true if an open object has the label.
     pub(crate) fn is_on(self, object: BorrowedFd<'_>) -> bool {
-        self.names()
-            .into_iter()
-            .any(|name| rustix::fs::fgetxattr(object, name, &mut [0; MAX_VALUE_BYTES]).is_ok())
+        self.value(|name, value| rustix::fs::fgetxattr(object, name, value)).is_some()
+    }
+
+    /// Returns true if the object at `resolved` has the label.
+    pub(super) fn is_at(self, resolved: &ResolvedPath) -> bool {
+        self.read(resolved, &resolved.name).is_some()
     }
 
     /// Returns true if the object has the label under the name that only root can set.
@@ -66,11 +81,18 @@ impl Label {
     /// Returns the value for the entry `name` in the directory of `resolved`, or `None` if it has
     /// no such label.
     pub(crate) fn read(self, resolved: &ResolvedPath, name: &[u8]) -> Option<Vec<u8>> {
-        let (path, mut value) = (entry_path(resolved, name), [0; MAX_VALUE_BYTES]);
-        let length = self
-            .names()
-            .into_iter()
-            .find_map(|label| rustix::fs::lgetxattr(&path, label, &mut value).ok())?;
+        let path = entry_path(resolved, name);
+        self.value(|name, value| rustix::fs::lgetxattr(&path, name, value))
+    }
+
+    fn value(self, get: impl Fn(&str, &mut [u8]) -> Result<usize, Errno>) -> Option<Vec<u8>> {
+        let mut value = [0; MAX_VALUE_BYTES];
+        let [of_root, of_user] = self.names();
+        let length = match get(of_root, &mut value) {
+            // The host would have used the first name, so the owner of the object has set any other.
+            Err(Errno::NODATA) if *SEES_TRUSTED_NAMES => return None,
+            found => found.or_else(|_| get(of_user, &mut value)).ok()?,
+        };
         Some(value[..length].to_vec())
     }
 }

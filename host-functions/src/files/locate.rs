@@ -122,14 +122,20 @@ impl HostContext {
         resolve::open_confined(self.node().root(), &within, directory).map(Some)
     }
 
-    /// Fails if the path is protected, also if nothing exists there.
-    fn check_path(
+    /// Fails if the path is protected or denied, also if nothing exists there.
+    pub(crate) fn check_path(
         &mut self,
         request: &AccessRequest,
         real_path: &[u8],
     ) -> Result<(), HostCallError> {
-        let protected = self.node().protected().find_path(real_path, object_impact(request));
-        protected.map_or(Ok(()), |what| Err(self.deny(request, DenialRule::Protected { what })))
+        if let Some(what) = self.node().protected().find_path(real_path, object_impact(request)) {
+            return Err(self.deny(request, DenialRule::Protected { what }));
+        }
+        let denied =
+            self.denied_objects().real_patterns.iter().find(|pattern| pattern.matches(real_path));
+        denied
+            .map(ToString::to_string)
+            .map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
     }
 
     /// Fails if a parent directory is protected or denied under any path. A bind mount gives a
@@ -180,7 +186,8 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         let Some((declared, _)) = request.path() else { return Ok(()) };
         let is_linked = declared.as_bytes() != real_path;
-        if !(request.operation.changes() || is_linked)
+        if self.is_of_host
+            || !(request.operation.changes() || is_linked)
             || !paths::holds(&self.authorization(), declared.as_bytes())
         {
             return Ok(());

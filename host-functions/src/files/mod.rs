@@ -31,6 +31,7 @@ mod proc_link;
 mod remove;
 pub(crate) mod requests;
 pub(crate) mod resolved_path;
+mod restore;
 mod secret_files;
 mod stage;
 pub(crate) mod staged;
@@ -43,7 +44,6 @@ mod undo;
 mod tests;
 
 pub(crate) use denied_objects::DeniedObjects;
-pub(crate) use inspect::host_permissions;
 pub use inspect::{InspectedObject, inspect};
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;

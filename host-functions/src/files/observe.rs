@@ -84,7 +84,14 @@ impl HostContext {
         }
         let secret = self.find_secret_mark(resolved, stat);
         let is_concealed = self.permissions().conceals_content();
-        let mut file = UnconcealedFile { size: found.size, digest: None, mark: secret.clone() };
+        let has_access_list = secret.is_some()
+            && handle()?.is_some_and(|(file, _)| super::takeover::has_named_entries(file));
+        let mut file = UnconcealedFile {
+            size: found.size,
+            digest: None,
+            mark: secret.clone(),
+            has_access_list,
+        };
         if detail.digest {
             let Some(digest) = self.digest(resolved, stat)? else { return Ok(None) };
             found.digest = Some(self.content_name(digest, is_concealed || secret.is_some()));

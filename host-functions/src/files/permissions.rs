@@ -8,13 +8,12 @@ use host_access::{AccessRequest, Attributes, NodePath};
 use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, Stat};
 
-use super::attributes::{set_attributes_on_fd, with_defaults_from_stat};
+use super::attributes::{recorded_extent, set_attributes_on_fd, with_defaults_from_stat};
 use super::object::{FileKind, SET_ID_BITS};
 use super::resolved_path::ResolvedPath;
 use crate::archives::directory::OpenDirectory;
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::undo::Extent;
 
 /// Maximum number of names that a comparison returns.
 const MAX_REPORTED_NAMES: usize = 100;
@@ -108,9 +107,13 @@ impl HostContext {
                     keep_first_names(&mut differing.first);
                 }
                 if corrects {
+                    let mode = Some(change.mode(stat.st_mode, is_directory));
                     self.record_path(
                         member_path(path, &name).as_os_str().as_encoded_bytes(),
-                        Extent::Attributes,
+                        recorded_extent(
+                            &stat,
+                            Attributes { owner: change.owner, group: change.group, mode },
+                        ),
                     )?;
                     self.correct(request, &directory, &name, is_directory, change)?;
                 }

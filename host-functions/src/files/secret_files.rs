@@ -15,6 +15,7 @@ use super::attributes::ownership;
 use super::labels::Label;
 use super::object::{ContentName, FileContent, FileKind, Observation};
 use super::resolved_path::ResolvedPath;
+use super::takeover::has_named_entries;
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -93,7 +94,8 @@ impl HostContext {
         {
             return Err(self.deny(request, DenialRule::SecretExposed));
         }
-        let Some(SecretFile { path, widest_mode }) = self.find_secret_mark(resolved, stat) else {
+        let Some(SecretFile { path, widest_mode, .. }) = self.find_secret_mark(resolved, stat)
+        else {
             return Ok(());
         };
         let permissions = self.permissions();
@@ -197,7 +199,8 @@ impl HostContext {
         request: &AccessRequest,
         attributes: Attributes,
     ) -> Result<(), HostCallError> {
-        self.broken_secret_rule(attributes)?.map_or(Ok(()), |rule| Err(self.deny(request, rule)))
+        self.broken_secret_rule(attributes, false)?
+            .map_or(Ok(()), |rule| Err(self.deny(request, rule)))
     }
 
     /// Notes a file that has the resource's secret already, and more readers than policy allows.
@@ -226,9 +229,11 @@ impl HostContext {
             group: Some(found.group),
             mode: Some(found.mode),
         };
+        let names_accounts =
+            || resolved.handle().ok().flatten().is_some_and(|(file, _)| has_named_entries(file));
         if is_written
             && (has_limit || has_secret)
-            && let Some(rule) = self.broken_secret_rule(attributes)?
+            && let Some(rule) = self.broken_secret_rule(attributes, names_accounts())?
         {
             self.spoil_trace();
             self.exposed_secret =
@@ -237,9 +242,11 @@ impl HostContext {
         Ok(())
     }
 
-    fn broken_secret_rule(
+    /// `names_accounts` is true if the access list of the file names a user or a group.
+    pub(super) fn broken_secret_rule(
         &self,
         attributes: Attributes,
+        names_accounts: bool,
     ) -> Result<Option<DenialRule>, HostCallError> {
         let Some(SecretLimit { mode: widest, accounts, .. }) =
             self.permissions().secret_limit.clone()
@@ -252,6 +259,10 @@ impl HostContext {
         let (Some(accounts), (own_user, own_group)) = (accounts, self.node().run_as()) else {
             return Ok(None);
         };
+        // The bits of the group are the most that such an account gets.
+        if names_accounts && attributes.mode.is_some_and(|mode| mode & 0o070 != 0) {
+            return Ok(Some(DenialRule::SecretAccessList));
+        }
         let owner = attributes.owner.filter(|owner| *owner != own_user);
         let group = attributes.group.filter(|group| *group != own_group && widest & 0o070 != 0);
         for (kind, id) in owner
@@ -295,6 +306,7 @@ impl HostContext {
     /// written.
     pub(super) fn mark_if_secret(
         &mut self,
+        request: &AccessRequest,
         path: &NodePath,
         resolved: &ResolvedPath,
         file: BorrowedFd<'_>,
@@ -303,25 +315,30 @@ impl HostContext {
         if !self.is_secret(content) {
             return Ok(());
         }
+        // Admission has compared the path as it is written. A module may have put a link on it.
+        if let Some(limit) = &self.permissions().secret_limit
+            && let Some(real) = self.real_path_of(path.as_bytes(), resolved)?
+            && real != path.as_bytes()
+            && !limit.allows_path(&real)
+        {
+            return Err(self.deny(request, DenialRule::SecretPath { path: real }));
+        }
         let (root, marks) = (self.node().root(), self.node().secret_files());
         let old = || {
             marks.at(root, resolved).or_else(|| marks.find(root, resolved, &resolved.stat().ok()??))
         };
         // An edit keeps the limit.
-        let widest_mode = self
-            .permissions()
-            .secret_limit
-            .as_ref()
-            .map(|limit| limit.mode)
-            .or_else(|| old()?.widest_mode);
-        let mark = SecretFile { path: path.as_bytes().to_vec(), widest_mode };
+        let mut mark =
+            SecretFile::limited(path.as_bytes().to_vec(), self.permissions().secret_limit.as_ref());
+        mark.widest_mode = mark.widest_mode.or_else(|| old()?.widest_mode);
         // An edit of a moved secret leaves it one.
         let moved = marks
             .moved_secret_mode(root, resolved)
-            .filter(|_| matches!(content, FileContent::Inline(_)) && self.has_read_secret);
+            .filter(|_| matches!(content, FileContent::Inline(_)) && self.has_read_secret)
+            .or(self.restored_moved_secret);
         let label = moved.map_or_else(
             || mark.label(),
-            |widest| SecretFile { path: Vec::new(), widest_mode: Some(widest) }.label(),
+            |widest| SecretFile { widest_mode: Some(widest), ..SecretFile::at(Vec::new()) }.label(),
         );
         Label::Secret.set(file, label.as_bytes());
         let marked = marks.add([mark]);

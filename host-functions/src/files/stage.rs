@@ -164,7 +164,7 @@ impl HostContext {
         };
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (file, staging) = self.create_staged(resolved)?;
-        self.mark_if_secret(&object.path, &staging.resolved, file.as_fd(), content)?;
+        self.mark_if_secret(request, &object.path, &staging.resolved, file.as_fd(), content)?;
         copy_content(
             &staging.resolved,
             file.as_fd(),

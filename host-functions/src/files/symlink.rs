@@ -3,11 +3,11 @@
 
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, Attributes, MAX_PATH_BYTES};
-use rustix::fs::{AtFlags, OFlags, Stat};
+use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::atomic_replace::{StagedObject, staging_name_taken_error};
-use super::attributes::{ownership, with_defaults_from_stat};
+use super::attributes::{chown_handle, with_defaults_from_stat};
 use super::object::{FileHandle, FileKind, MatchLevel};
 use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
@@ -100,21 +100,19 @@ fn stage_link(
         Errno::EXIST => staging_name_taken_error(&resolved),
         _ => resolved.failed("creating a staged symbolic link next to", errno),
     })?;
-    let stat: Stat = match resolved.stat_name(name.as_bytes())? {
-        Some(stat) => stat,
-        None => {
-            return Err(HostCallError::Changed(format!(
-                "the staged link next to `{}` was removed",
-                resolved.display_path
-            )));
-        }
+    // In a directory of another user, that user can put any object under the name.
+    let is_new_link = |stat: &Stat| {
+        FileType::from_raw_mode(stat.st_mode).is_symlink()
+            && stat.st_uid == rustix::process::geteuid().as_raw()
     };
+    let stat = resolved.stat_name(name.as_bytes())?.filter(is_new_link).ok_or_else(|| {
+        HostCallError::Changed(format!(
+            "another process replaced the staged link next to `{}`",
+            resolved.display_path
+        ))
+    })?;
     let staging = StagedObject::new(resolved, name, &stat)?;
-    let resolved = &staging.resolved;
-    if let Some((owner, group)) = ownership(&stat, attributes) {
-        rustix::fs::chownat(&resolved.parent, name, owner, group, AtFlags::SYMLINK_NOFOLLOW)
-            .map_err(|errno| resolved.failed("changing the owner of", errno))?;
-    }
+    chown_handle(&staging.resolved, staging.handle(), &stat, attributes)?;
     Ok(staging)
 }
 

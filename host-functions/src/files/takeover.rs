@@ -1,6 +1,7 @@
 //! Objects that pass from other users to a new owner. What those users have prepared must not
 //! outlast that.
 
+use runtime_machine::mounts::path_of;
 use rustix::fd::{AsFd, BorrowedFd};
 use rustix::fs::{FileType, Stat, XattrFlags};
 use rustix::io::Errno;
@@ -56,6 +57,23 @@ pub(crate) fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> 
             XattrFlags::empty(),
         )
     }))
+}
+
+/// Returns the access list of an object, in the form of the kernel. A handle of the object is enough.
+pub(super) fn access_list(object: impl AsFd) -> Option<Vec<u8>> {
+    let mut list = vec![0; MAX_BYTES];
+    let length = rustix::fs::getxattr(path_of(&object), ACCESS_LIST, &mut list[..]).ok()?;
+    Some(list[..length].to_vec())
+}
+
+/// Returns true if the access list of an object names a user or a group.
+pub(crate) fn has_named_entries(object: impl AsFd) -> bool {
+    access_list(&object).is_some_and(|list| names_accounts(&list))
+}
+
+/// Returns true if an access list, in the form of the kernel, names a user or a group.
+pub(super) fn names_accounts(list: &[u8]) -> bool {
+    list.iter().skip(4).step_by(8).any(|tag| NAMED_TAGS.contains(tag))
 }
 
 /// Labels a directory that others could write before a change, and cannot write after it. Their

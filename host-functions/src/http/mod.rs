@@ -165,12 +165,8 @@ impl HostContext {
         let mut headers: Vec<(String, String)> = headers.collect();
         let values = headers.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
         let answer = values.chain([&body[..]]).collect::<Vec<_>>().join(&b'\n');
-        // Many servers repeat the object that they get. Any other echo would confirm a guess.
-        let mut sent_slots = request.body.iter().flat_map(GuestText::slots);
-        let may_echo = sent_slots.any(|slot| !self.permissions().is_derived(slot));
-        let repeats = self.repeats_sent_secret(request, &answer)?;
         let withheld =
-            if repeats && may_echo { true } else { self.has_known_secret(&answer)? || repeats };
+            self.repeats_sent_secret(request, &answer)? || self.has_known_secret(&answer);
         if withheld {
             (headers, body) = Default::default();
         }

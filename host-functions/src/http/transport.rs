@@ -2,9 +2,11 @@
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
+use runtime_machine::mounts::path_of;
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use ureq::Error;
 use ureq::config::Config;
 use ureq::http::Uri;
@@ -44,7 +46,14 @@ impl Connector for UnixConnector {
         details: &ConnectionDetails<'_>,
         _: Option<()>,
     ) -> Result<Option<UnixTransport>, Error> {
-        let stream = UnixStream::connect(format!("/proc/self/fd/{}", self.0.as_raw_fd()))?;
+        let socket =
+            socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None);
+        let stream = UnixStream::from(socket.map_err(io::Error::from)?);
+        // This also limits the wait for a server whose queue is full.
+        stream.set_write_timeout(details.timeout.not_zero().map(|left| *left))?;
+        SocketAddrUnix::new(path_of(&self.0))
+            .and_then(|address| connect(&stream, &address))
+            .map_err(|errno| transport_error(errno.into(), details.timeout))?;
         let config = details.config;
         let buffers = LazyBuffers::new(config.input_buffer_size(), config.output_buffer_size());
         Ok(Some(UnixTransport { stream, buffers }))
@@ -86,5 +95,25 @@ fn transport_error(error: io::Error, timeout: NextTimeout) -> Error {
     match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => Error::Timeout(timeout.reason),
         _ => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn connect_to_full_queue_times_out() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("s");
+        let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+        rustix::net::listen(&listener, 0).unwrap();
+        let _queued = UnixStream::connect(&path).unwrap();
+        let connector = UnixConnector(runtime_machine::mounts::open_path(&path).unwrap());
+        let config = Config::builder().timeout_global(Some(Duration::from_millis(100))).build();
+        let agent = ureq::Agent::with_parts(config, connector, FixedAddresses::unused());
+        assert!(matches!(agent.get("http://localhost/").call(), Err(Error::Timeout(_))));
     }
 }

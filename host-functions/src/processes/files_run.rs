@@ -4,7 +4,7 @@
 use host_access::objects::pattern::words;
 use host_access::text::escape_bytes;
 use host_access::{
-    AccessRequest, DenialRule, Domain, MAX_NAME, MAX_PATH_BYTES, NamePattern, NodePath,
+    AccessRequest, DenialRule, Domain, Grant, MAX_NAME, MAX_PATH_BYTES, NamePattern, NodePath,
     ProgramInputs,
 };
 use rustix::fs::{FileType, OFlags};
@@ -62,6 +62,12 @@ impl HostContext {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if `grant` denies the program at `path`, under this name or another.
+    pub(crate) fn is_denied_program(&self, grant: &Grant, path: &[u8]) -> bool {
+        let found = grant.objects.deny.get(&Domain::Process).zip(self.find(path).ok().flatten());
+        found.is_some_and(|(denied, found)| self.find_deny_pattern(denied, path, &found).is_some())
     }
 
     /// Returns the pattern of `denied` that covers the program `found` at `path`: by its path after

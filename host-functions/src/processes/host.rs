@@ -13,14 +13,10 @@ use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
 use crate::contract::supported;
 use crate::error::HostCallError;
-use crate::log::Level;
 use crate::network::TcpServer;
 use crate::secrets::text::GuestText;
 use crate::trace::Call;
 use crate::undo::UndoAction;
-
-/// Number of bytes of a withheld error output that the operator sees.
-const SHOWN_ERROR_BYTES: usize = 1_000;
 
 impl wit::Host for HostContext {
     fn query(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -42,9 +38,7 @@ impl wit::Host for HostContext {
         let report = self.run_program(&command);
         // The program may have changed any package.
         self.node().packages().invalidate();
-        let report = report?;
-        self.refuse_moved_secret(&report, &command)?;
-        self.guest_result(report, &command)
+        self.guest_result(&report?, &command, true)
     }
 
     fn on_undo(&mut self, command: wit::Command) -> Result<(), HostCallError> {
@@ -126,29 +120,9 @@ impl HostContext {
         })
     }
 
-    fn inputs_of_run(&self, command: &Command) -> Result<ProgramInputs, HostCallError> {
+    pub(super) fn inputs_of_run(&self, command: &Command) -> Result<ProgramInputs, HostCallError> {
         let unconfined = command.writes.is_none() && !self.permissions().grant.builtin;
         Ok(ProgramInputs { unconfined, ..self.inputs(command)? })
-    }
-
-    /// Returns a private copy of the node in which a program cannot pass a secret file to the guest.
-    pub(super) fn view_without_secrets(&self) -> PrivateCopy {
-        let secret_files = self.secret_files_not_granted();
-        let known_secret_files =
-            self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
-        // A module that is not built in could learn the content from exit codes.
-        match self.permissions().grant.builtin {
-            true => {
-                PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() }
-            }
-            false => PrivateCopy {
-                hidden: secret_files,
-                requires_open_watch: known_secret_files.is_some() && self.has_movable_secret(),
-                known_secret_files,
-                denies_moved_secrets: true,
-                ..PrivateCopy::default()
-            },
-        }
     }
 
     /// Implements `query`. A [trace](crate::trace) can repeat this call.
@@ -160,9 +134,12 @@ impl HostContext {
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
         let is_builtin = self.permissions().grant.builtin;
-        let report = self.query_program(command, self.view_without_secrets())?;
-        self.refuse_moved_secret(&report, command)?;
-        let finished = self.guest_result(report, command)?;
+        // The exit code of a query is an answer, so a connection that it misses must not go unnoticed.
+        let view = PrivateCopy { needs_listener: true, ..self.private_copy(command)? };
+        let report = self.query_program(command, view)?;
+        // The output of a query that succeeds is data, and no message for the operator.
+        let finished =
+            self.guest_result(&report, command, report.ended != ProcessStatus::Exited(0))?;
         // A guest that has read a secret may have put it into the command. An unconfined program
         // may change the node. Each plan says that another module reaches a server.
         if self.has_read_secret
@@ -193,54 +170,37 @@ impl HostContext {
         )))
     }
 
-    /// Converts a report for the guest. Withholds the output if the program may have read a secret.
+    /// Converts a report for the guest. Withholds the output if the program may have read a secret. With `reveals`,
+    /// the operator can ask for such output.
     fn guest_result(
         &mut self,
-        mut report: ProcessReport,
+        report: &ProcessReport,
         command: &Command,
+        reveals: bool,
     ) -> Result<wit::Finished, HostCallError> {
-        let has_read_secret = report.touched_watched || report.opened_moved_secret == Some(true);
-        if report.ended != ProcessStatus::Exited(0) && !has_read_secret {
-            self.log_withheld_error(&report.stderr, command);
-        }
+        self.refuse_moved_secret(report, command)?;
         let withheld = command.withholds_output()
-            || has_read_secret
-            || self.has_known_secret(&report.stdout)?
-            || self.has_known_secret(&report.stderr)?;
-        let take_output =
-            |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
+            || report.touched_watched
+            || report.opened_moved_secret == Some(true)
+            || self.has_known_secret(&report.stdout)
+            || self.has_known_secret(&report.stderr);
+        if withheld && reveals {
+            self.reveal(command, report);
+        }
+        let output = |bytes: &[u8]| if withheld { Vec::new() } else { bytes.to_vec() };
         Ok(wit::Finished {
             status: match report.ended {
                 ProcessStatus::Exited(code) => wit::Status::Exited(code),
                 ProcessStatus::Killed(signal) => wit::Status::Killed(signal),
                 ProcessStatus::TimedOut => wit::Status::TimedOut,
             },
-            stdout: take_output(&mut report.stdout),
-            stderr: take_output(&mut report.stderr),
+            stdout: output(&report.stdout),
+            stderr: output(&report.stderr),
             cut: report.cut && !withheld,
             withheld,
             left_processes: report.left_processes,
-            blocked: std::mem::take(&mut report.blocked),
+            blocked: report.blocked.clone(),
             more: Vec::new(),
         })
-    }
-
-    /// Shows the operator why a program has failed whose only sensitive inputs are hashes. With
-    /// other secrets the output stays withheld: no mask finds a part of one, or another notation.
-    fn log_withheld_error(&mut self, stderr: &[u8], command: &Command) {
-        let has_only_hashes = command.slots().all(|slot| self.secret_usage.is_hash(slot));
-        if command.withhold || command.slots().next().is_none() || !has_only_hashes {
-            return;
-        }
-        let mut text = String::from_utf8_lossy(stderr).into_owned();
-        for hash in command.slots().filter_map(|slot| self.assets().secret(slot)) {
-            text = text.replace(&*String::from_utf8_lossy(&hash), "(hash)");
-        }
-        self.node().known_secrets().mask(&mut text);
-        for line in
-            text[text.ceil_char_boundary(text.len().saturating_sub(SHOWN_ERROR_BYTES))..].lines()
-        {
-            self.log.add(Level::Warning, line);
-        }
     }
 }

@@ -7,16 +7,18 @@
 
 mod command;
 mod files_run;
-mod hidden;
 mod host;
 pub mod native;
 pub(crate) mod own;
 pub(crate) mod requests;
+mod reveal;
+mod sandbox;
 mod start;
 mod validate;
 mod writable_tree;
 
 pub use command::{Command, MAX_OUTPUT_BYTES, MAX_SOCKETS, MAX_TEXT_BYTES, MAX_VARIABLES};
+pub use reveal::RevealedOutput;
 pub use start::check_health;
 pub use validate::ValidatorResult;
 

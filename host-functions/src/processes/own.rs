@@ -1,10 +1,7 @@
 //! Programs that the host runs for itself, with the rights of the run: tools of the node, and the
 //! programs of custom facts.
 
-use std::path::PathBuf;
 use std::time::Duration;
-
-use zeroize::Zeroizing;
 
 use super::command::{DEFAULT_UMASK, MAX_OUTPUT_BYTES};
 use super::native::{
@@ -37,7 +34,7 @@ pub(crate) fn run_query(
     timeout: Duration,
 ) -> Result<ProcessReport, RunError> {
     let view = PrivateCopy {
-        hidden: PRIVATE_DIRECTORIES.map(PathBuf::from).into(),
+        hidden: PRIVATE_DIRECTORIES.map(Into::into).into(),
         ..PrivateCopy::default()
     };
     runner.run(&own_spec(root, &[program], timeout, ProcessIsolation::Confined(view))?)
@@ -50,20 +47,19 @@ pub(crate) fn own_spec(
     timeout: Duration,
     isolation: ProcessIsolation,
 ) -> Result<ProcessSpec, RunError> {
-    let bytes = |text: &String| Zeroizing::new(text.clone().into_bytes());
     let root_error = |error: HostCallError| RunError::Helper {
         doing: "finding the root of the node".to_owned(),
         why: error.to_string(),
     };
     Ok(ProcessSpec {
         program: command.first().cloned().unwrap_or_default(),
-        arguments: command.iter().skip(1).map(bytes).collect(),
-        environment: vec![("PATH".to_owned(), bytes(&TOOL_SEARCH_PATH.to_owned()))],
+        arguments: command.iter().skip(1).map(|word| word.as_str().into()).collect(),
+        environment: vec![("PATH".to_owned(), TOOL_SEARCH_PATH.into())],
         directory: "/".to_owned(),
         root: if root.is_system() { None } else { Some(root.real_path().map_err(root_error)?) },
         identity: None,
         umask: DEFAULT_UMASK,
-        stdin: Zeroizing::default(),
+        stdin: Default::default(),
         output_limit: MAX_OUTPUT_BYTES,
         timeout,
         isolation,

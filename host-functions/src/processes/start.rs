@@ -1,54 +1,37 @@
 //! Converts an authorized command to a spec for the helper: resolves sensitive values, ids and
 //! the time limit.
 
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use host_access::text::{error_chain, escape, truncate};
-use host_access::{CONNECT, DenialRule, ProgramInputs};
-use rustix::fs::OFlags;
+use host_access::{Permissions, ProgramInputs};
 use rustix::io::Errno;
 
 use super::command::{Command, DEFAULT_UMASK};
 use super::native::{
-    Leftovers, Network, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport,
-    ProcessSpec, RelayedServer, RunError, starting,
+    Leftovers, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec,
+    RunError, SensitiveBytes, starting,
 };
 use super::own::run_tool;
-use super::requests;
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::node::Node;
 use crate::secrets::text::GuestText;
-use crate::tree::resolve;
-use crate::tree::resolve::PathTarget;
 use crate::tree::secret_files::is_password_file;
-use crate::undo::{self, Extent, ObjectName, RecordedCommand, UndoAction};
+use crate::undo::{self, Extent, ObjectName, RecordedCommand, RecordedModule, UndoAction};
 
 impl HostContext {
-    /// Implements `query`. The caller has authorized the request. `view` has the planned objects,
-    /// and what the caller hides or watches.
+    /// Runs a query or a validator in this sandbox. The caller has authorized the request.
     pub(super) fn query_program(
         &mut self,
         command: &Command,
-        mut view: PrivateCopy,
+        view: PrivateCopy,
     ) -> Result<ProcessReport, HostCallError> {
-        view.sockets = self.resolved_sockets(command)?;
-        view.servers = self.resolved_servers(command)?;
         // Every node has password files. A policy that allows unconfined queries accepts that they
         // can be read.
-        let has_secrets =
-            view.hidden.iter().chain(&view.watched).any(|path| !is_password_file(path));
+        let has_secrets = view.watched.iter().any(|path| !is_password_file(path));
         let has_planned = !view.objects.is_empty();
-        view.network = if view.sockets.is_empty() && view.servers.is_empty() && !has_planned {
-            Network::Node
-        } else {
-            Network::Own
-        };
-        view.hidden.extend(self.hidden_from_queries()?);
         let confined = self.spec(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
             Ok(report) => return Ok(report),
@@ -79,83 +62,6 @@ impl HostContext {
         let free = ProcessSpec { isolation: ProcessIsolation::NoNewRights, ..confined };
         let report = self.node().runner().run(&free).map_err(|error| call_error(error, command))?;
         Ok(ProcessReport { touched_watched: has_secrets, ..report })
-    }
-
-    /// Resolves the paths of the sockets that `command` names, and checks them against policy
-    /// again. Missing sockets are left out.
-    fn resolved_sockets(&mut self, command: &Command) -> Result<Vec<PathBuf>, HostCallError> {
-        let mut sockets = Vec::new();
-        for declared in &command.sockets {
-            let PathTarget::Opened { path, .. } =
-                resolve::open(self.node().root(), declared.as_bytes(), OFlags::PATH)?
-            else {
-                continue;
-            };
-            let path = String::from_utf8(path)
-                .map_err(|_| HostCallError::invalid("the path of a socket is not UTF-8"))?;
-            if std::path::Path::new(&path).starts_with("/proc") {
-                return Err(HostCallError::invalid("`/proc` has no sockets"));
-            }
-            if !self.permissions().grant.objects.grants_command(CONNECT, &[Some(&path)]) {
-                let (arguments, inputs) = (vec![Some(path)], ProgramInputs::default());
-                let rule = DenialRule::CommandNotGranted {
-                    verb: CONNECT,
-                    arguments,
-                    inputs,
-                    missing: None,
-                };
-                let request = requests::query(command, self.inputs(command)?);
-                return Err(self.deny(&request, rule));
-            }
-            sockets.push(path.into());
-        }
-        Ok(sockets)
-    }
-
-    /// Finds the addresses of the TCP servers that `command` names.
-    fn resolved_servers(&mut self, command: &Command) -> Result<Vec<RelayedServer>, HostCallError> {
-        let mut servers = Vec::new();
-        for server in &command.servers {
-            let request = requests::query(command, self.inputs(command)?);
-            let may_be_local =
-                self.permissions().grant.objects.grants_local_server(&server.to_string());
-            let addresses = self.resolve_server(&request, server, may_be_local)?;
-            servers.push(RelayedServer { server: server.clone(), addresses });
-        }
-        Ok(servers)
-    }
-
-    /// Returns the confinement of a program that may write these directories.
-    fn writable_view(
-        &mut self,
-        command: &Command,
-        writes: &[host_access::NodePath],
-    ) -> Result<PrivateCopy, HostCallError> {
-        let mut writable = Vec::new();
-        for directory in writes {
-            let request = requests::write_directory(directory);
-            self.authorize(&request)?;
-            let is_directory = self.open_archive_directory(&request, directory)?.1.is_some();
-            let found = resolve::open_directory(self.node().root(), directory.as_bytes())?;
-            let (true, PathTarget::Opened { path, fd }) = (is_directory, found) else {
-                return Err(HostCallError::WrongKind(format!("`{directory}` is not a directory")));
-            };
-            self.authorize_resolved(&request, &path)?;
-            self.require_control(command, directory)?;
-            if !self.permissions().grant.builtin {
-                self.check_writable_tree(&request, command, fd, &path)?;
-            }
-            writable.push(PathBuf::from(OsString::from_vec(path)));
-        }
-        let mut view = self.view_without_secrets();
-        view.hidden.extend(self.hidden_from_queries()?);
-        Ok(PrivateCopy {
-            network: Network::Own,
-            sockets: self.resolved_sockets(command)?,
-            servers: self.resolved_servers(command)?,
-            writable: Some(writable),
-            ..view
-        })
     }
 
     /// Returns the inputs of a command that need a grant.
@@ -192,8 +98,8 @@ impl HostContext {
         &mut self,
         command: &Command,
     ) -> Result<ProcessReport, HostCallError> {
-        let isolation = match &command.writes {
-            Some(writes) => ProcessIsolation::Confined(self.writable_view(command, writes)?),
+        let isolation = match command.writes {
+            Some(_) => ProcessIsolation::Confined(self.private_copy(command)?),
             None => ProcessIsolation::Free,
         };
         let mut spec = self.spec(command, isolation)?;
@@ -206,7 +112,11 @@ impl HostContext {
         self.record_program(command)?;
         let before = self.may_have_changed();
         self.mark_change();
-        let result = self.node().runner().run(&spec);
+        let run = || self.node().runner().run(&spec);
+        let result = match command.withholds_output() {
+            true => crate::rehearsal::between_surveys(self.deadline(), run),
+            false => run(),
+        };
         if let Err(RunError::Start { .. } | RunError::Confine { .. }) = &result {
             self.clear_change_mark(before);
         }
@@ -258,11 +168,22 @@ impl HostContext {
         &self,
         command: &Command,
     ) -> Result<RecordedCommand, HostCallError> {
-        Ok(RecordedCommand::new(
-            &self.spec(command, ProcessIsolation::Free)?,
-            command.display_line().to_string(),
-            command.withholds_output(),
-        ))
+        let Permissions { module, grant, secret_limit, .. } = self.permissions();
+        let limits = secret_limit.iter().filter(|_| command.slots().next().is_some());
+        Ok(RecordedCommand {
+            shown: command.display_line(),
+            has_secret: command.withholds_output(),
+            spec: self.spec(command, ProcessIsolation::Free)?.into(),
+            module: RecordedModule {
+                name: module.name.clone(),
+                digest: module.digest.clone(),
+                is_builtin: grant.builtin,
+                signer: grant.signer.clone(),
+            },
+            line: command.line(),
+            inputs: self.inputs_of_run(command)?.into(),
+            secrets: limits.flat_map(|limit| limit.paths.keys().cloned()).collect(),
+        })
     }
 
     fn spec(
@@ -275,7 +196,7 @@ impl HostContext {
                 .map_err(|_| HostCallError::invalid("a path is not UTF-8"))
         };
         let root = self.node().root();
-        let resolved = |text: &GuestText| self.resolve_text(text);
+        let resolved = |text: &GuestText| self.resolve_text(text).map(SensitiveBytes::new);
         // The host has checked plain texts already.
         let without_nul = |text: &GuestText| match resolved(text)? {
             bytes if bytes.contains(&0) => {
@@ -286,8 +207,7 @@ impl HostContext {
         let environment =
             command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
         let proxy = crate::rehearsal::proxy_variables(false).into_iter();
-        let proxy =
-            proxy.map(|(name, value)| Ok((name.to_owned(), value.as_bytes().to_vec().into())));
+        let proxy = proxy.map(|(name, value)| Ok((name.to_owned(), value.into())));
         Ok(ProcessSpec {
             program: utf8(command.program.as_bytes())?,
             arguments: command

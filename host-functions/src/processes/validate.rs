@@ -1,17 +1,17 @@
 //! Validations: a program checks the planned state of the node before anything is written.
 
 use std::io::Read as _;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::os::unix::ffi::OsStringExt as _;
 
-use host_access::{Access, AssetName, PermittedEffect, SecretForm, Sensitivity};
+use host_access::{AssetName, Attributes, NodePath, SecretForm, Sensitivity, join};
 use zeroize::Zeroizing;
 
-use super::native::{PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessStatus};
+use super::native::{PlannedContent, PlannedKind, PlannedObject, ProcessStatus, SensitiveBytes};
 use super::{Command, requests};
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::files::FileContent;
+use crate::files::{self, FileContent};
+use crate::tree::resolve::open_directory;
 
 /// Result of a validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,38 +25,55 @@ pub struct ValidatorResult {
 }
 
 impl HostContext {
-    /// Loads the content of an object that this resource plans. Returns `None` if it has more than
-    /// `room` bytes, cannot be read, or is not covered by the resource's effects.
+    /// Returns an object that this resource plans, with its content and its path without links. `None` if the content
+    /// has more than `room` bytes, or cannot be read.
+    ///
+    /// # Errors
+    /// If the resource could not write the object.
     pub fn load_planned(
-        &self,
+        &mut self,
         object: PlannedObject<FileContent>,
         room: usize,
-    ) -> Option<PlannedObject> {
+    ) -> Result<Option<PlannedObject>, HostCallError> {
         let PlannedObject { path, kind, owner, group, mode } = object;
-        let key = path.as_os_str().as_encoded_bytes();
-        let is_own = |effect: &PermittedEffect| {
-            effect.permits(Access::Write, key) || effect.permits_make_directory(key)
+        let (path, plain) =
+            (NodePath::parse(path.into_os_string().into_vec())?, Attributes::default());
+        let request = match &kind {
+            PlannedKind::Directory => files::requests::make_directory(&path, plain),
+            PlannedKind::Symlink(target) => {
+                files::requests::make_symlink(&path, target.as_os_str().as_encoded_bytes(), plain)
+            }
+            PlannedKind::Absent | PlannedKind::File(_) => files::requests::commit(&path),
         };
-        if !self.permissions().effects.iter().any(is_own) {
-            return None;
-        }
+        let real = match path.split() {
+            Some((parent, name)) => join(open_directory(self.node().root(), parent)?.path(), name),
+            None => b"/".to_vec(),
+        };
+        self.authorize_planned(&request, &real)?;
         let kind = match kind {
             PlannedKind::Absent => PlannedKind::Absent,
             PlannedKind::Directory => PlannedKind::Directory,
             PlannedKind::Symlink(target) => PlannedKind::Symlink(target),
             PlannedKind::File(None) => PlannedKind::File(None),
-            PlannedKind::File(Some(content)) => {
-                PlannedKind::File(Some(self.load_content(&content, room)?))
-            }
+            PlannedKind::File(Some(content)) => match self.load_content(&content, room) {
+                None => return Ok(None),
+                content => PlannedKind::File(content),
+            },
         };
-        Some(PlannedObject { path, kind, owner, group, mode })
+        Ok(Some(PlannedObject {
+            path: std::ffi::OsString::from_vec(real).into(),
+            kind,
+            owner,
+            group,
+            mode,
+        }))
     }
 
     fn load_content(&self, content: &FileContent, room: usize) -> Option<PlannedContent> {
         let asset = match content {
             FileContent::Asset(asset) => asset,
             FileContent::Inline(bytes) => {
-                let bytes = Arc::new(Zeroizing::new(bytes.to_vec()));
+                let bytes = SensitiveBytes::new(bytes.to_vec());
                 return (bytes.len() <= room)
                     .then_some(PlannedContent { bytes, is_secret: self.has_read_secret });
             }
@@ -73,7 +90,8 @@ impl HostContext {
                 bytes
             }
         };
-        (bytes.len() <= room).then(|| PlannedContent { bytes: Arc::new(bytes), is_secret })
+        (bytes.len() <= room)
+            .then(|| PlannedContent { bytes: SensitiveBytes::new(bytes), is_secret })
     }
 
     /// Returns the value in `slot`, if policy lets the module pass it on as it is.
@@ -83,10 +101,9 @@ impl HostContext {
             .filter(|_| self.permissions().allows_form(slot, &SecretForm::Plain))
     }
 
-    /// Empties the planned secrets of other resources, and returns the secret files to hide. A
-    /// module could learn their content from the exit code of its validator.
-    fn hide_foreign_secrets(&self, planned: &mut [PlannedObject]) -> Vec<PathBuf> {
-        let mut hidden = self.secret_files_not_granted();
+    /// Empties the planned secrets of other resources. A module could learn their content from the exit code of its
+    /// validator.
+    fn empty_foreign_secrets(&self, planned: &mut [PlannedObject]) {
         for object in planned {
             let key = object.path.as_os_str().as_encoded_bytes();
             let PlannedKind::File(Some(content)) = &mut object.kind else { continue };
@@ -98,9 +115,7 @@ impl HostContext {
             if content.is_secret && !is_own(&content.bytes) && !self.may_read_secret(key) {
                 *content = PlannedContent::default();
             }
-            hidden.retain(|path| *path != object.path);
         }
-        hidden
     }
 
     /// Runs `command` on a private copy of the node where the `planned` objects already exist.
@@ -114,27 +129,25 @@ impl HostContext {
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
-        let is_builtin = self.permissions().grant.builtin;
-        let hidden = if is_builtin { Vec::new() } else { self.hide_foreign_secrets(&mut planned) };
+        let denied = &self.permissions().grant.files.deny;
+        planned.retain(|object| {
+            let path = object.path.as_os_str().as_encoded_bytes();
+            !denied.iter().any(|pattern| pattern.matches(path))
+        });
+        if !self.permissions().grant.builtin {
+            self.empty_foreign_secrets(&mut planned);
+        }
         let is_secret =
             |object: &&PlannedObject| object.content().is_some_and(|content| content.is_secret);
-        let mut watched = self.node().secret_files().existing(self.node().root());
-        watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
-        let known_secret_files = self.known_secret_files();
-        let report = self.query_program(
-            command,
-            PrivateCopy {
-                objects: planned,
-                hidden,
-                watched,
-                known_secret_files,
-                denies_moved_secrets: !is_builtin,
-                requires_open_watch: !is_builtin && self.has_movable_secret(),
-                ..PrivateCopy::default()
-            },
-        )?;
+        let mut view = self.private_copy(command)?;
+        // The output goes into the report, so even a secret that the module may read counts.
+        view.known_secret_files = self.known_secret_files();
+        view.watched = self.node().secret_files().existing(self.node().root());
+        view.watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
+        view.objects = planned;
+        let report = self.query_program(command, view)?;
         self.refuse_moved_secret(&report, command)?;
-        let output = Zeroizing::new([report.stdout.as_slice(), report.stderr.as_slice()].concat());
+        let output = Zeroizing::new([&*report.stdout, &*report.stderr].concat());
         let has_read_secret = report.touched_watched
             || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());
         // Validators open private keys that no run wrote, and their messages are needed. So only a
@@ -146,6 +159,9 @@ impl HostContext {
             || self.permissions().conceals_content()
             || has_read_secret
             || has_key;
+        if is_withheld && report.ended != ProcessStatus::Exited(0) {
+            self.reveal(command, &report);
+        }
         let output = (!is_withheld).then(|| String::from_utf8_lossy(&output).into_owned());
         Ok(ValidatorResult { ended: report.ended, output, blocked: report.blocked })
     }

@@ -3,7 +3,7 @@
 //! further.
 
 use std::collections::BTreeMap;
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
 use std::sync::Arc;
 
 use host_access::text::escape_bytes;
@@ -14,6 +14,8 @@ use super::Command;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::files::resolved_path::ResolvedPath;
+use crate::files::takeover::has_named_entries;
+use crate::tree::protected::is_on_kernel_file_system;
 use crate::tree::resolve::{PathTarget, is_trusted_owner, open_directory};
 
 /// Maximum depth of the tree. Each level holds a descriptor.
@@ -38,11 +40,13 @@ impl HostContext {
         let upwards = std::iter::successors(Some(&path[..]), |path| Some(split(path)?.0));
         for (height, path) in upwards.enumerate() {
             let stat = match open_directory(root, path)? {
-                PathTarget::Opened { fd, .. } => rustix::fs::fstat(fd).ok(),
+                PathTarget::Opened { fd, .. } => rustix::fs::fstat(&fd).ok().map(|stat| (fd, stat)),
                 _ => None,
             };
-            let is_controlled = |stat: Stat| {
-                let others = if [0, group].contains(&stat.st_gid) { 0o002 } else { 0o022 };
+            let is_controlled = |(fd, stat): (OwnedFd, Stat)| {
+                // The bits of the group also apply to everybody in an access list.
+                let is_own_group = [0, group].contains(&stat.st_gid) && !has_named_entries(&fd);
+                let others = if is_own_group { 0o002 } else { 0o022 };
                 let is_sticky =
                     height > 0 && Mode::from_raw_mode(stat.st_mode).contains(Mode::SVTX);
                 (stat.st_uid == user || is_trusted_owner(root, stat.st_uid))
@@ -72,6 +76,12 @@ impl HostContext {
             let what = "a program that writes a directory";
             return Err(self.deny(request, DenialRule::PrivilegeFlag { flag, what }));
         }
+        if is_on_kernel_file_system(directory.as_fd()) != Ok(false) {
+            return Err(refusal(path, "is a file system of the kernel"));
+        }
+        if self.denied_objects().real_patterns.iter().any(|pattern| pattern.touches_beneath(path)) {
+            return Err(refusal(path, "may hold a file that the policy denies"));
+        }
         let top = ResolvedPath {
             parent: Arc::new(directory),
             name: b".".to_vec(),
@@ -93,6 +103,10 @@ impl HostContext {
         links: &mut HardLinks,
     ) -> Result<(), HostCallError> {
         self.check_deadline()?;
+        // The program finds the mounts inside its directory read-only.
+        if depth > 0 && entry.is_mount_point() {
+            return Ok(());
+        }
         let Some(stat) = entry.stat()? else { return Ok(()) };
         if self.permissions().grant.files.deny.iter().any(|pattern| pattern.matches(path)) {
             return Err(refusal(path, "is denied by the policy"));

@@ -24,10 +24,7 @@ impl secrets::Host for HostContext {
         let scheme = HashScheme::parse(&scheme)
             .ok_or_else(|| HostCallError::invalid("this program does not know the scheme"))?;
         self.authorize(&requests::hash(&slot, scheme))?;
-        let hash =
-            self.derive_slot(false, |host| hashes::hash(scheme, &host.secret_value(&slot)?))?;
-        self.secret_usage.hashes.push(hash.clone());
-        Ok(hash)
+        self.derive_slot(false, |host| hashes::hash(scheme, &host.secret_value(&slot)?))
     }
 
     fn join(&mut self, text: types::Text) -> Result<String, HostCallError> {

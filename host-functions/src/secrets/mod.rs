@@ -28,15 +28,6 @@ const MAX_DERIVED_SLOTS: usize = 16;
 pub(crate) struct SecretUsage {
     comparisons: usize,
     derived_slots: usize,
-    /// Slots that hold a hash.
-    hashes: Vec<String>,
-}
-
-impl SecretUsage {
-    /// Returns true if `slot` holds the hash of a secret.
-    pub(crate) fn is_hash(&self, slot: &str) -> bool {
-        self.hashes.iter().any(|hash| hash == slot)
-    }
 }
 
 /// Assets with one more sensitive value.
@@ -73,16 +64,10 @@ impl HostContext {
         })
     }
 
-    /// Returns true if the answer of a program or server has a secret of the run. That ends a module
-    /// that is not built in, which could otherwise have its guesses printed and see which is right.
-    pub(crate) fn has_known_secret(&self, answer: &[u8]) -> Result<bool, HostCallError> {
-        match self.node().known_secrets().occur_in(answer) {
-            true if !self.permissions().grant.builtin => {
-                let reason = "a program or server has answered with a secret of this run; ask only for what has none";
-                Err(HostCallError::Trap(wasmtime::Error::msg(reason)))
-            }
-            has_secret => Ok(has_secret),
-        }
+    /// Returns true if a built-in module must not get this answer of a program or server, because it has a secret of
+    /// the run. Another module could have its guesses printed, and see which one is withheld.
+    pub(crate) fn has_known_secret(&self, answer: &[u8]) -> bool {
+        self.permissions().grant.builtin && self.node().known_secrets().occur_in(answer)
     }
 
     /// Stores the result of `derive` in a new slot. With `is_asset`, the guest can write it to a

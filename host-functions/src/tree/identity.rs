@@ -69,12 +69,13 @@ pub(crate) struct DirectoryIdentity {
 
 impl DirectoryIdentity {
     pub(crate) fn of_fd(fd: impl AsFd) -> Result<Self, Errno> {
-        let identity = FileIdentity::of_fd(&fd)?;
-        let statx = rustix::fs::statx(&fd, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME)?;
-        let known = StatxFlags::from_bits_retain(statx.stx_mask).contains(StatxFlags::BTIME);
-        Ok(Self {
-            identity,
-            birth_time: known.then_some((statx.stx_btime.tv_sec, statx.stx_btime.tv_nsec)),
-        })
+        Ok(Self { identity: FileIdentity::of_fd(&fd)?, birth_time: birth_time(&fd)? })
     }
+}
+
+/// Returns the creation time of an object in seconds and nanoseconds, if its file system records one.
+pub(crate) fn birth_time(fd: impl AsFd) -> Result<Option<(i64, u32)>, Errno> {
+    let statx = rustix::fs::statx(&fd, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME)?;
+    let known = StatxFlags::from_bits_retain(statx.stx_mask).contains(StatxFlags::BTIME);
+    Ok(known.then_some((statx.stx_btime.tv_sec, statx.stx_btime.tv_nsec)))
 }

@@ -8,9 +8,9 @@
 //! the opened object, and checks it against policy before touching anything.
 
 use host_access::text::{escape_bytes, truncate};
-use host_access::{is_beneath, join, split};
+use host_access::{PathPattern, is_beneath, join, split};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
-use rustix::fs::{FileType, Mode, OFlags, ResolveFlags};
+use rustix::fs::{Dir, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use super::root::Root;
@@ -39,6 +39,35 @@ pub(crate) enum PathTarget {
     Missing { path: Vec<u8> },
     /// `at` is not a directory, although the path needs one there.
     NotDirectory { at: Vec<u8>, path: Vec<u8> },
+}
+
+impl PathTarget {
+    /// Returns the path without symbolic links, whether the object exists or not.
+    pub(crate) fn path(&self) -> &[u8] {
+        let (Self::Opened { path, .. } | Self::Missing { path } | Self::NotDirectory { path, .. }) =
+            self;
+        path
+    }
+}
+
+/// Returns the names in `directory` that match one part of a [`PathPattern`]. A part without a wildcard is returned
+/// even if it does not exist. `**` matches nothing, and a directory that cannot be read is empty.
+pub(crate) fn entries(directory: impl AsFd, part: &str) -> Vec<Vec<u8>> {
+    let pattern = match PathPattern::parse(&format!("/{part}")) {
+        Ok(pattern) if pattern.is_exact() => return vec![pattern.literal_directory().split_off(1)],
+        Ok(pattern) if part != "**" => pattern,
+        _ => return Vec::new(),
+    };
+    let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let list = rustix::fs::openat(directory, ".", flags, Mode::empty()).and_then(Dir::new);
+    let names = list
+        .into_iter()
+        .flatten()
+        .map_while(Result::ok)
+        .map(|entry| entry.file_name().to_bytes().to_vec());
+    names
+        .filter(|name| !matches!(&name[..], b"." | b"..") && pattern.matches(&join(b"/", name)))
+        .collect()
 }
 
 /// Opens the directory `path`, to use it as the parent in further calls.

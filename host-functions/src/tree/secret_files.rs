@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{OnceLock, PoisonError, RwLock};
 use std::{fmt, io};
 
-use host_access::{is_beneath, split};
+use host_access::{SecretLimit, is_beneath, split};
 use rustix::fs::{AtFlags, FileType, Stat};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -39,6 +39,9 @@ pub struct SecretFile {
     pub path: Vec<u8>,
     /// Widest mode that policy allowed for the secret. `None` if it is no secret of the node.
     pub widest_mode: Option<u32>,
+    /// Names of the secrets of the node that the file holds. An undo asks the policy about them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
 }
 
 /// Function that stores all marks durably.
@@ -77,12 +80,10 @@ impl SecretFiles {
                 let old = named
                     .iter()
                     .find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
-                let widest_mode = file.widest_mode.or(old.and_then(|mark| mark.file.widest_mode));
+                let file =
+                    old.filter(|_| file.widest_mode.is_none()).map_or(file, |old| old.file.clone());
                 named.retain(|mark| mark.file.path != file.path);
-                named.push(Mark {
-                    file: SecretFile { widest_mode, ..file },
-                    state: MarkState::Secret,
-                });
+                named.push(Mark { file, state: MarkState::Secret });
             }
         })
     }
@@ -137,7 +138,10 @@ impl SecretFiles {
                 let may_have_label = stat.st_mode & 0o004 == 0
                     || !self.marks.read().unwrap_or_else(PoisonError::into_inner).is_empty();
                 let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
-                Some(SecretFile { path: resolved.display_path.clone().into_bytes(), widest_mode })
+                Some(SecretFile {
+                    widest_mode,
+                    ..SecretFile::at(resolved.display_path.clone().into_bytes())
+                })
             })
     }
 
@@ -159,7 +163,7 @@ impl SecretFiles {
         }
         // Any staged file may be about to become a marked one, or may just have been one.
         if resolved.name.starts_with(STAGING_PREFIX.as_bytes()) {
-            return Some(SecretFile { path: resolved.name.clone(), widest_mode: None });
+            return Some(SecretFile::at(resolved.name.clone()));
         }
         let identity = FileIdentity::of(stat);
         let is_current = |mark: &&Mark| mark.state != MarkState::Replaced(identity);
@@ -238,6 +242,17 @@ impl fmt::Debug for SecretFiles {
 }
 
 impl SecretFile {
+    /// Returns the mark of a file that has no secret of the node.
+    pub fn at(path: Vec<u8>) -> Self {
+        Self::limited(path, None)
+    }
+
+    /// Returns the mark of a file that a resource with this limit writes.
+    pub fn limited(path: Vec<u8>, limit: Option<&SecretLimit>) -> Self {
+        let secrets = limit.iter().flat_map(|limit| limit.paths.keys().cloned()).collect();
+        Self { path, widest_mode: limit.map(|limit| limit.mode), secrets }
+    }
+
     /// Returns the value of the file's label.
     pub(crate) fn label(&self) -> String {
         format!(
@@ -287,7 +302,7 @@ fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<Se
             .and_then(|(_, stat)| stat)
             .is_some_and(|found| FileIdentity::of(&found) == FileIdentity::of(stat))
     };
-    password_paths().find(is_same).map(|path| SecretFile { path, widest_mode: None })
+    password_paths().find(is_same).map(SecretFile::at)
 }
 
 /// Returns the directory of `path`, and the object at `path` if there is one.

@@ -7,14 +7,14 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
+use host_access::ProgramInputs;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::state::{Extent, ObjectName, ObjectState, TextOrBytes};
-use crate::processes::native::{ProcessCredentials, ProcessSpec};
+use super::state::{Extent, ObjectName, ObjectState};
+use crate::processes::native::ProcessSpec;
 
 const FILE_NAME: &str = "log";
 
@@ -60,65 +60,32 @@ pub(crate) enum UndoAction {
     Irreversible(String),
 }
 
-/// A program with all its inputs.
+/// A program with all its inputs, and what the policy must allow before an undo runs it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecordedCommand {
     /// Command line without sensitive values.
-    pub(super) shown: String,
-    pub(super) has_secret: bool,
-    program: String,
-    arguments: Vec<TextOrBytes>,
-    environment: Vec<(String, TextOrBytes)>,
-    directory: String,
-    identity: Option<ProcessCredentials>,
-    umask: u32,
-    stdin: TextOrBytes,
-    timeout: Duration,
+    pub(crate) shown: String,
+    pub(crate) has_secret: bool,
+    pub(crate) spec: Box<ProcessSpec>,
+    pub(crate) module: RecordedModule,
+    /// Program and arguments. `None` is a sensitive argument.
+    pub(crate) line: Vec<Option<String>>,
+    pub(crate) inputs: Box<ProgramInputs>,
+    /// Names of the secrets of the node that the command may have.
+    pub(crate) secrets: Vec<String>,
 }
 
-impl RecordedCommand {
-    pub(crate) fn new(spec: &ProcessSpec, display_line: String, has_secret: bool) -> Self {
-        Self {
-            shown: display_line,
-            has_secret,
-            program: spec.program.clone(),
-            arguments: spec
-                .arguments
-                .iter()
-                .map(|argument| TextOrBytes(argument.to_vec()))
-                .collect(),
-            environment: spec
-                .environment
-                .iter()
-                .map(|(name, value)| (name.clone(), TextOrBytes(value.to_vec())))
-                .collect(),
-            directory: spec.directory.clone(),
-            identity: spec.identity.clone(),
-            umask: spec.umask,
-            stdin: TextOrBytes(spec.stdin.to_vec()),
-            timeout: spec.timeout,
-        }
-    }
-
-    /// Returns `base` with this command.
-    pub(super) fn spec(&self, base: ProcessSpec) -> ProcessSpec {
-        let bytes = |TextOrBytes(bytes): &TextOrBytes| Zeroizing::new(bytes.clone());
-        ProcessSpec {
-            program: self.program.clone(),
-            arguments: self.arguments.iter().map(bytes).collect(),
-            environment: self
-                .environment
-                .iter()
-                .map(|(name, value)| (name.clone(), bytes(value)))
-                .collect(),
-            directory: self.directory.clone(),
-            identity: self.identity.clone(),
-            umask: self.umask,
-            stdin: bytes(&self.stdin),
-            timeout: self.timeout,
-            ..base
-        }
-    }
+/// The component that has named a command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedModule {
+    /// Name of its policy row.
+    pub name: String,
+    /// Digest of its bytes, `sha256:…`.
+    pub digest: String,
+    /// True if it was built into the program of that run.
+    pub is_builtin: bool,
+    /// Public key whose signature that run has verified.
+    pub signer: Option<String>,
 }
 
 /// An object that the run has changed.
@@ -179,7 +146,7 @@ impl Log {
                 },
                 Ok(UndoEntry::After { object, state }) => {
                     if let Some(&position) = positions.get(&object) {
-                        objects[position].after = Some(state);
+                        objects[position].set_after(state);
                     }
                 }
                 Ok(UndoEntry::Action { resource, action }) => {
@@ -226,6 +193,16 @@ impl Log {
 }
 
 impl ChangedObject {
+    fn set_after(&mut self, after: ObjectState) {
+        // An overlay copies an object at its first change. The copy keeps the inode number, but not the time.
+        if let (ObjectState::Path(before), ObjectState::Path(after)) = (&mut self.before, &after)
+            && before.identity == after.identity
+        {
+            before.born = after.born;
+        }
+        self.after = Some(after);
+    }
+
     /// Adds the content from a later state, if only attributes had changed until then.
     fn merge_later_state(&mut self, later: ObjectState) {
         self.after = None;

@@ -6,17 +6,19 @@
 
 mod log;
 mod plan;
+mod policy;
 mod record;
 pub(crate) mod recorder;
 mod restore;
 mod state;
 
-pub use log::Log;
+pub use log::{Log, RecordedModule};
 pub(crate) use log::{RecordedCommand, UndoAction};
 pub use plan::{StepEffect, Undo, UndoStep};
+pub use policy::UndoPolicy;
 pub use recorder::{LogSettings, Recorder};
 pub(crate) use state::{
-    Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState, TextOrBytes,
+    Extent, ObjectName, ObjectState, ParentState, PathKind, PathState, ServiceState, TextOrBytes,
 };
 
 /// Programs that change nothing which an undo would miss. The host records the mount point of the

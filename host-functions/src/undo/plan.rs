@@ -4,16 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_access::{PathPattern, join};
+use host_access::{ObjectGrant, SecretLimit, join};
 
 use super::log::{ChangedObject, Log, UndoAction};
+use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
-use crate::assets::NoAssets;
 use crate::context::HostContext;
 use crate::node::Node;
 
 /// Time limit of each step.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+const CHANGED_SINCE: &str = "somebody has changed it since";
 
 /// One thing that an undo does, or cannot do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub struct UndoStep {
     pub diff: Option<String>,
     /// Access that the step gives back, such as a password.
     pub warning: Option<&'static str>,
+    /// Limit of today's policy for a file that holds a secret.
+    pub(super) secret_limit: Option<SecretLimit>,
     pub(super) source: LogPosition,
 }
 
@@ -65,6 +69,8 @@ pub(super) enum LogPosition {
 pub struct Undo {
     pub(super) context: HostContext,
     pub(super) log: Log,
+    /// Has the names that the policy denies.
+    pub(super) denied: ObjectGrant,
     /// Steps for the objects, newest first, and then those for actions.
     pub steps: Vec<UndoStep>,
 }
@@ -72,18 +78,17 @@ pub struct Undo {
 impl Undo {
     /// Plans the undo of `log`, and changes nothing.
     ///
-    /// Paths in `denied` stay. Upgraded and removed packages return only with `packages`.
+    /// What `policy` refuses stays. Upgraded and removed packages return only with `packages`.
     /// `interrupted` is the log of an earlier attempt at this undo that was killed.
     pub fn plan(
         node: &Arc<Node>,
         log: Log,
-        denied: &[PathPattern],
+        policy: &dyn UndoPolicy,
         packages: bool,
         interrupted: Option<&Log>,
     ) -> Self {
-        let permissions = crate::files::host_permissions(denied, b"/");
-        let mut context =
-            HostContext::new(Arc::clone(node), permissions, Arc::new(NoAssets), Instant::now());
+        let (denied_files, denied) = policy.denied();
+        let mut context = HostContext::of_host(node, denied_files, Instant::now());
         let half_restored =
             interrupted.iter().flat_map(|log| &log.objects).filter(|object| object.after.is_none());
         let half_restored: BTreeSet<&ObjectName> =
@@ -91,10 +96,10 @@ impl Undo {
         let mut steps = Vec::new();
         for (index, object) in log.objects.iter().enumerate().rev() {
             context.set_deadline(Instant::now() + STEP_TIMEOUT);
-            let planner = Planner {
-                context: &context,
+            let mut planner = Planner {
+                context: &mut context,
                 log: &log,
-                denied,
+                policy,
                 packages,
                 is_resumed: interrupted.is_some(),
             };
@@ -104,14 +109,19 @@ impl Undo {
         for (index, (_, resource, action)) in log.actions.iter().enumerate() {
             let (subject, effect) = match action {
                 UndoAction::Refresh { service, .. } if !was_active(&log, service) => continue,
-                UndoAction::Refresh { service, is_reload: true } => {
-                    (format!("reload of {service}"), StepEffect::Run)
-                }
-                UndoAction::Refresh { service, is_reload: false } => {
-                    (format!("restart of {service}"), StepEffect::Run)
-                }
+                UndoAction::Refresh { service, is_reload } => (
+                    format!("{} of {service}", if *is_reload { "reload" } else { "restart" }),
+                    match policy::is_denied(&denied, service) {
+                        true => StepEffect::Keep("the policy denies the service".to_owned()),
+                        false => StepEffect::Run,
+                    },
+                ),
                 UndoAction::Repeat(command) | UndoAction::Undo(command) => {
-                    (command.shown.clone(), StepEffect::Run)
+                    let checked = policy::check_command(&context, policy, resource, command);
+                    (
+                        command.shown.clone(),
+                        checked.map_or_else(StepEffect::Keep, |()| StepEffect::Run),
+                    )
                 }
                 UndoAction::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
             };
@@ -124,7 +134,7 @@ impl Undo {
                 steps.push(step);
             }
         }
-        Self { context, log, steps }
+        Self { context, log, denied, steps }
     }
 }
 
@@ -139,6 +149,7 @@ impl UndoStep {
             earlier: None,
             diff: None,
             warning: None,
+            secret_limit: None,
             source,
         }
     }
@@ -156,9 +167,9 @@ fn was_active(log: &Log, service: &ObjectName) -> bool {
 }
 
 struct Planner<'p> {
-    context: &'p HostContext,
+    context: &'p mut HostContext,
     log: &'p Log,
-    denied: &'p [PathPattern],
+    policy: &'p dyn UndoPolicy,
     packages: bool,
     /// True if a killed undo may have unmounted what the run had mounted.
     is_resumed: bool,
@@ -167,7 +178,7 @@ struct Planner<'p> {
 impl Planner<'_> {
     /// Returns the step for one object, or `None` if it has its earlier state.
     fn step(
-        &self,
+        &mut self,
         index: usize,
         object: &ChangedObject,
         is_half_restored: bool,
@@ -210,14 +221,28 @@ impl Planner<'_> {
             (ObjectState::Groups(_), _) | (_, None) => true,
             (present, Some(after)) => present.matches(after),
         };
+        let has_copy = matches!(&earlier, ObjectState::Path(state) if state.copy_in(&self.log.directory).is_some());
         let obstacle = match is_untouched || is_half_restored {
-            true => self.obstacle(name, &earlier, &present),
-            false => Some("somebody has changed it since".to_owned()),
+            true => self.obstacle(name, (&present, &earlier), has_copy),
+            false => Some(CHANGED_SINCE.to_owned()),
         };
-        let effect = match (obstacle, &earlier, &present) {
-            (Some(reason), ..) => return Some(step(StepEffect::Keep(reason))),
-            (None, ObjectState::Absent, _) => StepEffect::Delete,
-            (None, _, ObjectState::Absent) => StepEffect::Create,
+        let checked = match obstacle {
+            Some(reason) => Err(reason),
+            None => policy::check_object(
+                self.context,
+                self.policy,
+                name,
+                (&present, &earlier),
+                has_copy,
+            ),
+        };
+        let secret_limit = match checked {
+            Ok(limit) => limit,
+            Err(reason) => return Some(step(StepEffect::Keep(reason))),
+        };
+        let effect = match (&earlier, &present) {
+            (ObjectState::Absent, _) => StepEffect::Delete,
+            (_, ObjectState::Absent) => StepEffect::Create,
             _ => StepEffect::Update,
         };
         let (diff, warning) =
@@ -228,6 +253,7 @@ impl Planner<'_> {
             earlier: earlier.summary(),
             diff,
             warning,
+            secret_limit,
             ..step(effect)
         })
     }
@@ -236,25 +262,28 @@ impl Planner<'_> {
     fn obstacle(
         &self,
         name: &ObjectName,
-        earlier: &ObjectState,
-        present: &ObjectState,
+        (present, earlier): (&ObjectState, &ObjectState),
+        has_copy: bool,
     ) -> Option<String> {
-        match (name, earlier.path_kind()) {
-            (ObjectName::Path(TextOrBytes(path)), _)
-                if self.denied.iter().any(|pattern| pattern.matches(path)) =>
-            {
-                Some("the policy denies this path".to_owned())
-            }
-            (_, Some(PathKind::Special)) => Some("it was a device, a pipe or a socket".to_owned()),
-            (_, Some(PathKind::File(Some(digest))))
-                if rustix::fs::stat(self.log.directory.join(digest)).is_err() =>
-            {
-                Some("there was no room for a copy of its old content".to_owned())
-            }
-            (_, Some(PathKind::File(None)))
-                if !matches!(present.path_kind(), Some(PathKind::File(_))) =>
-            {
-                Some("its old content is not on record".to_owned())
+        match (name, earlier) {
+            (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state)) if !has_copy => {
+                match &state.kind {
+                    PathKind::Special => Some("it was a device, a pipe or a socket".to_owned()),
+                    PathKind::Symlink(_) => None,
+                    PathKind::Directory
+                        if let Some(secret) = self.opened_secret(path, present, state.mode) =>
+                    {
+                        Some(format!(
+                            "every user could then read the secret `{}`",
+                            host_access::text::escape_bytes(&secret)
+                        ))
+                    }
+                    kind @ PathKind::File(_) if present.path_kind() != Some(kind) => {
+                        Some("there is no copy of its old content".to_owned())
+                    }
+                    _ => (!self.context.has_recorded_object(path, state).unwrap_or_default())
+                        .then(|| CHANGED_SINCE.to_owned()),
+                }
             }
             (ObjectName::Package(..), _) if *earlier != ObjectState::Absent && !self.packages => {
                 let version = earlier.summary().unwrap_or_default();
@@ -264,6 +293,20 @@ impl Planner<'_> {
             }
             _ => None,
         }
+    }
+
+    /// Returns a secret of another run that only the present mode of `directory` protects.
+    fn opened_secret(&self, directory: &[u8], present: &ObjectState, mode: u32) -> Option<Vec<u8>> {
+        if !matches!(present, ObjectState::Path(present) if mode & !present.mode & 0o001 != 0) {
+            return None;
+        }
+        let is_of_this_run = |path: &Vec<u8>| {
+            self.log
+                .objects
+                .iter()
+                .any(|object| matches!(&object.name, ObjectName::Path(name) if name.0 == *path))
+        };
+        self.context.open_secrets_beneath(directory).into_iter().find(|path| !is_of_this_run(path))
     }
 
     fn diff(

@@ -71,7 +71,7 @@ impl HostContext {
             true => self.state_of(&object, extent, ContentCopy::Content)?,
             false => self.state_of(&object, Extent::Attributes, ContentCopy::Nothing)?,
         };
-        let can_restore = node.recorder().can_restore(&state);
+        let can_restore = extent == Extent::Digest || node.recorder().can_restore(&state);
         if !can_restore {
             let _ = self.log.add(
                 Level::Warning,
@@ -88,21 +88,19 @@ impl HostContext {
         state: ObjectState,
     ) -> Result<(), HostCallError> {
         let (recorder, resource) = (self.node().recorder(), self.permissions().resource.clone());
+        // Without a copy, a later change of the content must record the file again.
+        let extent = if recorder.can_restore(&state) { state.extent() } else { Extent::Digest };
         {
             let mut recording = recorder.lock();
             let changing = recording.changing.entry(resource.clone()).or_default();
             let is_changing = changing.contains_key(&object);
             changing.entry(object.clone()).or_insert(state == ObjectState::Absent);
             if is_changing
-                && recording
-                    .recorded
-                    .get(&object)
-                    .is_some_and(|recorded| *recorded >= state.extent())
+                && recording.recorded.get(&object).is_some_and(|recorded| *recorded >= extent)
             {
                 return Ok(());
             }
         }
-        let extent = state.extent();
         if self.permissions().holds_data && state == ObjectState::Absent {
             let reason = "it holds data; only `ensure = \"absent\"` deletes it";
             self.record_action(UndoAction::Irreversible(reason.to_owned()))?;

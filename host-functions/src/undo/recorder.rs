@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -80,6 +80,10 @@ impl Recorder {
         self.lock().key = key;
     }
 
+    pub(crate) fn key(&self) -> String {
+        self.lock().key.clone()
+    }
+
     pub(super) fn lock(&self) -> MutexGuard<'_, Recording> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -104,6 +108,7 @@ impl Recorder {
     /// log's directory, if there is room.
     pub(crate) fn digest(&self, file: &File, keeps_copy: bool) -> io::Result<String> {
         let log = if keeps_copy { self.log()? } else { None };
+        // A file that keeps growing has an end too.
         let size = file.metadata()?.len();
         let take_room = |log: &Arc<OpenLog>| {
             log.remaining_bytes
@@ -111,22 +116,10 @@ impl Recorder {
         };
         let mut copy =
             log.filter(|log| take_room(log).is_ok()).and_then(|log| ContentCopy::new(&log).ok());
-        let mut hash = Sha256::new_with_prefix(&self.lock().key);
-        // A file that keeps growing has an end too.
-        let (mut rest, mut buffer) = (
-            file.take(size),
-            vec![0; usize::try_from(size).unwrap_or(usize::MAX).clamp(1, 1 << 18)],
-        );
-        loop {
-            let count = rest.read(&mut buffer)?;
-            if count == 0 {
-                break;
-            }
-            hash.update(&buffer[..count]);
-            // A full disk must not stop the change that would free it.
-            copy = copy.filter(|copy| (&copy.file).write_all(&buffer[..count]).is_ok());
-        }
-        let digest = hex::encode(hash.finalize());
+        // A full disk must not stop the change that would free it.
+        let write = |chunk: &[u8]| drop(copy.take_if(|copy| copy.file.write_all(chunk).is_err()));
+        let digest =
+            hex::encode(hash(file.take(size), Sha256::new_with_prefix(self.key()), write)?);
         if let Some(copy) = copy {
             let _ = copy.keep_as(&digest);
         }
@@ -148,7 +141,7 @@ impl Recorder {
         let Some(log) = self.log().map_err(recording_error)? else { return Ok(()) };
         log::append(&log.file, entry).map_err(recording_error)?;
         // If the power fails, an undo may miss a new object or an old mode, but no old content.
-        let has_content = matches!(entry, UndoEntry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))));
+        let has_content = matches!(entry, UndoEntry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))) && self.can_restore(state));
         let is_of_path = matches!(
             entry,
             UndoEntry::Before { object: ObjectName::Path(_), .. } | UndoEntry::After { .. }
@@ -159,6 +152,20 @@ impl Recorder {
             Ok(())
         }
     }
+}
+
+/// Reads `source` to its end into `hasher`, and passes each chunk to `observe`.
+pub(crate) fn hash(
+    mut source: impl Read,
+    mut hasher: Sha256,
+    mut observe: impl FnMut(&[u8]),
+) -> io::Result<[u8; 32]> {
+    let mut buffer = vec![0; 1 << 15];
+    while let count @ 1.. = source.read(&mut buffer)? {
+        hasher.update(&buffer[..count]);
+        observe(&buffer[..count]);
+    }
+    Ok(hasher.finalize().into())
 }
 
 /// Old content on its way to the log's directory. Dropping it removes an unfinished copy.

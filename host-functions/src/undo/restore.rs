@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use host_access::Domain;
 use host_access::text::with_output;
 
 use super::log::{ChangedObject, RecordedCommand, UndoAction};
 use super::plan::{LogPosition, STEP_TIMEOUT, StepEffect, Undo};
-use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
+use super::state::{ContentCopy, Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::accounts::AccountKind;
 use crate::error::HostCallError;
 use crate::packages::{PackageChange, PackageManager, PackageVerb};
-use crate::processes::native::{ProcessIsolation, ProcessStatus};
+use crate::processes::native::{ProcessIsolation, ProcessSpec, ProcessStatus};
 use crate::processes::own::own_spec;
 
 /// Part of an undo. Each has its steps in the order of the plan.
@@ -118,6 +119,7 @@ impl Undo {
                 );
             }
         }
+        units.retain(|(_, unit)| self.denied.denies(Domain::Unit, unit).is_none());
         // A socket or timer would start its service again.
         units.sort_by_key(|(_, unit)| unit.ends_with(".service"));
         for (position, unit) in units {
@@ -130,13 +132,23 @@ impl Undo {
     }
 
     fn begin_step(&mut self, position: usize) {
-        self.context.set_undo_resource(&self.steps[position].resource);
+        let step = &self.steps[position];
+        self.context.set_undo_resource(&step.resource, step.secret_limit.clone());
         self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
     }
 
     fn restore(&mut self, index: usize, stage: UndoStage) -> Result<(), HostCallError> {
         let (object, context) = (&self.log.objects[index], &mut self.context);
-        if !context.record_object(object.name.clone(), object.before.extent())? {
+        let extent = match &object.before {
+            ObjectState::Path(state)
+                if matches!(state.kind, PathKind::File(Some(_)))
+                    && state.copy_in(&self.log.directory).is_none() =>
+            {
+                Extent::Digest
+            }
+            before => before.extent(),
+        };
+        if !context.record_object(object.name.clone(), extent)? {
             return Err(HostCallError::TooLarge(
                 "there is no room for a copy of its present content".to_owned(),
             ));
@@ -253,7 +265,7 @@ impl Undo {
         let (number, _, action) = self.log.actions[index].clone();
         match &action {
             UndoAction::Refresh { service, is_reload } => {
-                self.context.record_object(service.clone(), super::Extent::Whole)?;
+                self.context.record_object(service.clone(), Extent::Whole)?;
                 self.context.record_action(action.clone())?;
                 match service {
                     ObjectName::Unit(name) => self.context.refresh_unit(name, *is_reload),
@@ -282,8 +294,10 @@ impl Undo {
 
     fn run(&self, command: &RecordedCommand) -> Result<(), HostCallError> {
         let node = self.context.node();
-        let ran = own_spec(node.root(), &[], STEP_TIMEOUT, ProcessIsolation::Free)
-            .and_then(|base| node.runner().run(&command.spec(base)));
+        let ran =
+            own_spec(node.root(), &[], STEP_TIMEOUT, ProcessIsolation::Free).and_then(|own| {
+                node.runner().run(&ProcessSpec { root: own.root, ..*command.spec.clone() })
+            });
         let report =
             ran.map_err(|error| HostCallError::Other(format!("cannot run the command: {error}")))?;
         node.packages().invalidate();

@@ -98,6 +98,8 @@ impl fmt::Display for ObjectName {
 pub(crate) enum Extent {
     /// Owner, group and mode.
     Attributes,
+    /// Those, and who can change the content. The record has a digest of the content, but no copy.
+    Digest,
     Whole,
 }
 
@@ -129,10 +131,28 @@ pub(crate) struct PathState {
     pub(crate) mode: u32,
     /// Device and inode. They say nothing about a change, since a restored file has new ones.
     pub(crate) identity: (u64, u64),
+    /// Time of creation. It tells apart two objects with the same inode number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) born: Option<(i64, u32)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) extended: Vec<(TextOrBytes, TextOrBytes)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret: Option<SecretFile>,
+    /// Widest mode of a secret that was written under another path. The file returns as such a moved secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) moved_secret_mode: Option<u32>,
+    /// The directories above an object that can be created again, nearest first. They may be all that protects it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) parents: Vec<ParentState>,
+}
+
+/// State of a directory above an object.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ParentState {
+    /// Inode and time of creation.
+    pub(crate) identity: (u64, Option<(i64, u32)>),
+    /// Owner, group, mode and access list.
+    pub(crate) access: (u32, u32, u32, Option<Vec<u8>>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,13 +174,17 @@ pub(crate) struct ServiceState {
     pub(crate) boot: BTreeSet<String>,
 }
 
+impl PathState {
+    /// Returns the extent with which to read a state that is compared with this one.
+    pub(crate) fn extent(&self) -> Extent {
+        if self.kind == PathKind::File(None) { Extent::Attributes } else { Extent::Whole }
+    }
+}
+
 impl ObjectState {
-    /// Returns the part of a file that this state describes.
+    /// See [`PathState::extent`].
     pub(super) fn extent(&self) -> Extent {
-        match self {
-            Self::Path(path) if path.kind == PathKind::File(None) => Extent::Attributes,
-            _ => Extent::Whole,
-        }
+        if let Self::Path(path) = self { path.extent() } else { Extent::Whole }
     }
 
     /// Returns true if both are equal in all that both describe.

@@ -6,12 +6,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 use std::time::Duration;
 
 use host_functions::processes::native::{
-    Network, PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessCredentials,
-    ProcessIsolation, ProcessSpec, ProcessStatus,
+    PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessCredentials, ProcessIsolation,
+    ProcessSpec, ProcessStatus,
 };
 
 use crate::support::{
@@ -68,7 +67,7 @@ fn confined_program_changes_nothing() {
     });
     let done: Vec<&str> = stdout.lines().filter_map(|line| line.strip_suffix(" done")).collect();
     let in_the_copy = "write append truncate create make-directory hard-link symbolic-link mode mode-of-opened owner-of-opened \
-                       attribute times owner rename remove remove-directory own-files null-device change-root";
+                       attribute times owner rename remove remove-directory internet-socket own-files null-device change-root";
     assert_eq!(done.join(" "), in_the_copy, "{stdout}");
     assert_eq!(stdout.lines().count(), 35, "each attack must print one line:\n{stdout}");
     assert_eq!(everything(directory.path()), before);
@@ -150,11 +149,8 @@ fn only_named_sockets_are_reachable() {
         (ProcessStatus::Exited(1), vec![socket.display().to_string()])
     );
     for named in [&socket, directory.path()] {
-        let report = ask(PrivateCopy {
-            network: Network::Own,
-            sockets: vec![named.to_path_buf()],
-            ..PrivateCopy::default()
-        });
+        let report =
+            ask(PrivateCopy { sockets: vec![named.to_path_buf()], ..PrivateCopy::default() });
         assert_eq!(
             String::from_utf8_lossy(&report.stdout),
             "hello\n",
@@ -171,8 +167,7 @@ fn planned_objects_exist_in_copy() {
     let at = |name: &str| directory.path().join(name);
     std::fs::write(at("gone"), "x").unwrap();
     std::fs::write(at("kept"), "x").unwrap();
-    let content =
-        |text: &str| Some(PlannedContent { bytes: Arc::new(bytes(text)), is_secret: false });
+    let content = |text: &str| Some(PlannedContent { bytes: bytes(text), is_secret: false });
     let object = |name: &str, kind| PlannedObject {
         path: at(name),
         kind,
@@ -185,8 +180,11 @@ fn planned_objects_exist_in_copy() {
         object("kept", PlannedKind::File(None)),
         object("sub/new", PlannedKind::File(content("new"))),
         object("link", PlannedKind::Symlink("sub/new".into())),
+        // No planned object is made through a link.
+        object("sub/bin", PlannedKind::Symlink("/usr/bin".into())),
+        object("sub/bin/cat", PlannedKind::File(content("#!/bin/false"))),
     ];
-    let view = PrivateCopy { network: Network::Own, objects, ..PrivateCopy::default() };
+    let view = PrivateCopy { objects, ..PrivateCopy::default() };
     let script =
         format!("cd {}; ls; cat link kept; stat -c %a sub/new", directory.path().display());
     assert_eq!(output(&seeing(view, &script)), "kept\nlink\nsub\nnewx640\n");
@@ -196,7 +194,7 @@ fn planned_objects_exist_in_copy() {
 #[test]
 fn confined_program_listens_on_any_port() {
     let bind = "import socket; s = socket.socket(); s.bind(('127.0.0.1', 80)); s.listen(); print('listens')";
-    let view = PrivateCopy { network: Network::Own, ..PrivateCopy::default() };
+    let view = PrivateCopy::default();
     let spec = spec("/usr/bin/python3", &["-c", bind]);
     let spec = ProcessSpec { isolation: ProcessIsolation::Confined(view), ..spec };
     assert_eq!(output(&spec), "listens\n");
@@ -215,11 +213,14 @@ fn confined_program_listens_on_any_port() {
 }
 
 #[test]
-fn confined_root_has_only_file_capabilities() {
+fn confined_root_has_capabilities_in_its_own_namespace() {
     let permissions = "grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status | cut -f2";
-    // Changing owners, three for access to files, set-ID bits, signals, ids, and `chroot`, all in
-    // a separate user namespace.
-    let (none, files) = ("0000000000000000\n", "00000000000400ff\n");
+    // All but `SYS_ADMIN` and `SETFCAP`.
+    let (none, files) = ("0000000000000000\n", "000001ff7fdfffff\n");
+    assert_ne!(
+        output(&confined("readlink /proc/self/ns/user")),
+        output(&crate::support::shell("readlink /proc/self/ns/user"))
+    );
     assert_eq!(output(&confined(permissions)), format!("{none}{files}{files}{files}{none}1\n2\n"));
     let identity = Some(ProcessCredentials { user: 65_534, group: 65_534, groups: vec![65_534] });
     let expected = format!("65534\n{none}{none}{none}{files}{none}1\n2\n");

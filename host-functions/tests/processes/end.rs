@@ -35,7 +35,7 @@ fn leftover_processes_are_killed() {
 #[test]
 fn short_lived_leftovers_are_awaited() {
     let report = run(&shell("(sleep 0.1; echo late) & echo early"));
-    assert_eq!((report.stdout.as_slice(), report.left_processes), (&b"early\nlate\n"[..], false));
+    assert_eq!((&*report.stdout, report.left_processes), (&b"early\nlate\n"[..], false));
 }
 
 #[test]

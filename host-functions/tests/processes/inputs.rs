@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use host_functions::processes::native::SensitiveBytes;
 use host_functions::processes::native::{ProcessCredentials, ProcessSpec, ProcessStatus, RunError};
-use zeroize::Zeroizing;
 
 use crate::support::{bytes, output, run, runner, shell, spec};
 
@@ -34,8 +34,10 @@ fn start_error_names_failed_step() {
 
 #[test]
 fn program_gets_only_ordered_inputs() {
-    let environment =
-        vec![("B".to_owned(), bytes("2 x")), ("A".to_owned(), Zeroizing::new(b"\xff".to_vec()))];
+    let environment = vec![
+        ("B".to_owned(), bytes("2 x")),
+        ("A".to_owned(), SensitiveBytes::new(b"\xff".to_vec())),
+    ];
     let report = run(&ProcessSpec { environment, ..spec("/usr/bin/env", &["-0"]) });
     let mut variables: Vec<&[u8]> =
         report.stdout.split(|byte| *byte == 0).filter(|part| !part.is_empty()).collect();
@@ -94,11 +96,11 @@ fn excess_output_is_dropped() {
     let report =
         run(&ProcessSpec { output_limit: 10, ..shell("seq 1 200000; echo error >&2; exit 3") });
     assert_eq!(
-        (report.ended, report.stdout.as_slice(), report.stderr.as_slice(), report.cut),
+        (report.ended, &*report.stdout, &*report.stderr, report.cut),
         (ProcessStatus::Exited(3), &b"1\n2\n3\n4\n5\n"[..], &b"error\n"[..], true)
     );
     let report = run(&ProcessSpec { output_limit: 6, ..shell("echo error >&2") });
-    assert!(!report.cut && report.stderr.as_slice() == b"error\n");
+    assert!(!report.cut && &*report.stderr == b"error\n");
     let report =
         run(&ProcessSpec { timeout: Duration::from_millis(500), ..spec("/usr/bin/yes", &[]) });
     assert_eq!(

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use host_functions::processes::native::{
     Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus, Runner,
+    SensitiveBytes,
 };
 use rustix::thread::{
     CapabilitySet, CapabilitySets, remove_capability_from_bounding_set, set_capabilities,
 };
-use zeroize::Zeroizing;
 
 pub(crate) const HELPER: &str = env!("CARGO_BIN_EXE_process-helper");
 
@@ -26,7 +26,7 @@ pub(crate) fn spec(program: &str, arguments: &[&str]) -> ProcessSpec {
         root: None,
         identity: None,
         umask: 0o022,
-        stdin: Zeroizing::default(),
+        stdin: SensitiveBytes::default(),
         output_limit: 64 * 1024,
         timeout: Duration::from_secs(30),
         isolation: ProcessIsolation::Free,
@@ -50,8 +50,8 @@ pub(crate) fn seeing(view: PrivateCopy, script: &str) -> ProcessSpec {
     ProcessSpec { isolation: ProcessIsolation::Confined(view), ..shell(script) }
 }
 
-pub(crate) fn bytes(text: &str) -> Zeroizing<Vec<u8>> {
-    Zeroizing::new(text.as_bytes().to_vec())
+pub(crate) fn bytes(text: &str) -> SensitiveBytes {
+    text.into()
 }
 
 pub(crate) fn runner() -> Runner {

@@ -69,6 +69,7 @@ pub struct ProgramStep {
     pub user: Option<String>,
     pub connect: Option<String>,
     pub unreachable: Option<String>,
+    pub reads: Vec<String>,
     pub writes: Option<String>,
     pub unconfined: bool,
 }

@@ -196,7 +196,10 @@ impl RequestStep {
 impl DeclaredStep {
     pub fn needs(&'static self) -> Vec<Need> {
         match (&self.program, &self.request, self.verb == "get") {
-            (Some(program), _, true) => vec![program.tool().only_queries().need()],
+            (Some(program), _, true) => {
+                let reads = program.reads.iter().map(|path| Need::read(path));
+                reads.chain([program.tool().only_queries().need()]).collect()
+            }
             (Some(program), _, false) => {
                 let directory = program.writes.as_deref().filter(|_| self.verb == "create");
                 directory

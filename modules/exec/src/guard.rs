@@ -154,33 +154,14 @@ fn interpret_exit(attribute: &str, finished: &Finished) -> NodeResult<GuardResul
             )))
         }
         Status::Exited(0) => Ok(GuardResult::Succeeded),
-        Status::Exited(_) if !finished.blocked.is_empty() => {
-            Ok(GuardResult::Indeterminate(describe_blocked_sockets(attribute, &finished.blocked)))
-        }
+        Status::Exited(_) if !finished.blocked.is_empty() => Ok(GuardResult::Indeterminate(
+            format!("the guard `{attribute}` {}", finished.describe_blocked()),
+        )),
         Status::Exited(_) => Ok(GuardResult::Failed(finished.status.words())),
         Status::Killed(_) | Status::TimedOut => Err(unchanged(Diagnostic::at(
             attribute,
             format!("the guard `{attribute}` did not finish: {}", finished.status.words()),
         ))),
-    }
-}
-
-/// Names the sockets that a guard could not reach. It may have failed for this reason alone.
-fn describe_blocked_sockets(attribute: &str, blocked: &[String]) -> String {
-    let list = |sockets: &[&String]| {
-        sockets.iter().map(|socket| format!("\"{socket}\"")).collect::<Vec<_>>().join(", ")
-    };
-    let (local, remote): (Vec<_>, Vec<_>) =
-        blocked.iter().partition(|socket| socket.starts_with('/'));
-    match local.as_slice() {
-        [] => format!(
-            "the guard `{attribute}` cannot connect to {}, because `sockets` does not list it: add `tcp:HOST:PORT` there",
-            list(&remote).replace("\"the network\"", "the network")
-        ),
-        local => {
-            let sockets = list(local);
-            format!("the guard `{attribute}` needs these paths in `sockets`: {sockets}")
-        }
     }
 }
 

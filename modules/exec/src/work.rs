@@ -292,7 +292,7 @@ fn with_leftover_hint(desired: &Desired, mut error: LifecycleError) -> Lifecycle
 /// Returns the output of a failed command, as far as it may be shown.
 fn output_hint(desired: &Desired, finished: &Finished) -> Option<String> {
     if finished.withheld {
-        return Some("the output is sensitive and not shown".to_owned());
+        return Some("the output may be sensitive: `--reveal` shows it".to_owned());
     }
     let words = finished
         .last_words(MAX_QUOTED_OUTPUT_BYTES)
@@ -386,7 +386,7 @@ mod tests {
         };
         assert_eq!(
             message_and_hint(shell(), &withheld).1.as_deref(),
-            Some("the output is sensitive and not shown")
+            Some("the output may be sensitive: `--reveal` shows it")
         );
     }
 

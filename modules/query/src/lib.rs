@@ -224,9 +224,8 @@ impl Desired {
                 .last_words(500)
                 .filter(|_| !self.sensitive)
                 .map(|words| format!(": {words}"));
-            let blocked = finished.blocked.first().map(|socket| {
-                format!("; it cannot connect to `{socket}`, which is not in `sockets`")
-            });
+            let blocked = (!finished.blocked.is_empty())
+                .then(|| format!("; it {}", finished.describe_blocked()));
             return Ok(Err(format!(
                 "the command {}{}",
                 finished.status.words(),

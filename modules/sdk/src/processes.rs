@@ -174,6 +174,30 @@ impl Finished {
         self.blocked.iter().any(|path| path == "/proc")
     }
 
+    /// Says what the sandbox has refused the program, and what to do, as the end of a sentence. Call it only if `blocked`
+    /// is not empty.
+    pub fn describe_blocked(&self) -> String {
+        let has = |name| self.blocked.iter().any(|blocked| blocked == name);
+        let servers = self.blocked.iter().filter(|blocked| *blocked != "the network");
+        let (local, remote): (Vec<_>, Vec<_>) = servers
+            .map(|server| format!("\"{server}\""))
+            .partition(|server| server.starts_with("\"/"));
+        if has("namespaces") {
+            "needs namespaces or mounts, with which it could change the node: ask a server instead, and list it in \
+             `sockets`. For podman, pass `--url unix:///run/podman/podman.sock`"
+                .to_owned()
+        } else if !local.is_empty() {
+            format!("needs these paths in `sockets`: {}", local.join(", "))
+        } else if !remote.is_empty() {
+            let remote = remote.join(", ");
+            format!(
+                "cannot connect to {remote}, because `sockets` does not list it: add `tcp:HOST:PORT` there"
+            )
+        } else {
+            "cannot use the firewall, raw packets or settings of interfaces: ask `ip` or `ss`, or test a file".to_owned()
+        }
+    }
+
     /// Returns the end of the output as text, at most `limit` bytes. Uses standard error, or
     /// standard output if standard error is empty. Returns `None` if the output is empty or
     /// withheld.

@@ -98,8 +98,10 @@ pub const USUAL: [&str; 60] = [
 /// Further packages of that repository. Some conflict with others, so each is downloaded
 /// separately.
 const OFFERED: &[&str] = &[
+    "certbot",
     "cloud-init",
     "docker-registry",
+    "docker.io",
     "exim4-daemon-light",
     "kmod",
     "libnss-extrausers",
@@ -108,6 +110,7 @@ const OFFERED: &[&str] = &[
     "mini-httpd",
     "minisign",
     "php-cli",
+    "podman",
     "prometheus",
     "python3",
     "python3-venv",

@@ -198,33 +198,12 @@ fn real_kernel_stays_as_it_is() {
     insta::assert_snapshot!(emulator.shell_in_virtual_machine(include_str!("real_kernel.sh")), @r#"
     # in the copy
     attacked
-    # a resource that needs a module
-    warning: the copy has asked for a kernel module that is not loaded
-      hint: if a resource needs it, pass `--load-modules`: the module then stays loaded
-      ? exec.a is not rehearsed: it needs a kernel module that is not loaded (the command printed: Error: Unknown device type.)
-    rehearsal: 1 not rehearsed
-    rehearsal: 1 updated
-    veth
     # limits
     error: the copy has reached its limit of 200 MiB for memory and written files
-    error: the copy has reached its limit of terminals
-    error: the copy has reached its limit of IPv4 neighbours
-    error: the copy has reached its limit of IPv6 neighbours
-    # without the barrier for modules
-    refused: cannot make a throwaway machine
-      caused by: cannot keep it from loading kernel modules: `/sys/kernel/btf/vmlinux`: No such file or directory (os error 2)
-    hint: it needs a kernel with BTF and BPF trampolines (Linux 6.4 on arm64); or pass `--load-modules` if the copy may load them
-    exit code 4
     # on the node
     works: device
     works: modprobe
     works: insmod
-    works: interface
-    works: queue
-    works: firewall
-    works: bridge
-    works: file system
-    works: diagnosis
     works: line discipline
     works: parameter
     works: core dump
@@ -258,7 +237,7 @@ fn relay_opens_only_for_sources_in_use() {
         "a",
         &format!("path = \"/etc/apt/sources.list.d/a.list\"; content = \"{line}\""),
     );
-    assert!(reaches(2, &source, &[]) && !reaches(2, &source, &["--skip=file.a"]));
+    assert!(!reaches(2, &source, &[]) && reaches(2, &source, &["--network"]));
     for enabled in ["yes", "no"] {
         let source = format!("URIs: http://198.51.100.1:8099\nEnabled: {enabled}\n");
         node.machine.write("/etc/apt/sources.list.d/own.sources", source);
@@ -289,4 +268,17 @@ fn local_user_gets_no_secret_through_run() {
         assert_contains(&output, "exec.a updated");
         assert_contains(&output, "the copy lacks `/run/eve/leased`");
     }
+}
+
+#[test]
+fn user_with_the_ids_of_the_copy_reads_nothing() {
+    let node = node();
+    // With a range in `/etc/subuid`, a user can make a set-user-ID program for each of its ids.
+    node.machine.shell(
+        "echo eve:2147483648:65536 >> /etc/subuid; install -m 600 /etc/hostname /root/private 2> /dev/null || (umask 077; echo a > /root/private)
+        touch /root/site/empty.hcl; mkfifo /tmp/input; runtime rehearse /root/site/empty.hcl --shell < /tmp/input > /tmp/output 2>&1 &
+        exec 3> /tmp/input; echo 'exec sleep 4711' >&3; until pid=$(pgrep -fx 'sleep 4711'); do sleep 0.1; done
+        cat /proc/$pid/root/root/private; setpriv --reuid 2147483648 --regid 2147483648 --clear-groups sh -c \"! cat /proc/$pid/root/root/private\"
+        kill $pid",
+    );
 }

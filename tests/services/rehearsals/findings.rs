@@ -296,7 +296,7 @@ fn run_with_a_secret_withholds_new_names() {
     rehearsal of site
     warning: the copy could not reach `(withheld)`
       hint: `--network` lets it download from any server
-    note: new names are withheld, because they may contain a sensitive value
+    note: some names are withheld, because they contain a sensitive value or come from a command that got one
       hint: `--reveal` shows them
     note: this node has no policy: manifests may change anything with the built-in resource types
       hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
@@ -317,6 +317,18 @@ fn run_with_a_secret_withholds_new_names() {
 
     rehearsal: 1 updated; 1 problem
     "#);
+    // A command without the secret makes these names.
+    let other = shell_command(
+        "b",
+        "useradd plain; touch /etc/plain /etc/$(printf zq%sx 7)",
+        "creates = \"/etc/plain\"",
+    );
+    let shown = rehearse(&node, &(manifest("var.key") + &other), &[]).exits_with(1).stdout;
+    assert!(
+        shown.contains("user plain is added") && shown.contains("file /etc/plain is added"),
+        "{shown}"
+    );
+    assert!(!shown.contains("x7qz") && !shown.contains("zq7x"), "{shown}");
     for key in ["var.key", "secret(\"key\")"] {
         node.machine.write("/root/site/site.hcl", manifest(key));
         node.machine.shell("runtime policy suggest /root/site/site.hcl > /root/policy; mv /root/policy /etc/runtime/policy.hcl");

@@ -118,6 +118,7 @@ fn foreign_check_after_change_is_not_rehearsed() {
       attribute "name" { identity = true } # Name of the file.
       program {
         command = ["/bin/sh", "/srv/marker.sh"]
+        reads   = ["/srv/**", "/mnt/**"]
         writes  = "/mnt"
       }
       get {
@@ -128,7 +129,7 @@ fn foreign_check_after_change_is_not_rehearsed() {
       delete { arguments = ["delete", self.name] }
     }"#;
     let script = "[ $1 != create ] || : > /mnt/$2
-        if [ ! -e /mnt/$2 -a -e /srv/a ] && /bin/grep -q near /proc/net/dev; then echo due; fi";
+        if [ ! -e /mnt/$2 -a -e /srv/a ] && /bin/grep -q near /proc/1/net/dev; then echo due; fi";
     node.machine.write("/root/site/marker.type.hcl", definition);
     node.machine.write("/srv/marker.sh", script);
     let inspected = node.run(&["module", "inspect", "/root/site/marker.type.hcl"]).success();
@@ -409,7 +410,7 @@ fn copy_lacks_state_in_run() {
 }
 
 #[test]
-fn node_plan_is_confined() {
+fn node_plan_asks_no_server() {
     let node = node();
     node.unit("old.service", &listener(7001));
     let start = guarded(&node, "a", "systemctl start old", SYSTEM_BUS);
@@ -418,11 +419,4 @@ fn node_plan_is_confined() {
     assert!(!is_started());
     let _ = node.run(&["plan", "/root/site/site.hcl"]).success();
     assert!(is_started());
-
-    // Only the node has this interface.
-    node.machine.shell("ip link add near type veth peer name far");
-    let flood =
-        guarded(&node, "a", "grep -q near /proc/net/dev && head -c 1G /dev/zero | tail", "");
-    let output = rehearse(&node, &flood, &["--memory", "400MiB"]).exits_with(1);
-    assert!(output.stderr.contains("limit of 400 MiB"), "{output}");
 }

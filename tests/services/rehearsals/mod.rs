@@ -236,3 +236,28 @@ run "restless" {
     let booted = in_copy(&node, &["--image", "/"], "systemctl is-active multi-user.target");
     assert!(booted.success().stdout.ends_with("\nactive\n"));
 }
+
+#[test]
+fn image_is_not_trusted() {
+    let node = ServiceTestMachine::rehearsing_with("");
+    node.machine.shell(
+        r#"cd /root/site; mkdir -p conf small/etc; echo 'ID="../private"' > small/etc/os-release; echo hunter2 > private
+        for program in /bin/sh /bin/cat /bin/sleep /run/machine/bin/runtime; do ldd $program | grep -o '/[^ ]*'; done | sort -u | xargs cp --parents -Lt small
+        cp --parents -rLt small /bin/sh /bin/cat /bin/sleep"#,
+    );
+    let manifest = resource("file", "a", r#"path = "/etc/a"; source = "conf/${facts.os.id}""#);
+    assert_contains(
+        &rehearse(&node, &manifest, &["--image", "/root/site/small"]).exits_with(65),
+        "fact",
+    );
+
+    // An image may take half of the free space.
+    node.machine.shell(
+        "mkdir -p /var/cache/runtime/images /tmp/deep; cd /tmp/deep; head -c 3M /dev/zero > a
+        mount -t tmpfs -o size=16m,mode=700 none /var/cache/runtime/images; cp a b; cp a c; tar -cf /tmp/deep.tar a b c",
+    );
+    assert_contains(
+        &rehearse(&node, "", &["--image", "/tmp/deep.tar"]).exits_with(65),
+        "no storage space",
+    );
+}

@@ -242,6 +242,7 @@ impl InProcessNode {
             builtins: runtime::builtins::ALL,
             bundle: Some(self.bundle(name).into()),
             manifest: None,
+            revealed: None,
             root: self.path("root"),
             state_dir: self.path("state"),
             policy: self.policy.as_ref().map(|_| self.path("policy.hcl")),

@@ -46,7 +46,9 @@ const CODE_LOADING_VARIABLES: [&str; 30] = [
 ];
 
 /// Inputs of a program that need a grant.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize, serde::Deserialize,
+)]
 pub struct ProgramInputs {
     /// Environment variables.
     pub environment: Vec<EnvironmentVariable>,
@@ -108,7 +110,7 @@ pub struct InputGrant {
 }
 
 /// Environment variable of a program.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct EnvironmentVariable {
     /// Name of the variable.
     pub name: String,

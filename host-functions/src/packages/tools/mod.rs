@@ -8,6 +8,7 @@
 //! With another root than `/`, programs run inside that root. Text from a guest reaches this module
 //! only after a syntax check.
 
+mod mount_flags;
 mod sandbox;
 mod watch;
 

@@ -7,8 +7,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use rustix::io::Errno;
 use rustix::process::Signal;
 
-use super::{ToolInvocation, ToolMode};
-use crate::processes::native::{mount_flags, own_root};
+use super::{ToolInvocation, ToolMode, mount_flags};
+use crate::processes::native::own_root;
 use crate::tree::identity::FileIdentity;
 use crate::tree::root::Root;
 
@@ -78,11 +78,7 @@ fn remount_read_only() -> Result<(), Errno> {
     let private =
         rustix::mount::MountPropagationFlags::PRIVATE | rustix::mount::MountPropagationFlags::REC;
     rustix::mount::mount_change(c"/", private)?;
-    let (base, flags) = (rustix::fs::CWD, rustix::mount::MountFlags::RDONLY);
-    if mount_flags::set_on_tree(base, c"/", flags)? {
-        return Ok(());
-    }
-    mount_flags::remount_tree((base, c"/proc/self/mountinfo"), b"/", flags)
+    mount_flags::make_read_only()
 }
 
 /// Mounts temporary file systems on directories that programs must write to. They disappear with

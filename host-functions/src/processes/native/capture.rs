@@ -10,9 +10,11 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
 use zeroize::Zeroizing;
 
-use super::launch::{ConfinedStatus, LaunchedProcess, to_process_status};
+use super::confine::Sandbox;
+use super::launch::{LaunchedProcess, to_process_status};
 use super::spec::{
-    HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes,
+    ConfinedStatus, HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus,
+    SensitiveBytes,
 };
 use super::tree;
 
@@ -32,10 +34,11 @@ const MAX_FAILURE_BYTES: usize = 16 * 1024;
 pub(super) fn watch(
     spec: &ProcessSpec,
     launched: LaunchedProcess,
+    sandbox: Option<&Sandbox<'_>>,
     host: BorrowedFd<'_>,
     deadline: Instant,
 ) -> Result<ProcessReport, HelperError> {
-    let LaunchedProcess { child, handle, stdout, stderr, failures, status, watch } = launched;
+    let LaunchedProcess { child, handle, stdout, stderr, failures, status } = launched;
     let limit = spec.output_limit as usize;
     let mut streams = [
         CapturePipe::new(stdout, limit)?,
@@ -65,6 +68,7 @@ pub(super) fn watch(
     if let Ok(failure) = serde_json::from_slice(&failures.captured) {
         return Err(failure);
     }
+    let touched_watched = sandbox.map_or(Ok(false), Sandbox::finish)?;
     let ended = match (outcome, status) {
         (WatchOutcome::HostGone, _) => {
             return Err(HelperError::other("watching the program", "the host process has exited"));
@@ -77,14 +81,13 @@ pub(super) fn watch(
         || HelperError::other("watching the program", "the program ended without an exit status");
     let ConfinedStatus { ended, blocked, opened_moved_secret } = ended.ok_or_else(missing)?;
     let cut = stdout.cut || stderr.cut;
-    let touched_watched = watch.is_some_and(|watch| watch.has_events());
     // The program chooses the names of sockets, so they are output too.
     let blocked =
         if touched_watched || opened_moved_secret == Some(true) { Vec::new() } else { blocked };
     Ok(ProcessReport {
         ended,
-        stdout: stdout.captured,
-        stderr: stderr.captured,
+        stdout: SensitiveBytes::new(stdout.captured),
+        stderr: SensitiveBytes::new(stderr.captured),
         cut,
         left_processes,
         blocked,
@@ -185,7 +188,7 @@ fn wait<const N: usize>(
 struct CapturePipe {
     /// `None` after the end of the stream.
     end: Option<OwnedFd>,
-    captured: SensitiveBytes,
+    captured: Zeroizing<Vec<u8>>,
     limit: usize,
     cut: bool,
 }
@@ -195,7 +198,7 @@ impl CapturePipe {
         fcntl_getfl(&end)
             .and_then(|flags| fcntl_setfl(&end, flags | OFlags::NONBLOCK))
             .map_err(|errno| HelperError::other("watching the program", errno))?;
-        Ok(Self { end: Some(end), captured: SensitiveBytes::default(), limit, cut: false })
+        Ok(Self { end: Some(end), captured: Zeroizing::default(), limit, cut: false })
     }
 
     /// Reads available output, at most a few buffers. A program that writes without end must not

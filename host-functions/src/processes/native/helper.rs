@@ -16,7 +16,8 @@ use rustix::process::{
     DumpableBehavior, getpid, set_child_subreaper, set_dumpable_behavior, setsid,
 };
 
-use super::spec::{HelperError, ProcessReport, ProcessSpec, write_report};
+use super::confine::Sandbox;
+use super::spec::{HelperError, ProcessIsolation, ProcessReport, ProcessSpec, receive, send};
 use super::{capture, launch};
 
 /// First argument that makes this executable the helper. No command of the command line can look
@@ -39,9 +40,9 @@ pub fn helper(arguments: &[OsString]) -> Option<ExitCode> {
 fn serve() -> io::Result<()> {
     let stdin = io::stdin();
     // Without a buffer, so that bytes after the spec stay in the pipe.
-    let spec = ProcessSpec::read(&mut File::from(stdin.as_fd().try_clone_to_owned()?))?;
+    let spec = receive(&mut File::from(stdin.as_fd().try_clone_to_owned()?))?;
     let report = run(&spec, stdin.as_fd());
-    write_report(&mut io::stdout().lock(), &report)
+    send(&mut io::stdout().lock(), &report)
 }
 
 fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, HelperError> {
@@ -52,8 +53,12 @@ fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, Helper
     let _ = setsid();
     set_child_subreaper(Some(getpid()))
         .map_err(|errno| HelperError::other("becoming the subreaper of the program", errno))?;
-    let launched = launch::launch(spec)?;
+    let sandbox = match &spec.isolation {
+        ProcessIsolation::Confined(view) => Some(Sandbox::new(view)?),
+        ProcessIsolation::Free | ProcessIsolation::NoNewRights => None,
+    };
+    let launched = launch::launch(spec, sandbox.as_ref())?;
     // A core dump of this process could contain secrets. The program has its own setting.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
-    capture::watch(spec, launched, host, deadline)
+    capture::watch(spec, launched, sandbox.as_ref(), host, deadline)
 }

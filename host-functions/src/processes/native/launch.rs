@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, PoisonError};
 
 use nix::unistd::ForkResult;
 use rustix::event::{PollFd, PollFlags};
@@ -15,13 +15,13 @@ use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, pidfd_open, set_parent_process_death_signal,
 };
-use serde::{Deserialize, Serialize};
 
+use super::confine::{EnteredSandbox, Sandbox};
+use super::own_root;
 use super::spec::{
-    HelperError, ProcessCredentials, ProcessIsolation, ProcessSpec, ProcessStatus, starting,
+    ConfinedStatus, HelperError, ProcessCredentials, ProcessIsolation, ProcessSpec, ProcessStatus,
+    starting,
 };
-use super::view::PrivateCopy;
-use super::{confine, own_root};
 
 /// Started program, with the descriptors to watch it.
 pub(super) struct LaunchedProcess {
@@ -37,8 +37,6 @@ pub(super) struct LaunchedProcess {
     pub(super) failures: OwnedFd,
     /// Exit status of the program, as JSON. `None` if the child is the program itself.
     pub(super) status: Option<OwnedFd>,
-    /// `None` if the view watches no file.
-    pub(super) watch: Option<confine::FileWatch>,
 }
 
 /// Pipe ends on the side of the program.
@@ -50,7 +48,10 @@ struct ChildPipes {
     status: OwnedFd,
 }
 
-pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError> {
+pub(super) fn launch(
+    spec: &ProcessSpec,
+    sandbox: Option<&Sandbox<'_>>,
+) -> Result<LaunchedProcess, HelperError> {
     let pipe = || {
         pipe_with(PipeFlags::CLOEXEC).map_err(|errno| HelperError::other("creating a pipe", errno))
     };
@@ -67,13 +68,7 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
         failures: failures_end,
         status: status_end,
     };
-    let confined = match &spec.isolation {
-        ProcessIsolation::Confined(view) => Some((view, confine::UserNamespace::make())),
-        ProcessIsolation::Free | ProcessIsolation::NoNewRights => None,
-    };
-    let is_watching = confined.as_ref().is_some_and(|(view, _)| !view.watched.is_empty());
-    let watch = is_watching.then(confine::FileWatch::new).transpose()?;
-    let has_namespace = match (&confined, &spec.root) {
+    let has_namespace = match (sandbox, &spec.root) {
         (None, None) => false,
         (Some(_), _) => unshare_pid_namespace()
             .map(|()| true)
@@ -81,10 +76,9 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
         // See `own_root::enter` for containers that forbid namespaces.
         (None, Some(_)) => unshare_pid_namespace().is_ok(),
     };
-    let child = fork_and_run(|| match confined {
-        Some((view, users)) => run_confined_init(spec, ends, view, users, watch.as_ref()),
-        None if has_namespace => run_init_in_root(spec, ends),
-        None => exec_program(spec, ends, StartLocation::CurrentRoot),
+    let child = fork_and_run(|| match has_namespace {
+        true => run_init(spec, ends, sandbox),
+        false => exec_program(spec, ends, StartLocation::CurrentRoot),
     })?;
     let handle = pidfd_open(child, PidfdFlags::empty())
         .map_err(|errno| HelperError::other("watching the program", errno))?;
@@ -95,7 +89,6 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
         stderr,
         failures,
         status: has_namespace.then_some(status),
-        watch,
     })
 }
 
@@ -107,7 +100,7 @@ fn unshare_pid_namespace() -> nix::Result<()> {
 /// Runs `child` in a new process, which ends afterwards.
 #[allow(unsafe_code, reason = "fork: this process has one thread, so its child may do anything")]
 fn fork_and_run(child: impl FnOnce()) -> Result<Pid, HelperError> {
-    // SAFETY: a process of the helper starts threads only after its last fork.
+    // SAFETY: no process of the helper has another thread while it forks.
     match unsafe { nix::unistd::fork() }
         .map_err(|errno| HelperError::other("creating a process", errno))?
     {
@@ -148,112 +141,32 @@ enum StartLocation<'a> {
     /// Another root, which this process has already entered.
     Root,
     /// Private copy of the node, which this process has already entered.
-    Copy(Confinement<'a>),
+    Copy(&'a EnteredSandbox<'a>),
 }
 
-struct Confinement<'a> {
-    view: &'a PrivateCopy,
-    enclosure: confine::Enclosure,
-    users: Option<confine::UserNamespace>,
-    offer: confine::ListenerSender,
-}
-
-/// Result of a confined program.
-#[derive(Serialize, Deserialize)]
-pub(super) struct ConfinedStatus {
-    pub(super) ended: ProcessStatus,
-    /// See [`ProcessReport::blocked`](super::ProcessReport::blocked).
-    pub(super) blocked: Vec<String>,
-    /// See [`ProcessReport::opened_moved_secret`](super::ProcessReport::opened_moved_secret).
-    pub(super) opened_moved_secret: Option<bool>,
-}
-
-impl ConfinedStatus {
-    /// Returns the status of a program of which only the end is known.
-    pub(super) fn of(ended: ProcessStatus) -> Self {
-        Self { ended, blocked: Vec::new(), opened_moved_secret: None }
-    }
-}
-
-/// Runs as the first process of the program's namespaces. Sets up the confinement, starts the
-/// program, reaps leftover processes, and reports the exit status. When this process ends, the
-/// kernel kills all others in the namespace.
-fn run_confined_init(
-    spec: &ProcessSpec,
-    ends: ChildPipes,
-    view: &PrivateCopy,
-    users: Option<confine::UserNamespace>,
-    watch: Option<&confine::FileWatch>,
-) {
-    let pair = || confine::pair().map_err(|errno| HelperError::other("creating a pipe", errno));
-    let opens = confine::OpenWatch::new(view);
-    let relay = (!view.servers.is_empty()).then(confine::Relay::new);
-    let listen = || {
-        let relay = relay.map(|relay| relay?.listen(&view.servers).map(Arc::new)).transpose();
-        relay.map_err(|error| HelperError::confine("listening for the TCP servers", error))
-    };
-    let prepared = die_with_parent(ends.failures.as_fd())
-        .and_then(|()| confine::enclose(spec.root.as_deref(), view, watch, opens.as_ref()))
-        .and_then(|enclosure| Ok((enclosure, listen()?, pair()?)));
-    let (enclosure, relay, (offer, listener)) = match prepared {
-        Ok(prepared) => prepared,
+/// Runs as the first process of the program's namespaces. Enters the sandbox or the root, starts the program, reaps
+/// leftover processes, and reports the exit status. When this process ends, the kernel kills all others in the
+/// namespace.
+fn run_init(spec: &ProcessSpec, ends: ChildPipes, sandbox: Option<&Sandbox<'_>>) {
+    let entered = die_with_parent(ends.failures.as_fd()).and_then(|()| match sandbox {
+        Some(sandbox) => sandbox.enter(spec.root.as_deref().unwrap_or(Path::new("/"))).map(Some),
+        None => join_group(spec).and_then(|()| enter_root(spec)).map(|()| None),
+    });
+    let mut sandbox = match entered {
+        Ok(sandbox) => sandbox,
         Err(failure) => return report_failure(ends.failures, &failure),
     };
     let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else {
         return;
     };
-    let (confinement, processes) =
-        (Confinement { view, enclosure, users, offer }, confine::ProcessListWatch::new());
-    if !opens.as_ref().is_some_and(confine::OpenWatch::start) && view.requires_open_watch {
-        let doing = "watching for a secret that another user may have moved out of their directory";
-        return report_failure(ends.failures, &HelperError::confine(doing, Errno::NOTSUP));
-    }
-    match fork_and_run(|| exec_program(spec, ends, StartLocation::Copy(confinement))) {
-        Ok(child) => {
-            drop(failures);
-            opens.iter().for_each(confine::OpenWatch::answer);
-            let blocked = listener.answer(child, enclosure.open_sockets(view, relay.clone()));
-            await_program(child, status, |ended| {
-                relay.iter().for_each(|relay| relay.flush());
-                let listed = processes
-                    .as_ref()
-                    .filter(|watch| watch.was_listed())
-                    .map(|_| confine::ProcessListWatch::PATH.to_owned());
-                let blocked = blocked
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .iter()
-                    .cloned()
-                    .chain(listed)
-                    .collect();
-                ConfinedStatus {
-                    ended,
-                    blocked,
-                    opened_moved_secret: opens.as_ref().and_then(confine::OpenWatch::finish),
-                }
-            });
+    let location = sandbox.as_ref().map_or(StartLocation::Root, StartLocation::Copy);
+    match (fork_and_run(|| exec_program(spec, ends, location)), &mut sandbox) {
+        (Err(failure), _) => report_failure(failures, &failure),
+        (Ok(child), None) => await_program(child, status, ConfinedStatus::of),
+        (Ok(child), Some(sandbox)) => {
+            sandbox.supervise(child);
+            await_program(child, status, |ended| sandbox.status(ended));
         }
-        Err(failure) => report_failure(failures, &failure),
-    }
-}
-
-/// Runs as the first process of a program that may change its own root, but nothing outside of it.
-fn run_init_in_root(spec: &ProcessSpec, ends: ChildPipes) {
-    let prepared = die_with_parent(ends.failures.as_fd())
-        .and_then(|()| join_group(spec))
-        .and_then(|()| enter_root(spec));
-    if let Err(failure) = prepared {
-        return report_failure(ends.failures, &failure);
-    }
-    let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else {
-        return;
-    };
-    match fork_and_run(|| exec_program(spec, ends, StartLocation::Root)) {
-        Ok(child) => {
-            drop(failures);
-            await_program(child, status, ConfinedStatus::of);
-        }
-        Err(failure) => report_failure(failures, &failure),
     }
 }
 
@@ -332,25 +245,20 @@ fn start(
     // else.
     rustix::process::setsid().map_err(|errno| failed("creating a session", errno))?;
     die_with_parent(ends.failures.as_fd())?;
-    match &location {
-        StartLocation::CurrentRoot => {
-            join_group(spec)?;
-            enter_root(spec)?;
-        }
-        StartLocation::Root => {}
-        StartLocation::Copy(confinement) => {
-            join_group(spec)?;
-            confine::enter(confinement.users.as_ref())?;
-        }
+    if matches!(location, StartLocation::CurrentRoot) {
+        join_group(spec)?;
+        enter_root(spec)?;
     }
-    become_user(spec.identity.as_ref())?;
+    match location {
+        StartLocation::Copy(sandbox) => sandbox.restrict(|| become_user(spec.identity.as_ref()))?,
+        _ => become_user(spec.identity.as_ref())?,
+    }
+    // The change of user has cleared the signal.
     die_with_parent(ends.failures.as_fd())?;
     // The private socket of systemd does not work from another process namespace.
     let use_bus =
         matches!(location, StartLocation::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
-    if let StartLocation::Copy(Confinement { view, enclosure, users, offer }) = location {
-        confine::restrict(view, enclosure, users.as_ref(), offer)?;
-    } else if spec.isolation == ProcessIsolation::NoNewRights {
+    if spec.isolation == ProcessIsolation::NoNewRights {
         rustix::thread::set_no_new_privs(true)
             .map_err(|errno| failed("setting `no_new_privs`", errno))?;
     }

@@ -13,7 +13,6 @@ mod confine;
 mod control_group;
 mod helper;
 mod launch;
-pub(crate) mod mount_flags;
 pub(crate) mod own_root;
 mod runner;
 mod spec;
@@ -27,5 +26,6 @@ pub use runner::{RunError, Runner};
 pub(crate) use spec::starting;
 pub use spec::{
     Leftovers, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus,
+    SensitiveBytes,
 };
-pub use view::{Network, PlannedContent, PlannedKind, PlannedObject, PrivateCopy, RelayedServer};
+pub use view::{PlannedContent, PlannedKind, PlannedObject, PrivateCopy, RelayedServer};

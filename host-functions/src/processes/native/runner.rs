@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::helper::HELPER_ARGUMENT;
-use super::spec::{HelperError, ProcessReport, ProcessSpec, read_report};
+use super::spec::{HelperError, ProcessReport, ProcessSpec, receive, send};
 use super::timed_output::TimedOutput;
 use crate::Interrupt;
 use crate::subprocess::OwnedChild;
@@ -99,7 +99,7 @@ impl Runner {
         // This pipe stays open until the report has arrived. The helper would take its end as the
         // end of the host.
         let mut spec_pipe = helper.0.stdin.take().expect("stdin is a pipe");
-        spec.write(&mut spec_pipe)
+        send(&mut spec_pipe, spec)
             .map_err(|error| failed("sending the order to the helper process", error))?;
         let running = self
             .interrupt
@@ -108,7 +108,7 @@ impl Runner {
         let reports = helper.0.stdout.take().expect("stdout is a pipe");
         let mut reports =
             TimedOutput { from: reports, until: Instant::now() + spec.timeout + REPORT_GRACE };
-        let report = read_report(&mut reports)
+        let report: Result<_, HelperError> = receive(&mut reports)
             .map_err(|error| failed("waiting for the report of the helper process", error))?;
         drop(running);
         helper.0.wait().map_err(|error| failed("waiting for the helper process to exit", error))?;

@@ -1,25 +1,73 @@
 //! Specification of a program for the helper, and its report, as data and as bytes.
 //!
-//! Both consist of a length, that many bytes of JSON, and raw bytes whose lengths are in the JSON.
-//! Text that may be sensitive is only in the raw part, and its memory is wiped after use. The
-//! format never leaves this machine or this version of the program.
+//! The bytes are a length, and that many bytes in the format of `postcard`. They never leave this machine or this
+//! version of the program.
 
 use std::io::{self, Read, Write};
+use std::ops::Deref;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use super::view::PrivateCopy;
 
-/// Maximum size of each of the two parts of a spec or report, in bytes.
-const MAX_PART_BYTES: u64 = 32 * 1024 * 1024;
+/// Maximum size of a spec or report, in bytes.
+const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
-/// Bytes that may be sensitive. Their memory is wiped on drop.
-pub type SensitiveBytes = Zeroizing<Vec<u8>>;
+/// Bytes that may be sensitive. Clones share them, and the last one wipes their memory.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct SensitiveBytes(Arc<Zeroizing<Vec<u8>>>);
+
+impl SensitiveBytes {
+    /// Takes the bytes over.
+    pub fn new(bytes: impl Into<Zeroizing<Vec<u8>>>) -> Self {
+        Self(Arc::new(bytes.into()))
+    }
+}
+
+impl From<&str> for SensitiveBytes {
+    fn from(text: &str) -> Self {
+        Self::new(Vec::from(text))
+    }
+}
+
+impl Deref for SensitiveBytes {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl std::fmt::Debug for SensitiveBytes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("(sensitive)")
+    }
+}
+
+impl Serialize for SensitiveBytes {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for SensitiveBytes {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // JSON has a list of numbers, from which no bytes can be borrowed.
+        match deserializer.is_human_readable() {
+            true => Vec::deserialize(deserializer),
+            false => <&[u8]>::deserialize(deserializer).map(Vec::from),
+        }
+        .map(Self::new)
+    }
+}
 
 /// Program to run, with all its inputs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSpec {
     /// Absolute path of the program, in `root`.
     pub program: String,
@@ -62,6 +110,7 @@ pub struct ProcessCredentials {
 
 /// Confinement of a program.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "there is one for each program")]
 pub enum ProcessIsolation {
     /// The program may change the node.
     Free,
@@ -93,6 +142,7 @@ pub enum ProcessStatus {
 }
 
 /// Result of a program.
+#[derive(Serialize, Deserialize)]
 pub struct ProcessReport {
     /// Exit status.
     pub ended: ProcessStatus,
@@ -104,7 +154,7 @@ pub struct ProcessReport {
     pub cut: bool,
     /// True if the program left processes behind, which were killed.
     pub left_processes: bool,
-    /// Sockets that a confined program could not reach: paths, or addresses with a port.
+    /// What a confined program could not reach, as in `finished.blocked` of the WIT.
     pub blocked: Vec<String>,
     /// True if a confined program may have read a file of [`PrivateCopy::watched`].
     pub touched_watched: bool,
@@ -149,256 +199,65 @@ impl HelperError {
     }
 }
 
+/// Result of a program in its own namespaces, which their first process reports to the helper.
 #[derive(Serialize, Deserialize)]
-struct SpecHead {
-    program: String,
-    arguments: Vec<usize>,
-    environment: Vec<(String, usize)>,
-    directory: String,
-    root: Option<PathBuf>,
-    identity: Option<ProcessCredentials>,
-    umask: u32,
-    stdin: usize,
-    output_limit: u32,
-    timeout: Duration,
-    manner: ProcessIsolation,
-    leftovers: Leftovers,
-    control_group: Option<PathBuf>,
-    contents: Vec<usize>,
+pub(super) struct ConfinedStatus {
+    pub(super) ended: ProcessStatus,
+    /// See [`ProcessReport::blocked`].
+    pub(super) blocked: Vec<String>,
+    /// See [`ProcessReport::opened_moved_secret`].
+    pub(super) opened_moved_secret: Option<bool>,
 }
 
-#[derive(Serialize, Deserialize)]
-struct ReportHead {
-    ended: ProcessStatus,
-    stdout: usize,
-    stderr: usize,
-    cut: bool,
-    left_processes: bool,
-    blocked: Vec<String>,
-    touched_watched: bool,
-    opened_moved_secret: Option<bool>,
-}
-
-impl ProcessIsolation {
-    fn contents(&self) -> impl Iterator<Item = &SensitiveBytes> {
-        let view = if let ProcessIsolation::Confined(view) = self { Some(view) } else { None };
-        view.into_iter().flat_map(PrivateCopy::contents)
+impl ConfinedStatus {
+    /// Returns the status of a program of which only the end is known.
+    pub(super) fn of(ended: ProcessStatus) -> Self {
+        Self { ended, blocked: Vec::new(), opened_moved_secret: None }
     }
 }
 
-impl ProcessSpec {
-    pub(super) fn write(&self, to: &mut impl Write) -> io::Result<()> {
-        let head = SpecHead {
-            program: self.program.clone(),
-            arguments: self.arguments.iter().map(|argument| argument.len()).collect(),
-            environment: self
-                .environment
-                .iter()
-                .map(|(name, value)| (name.clone(), value.len()))
-                .collect(),
-            directory: self.directory.clone(),
-            root: self.root.clone(),
-            identity: self.identity.clone(),
-            umask: self.umask,
-            stdin: self.stdin.len(),
-            output_limit: self.output_limit,
-            timeout: self.timeout,
-            manner: self.isolation.clone(),
-            leftovers: self.leftovers,
-            control_group: self.control_group.clone(),
-            contents: self.isolation.contents().map(|content| content.len()).collect(),
-        };
-        write_head(to, &head)?;
-        let values = self.environment.iter().map(|(_, value)| value);
-        let texts = self.arguments.iter().chain(values).chain([&self.stdin]);
-        texts.chain(self.isolation.contents()).try_for_each(|bytes| to.write_all(bytes))?;
-        to.flush()
-    }
-
-    pub(super) fn read(from: &mut impl Read) -> io::Result<Self> {
-        let head: SpecHead = read_head(from)?;
-        let mut left = MAX_PART_BYTES;
-        let arguments = head
-            .arguments
-            .iter()
-            .map(|length| read_bytes(from, *length, &mut left))
-            .collect::<io::Result<_>>()?;
-        let pair =
-            |(name, length): (String, usize)| Ok((name, read_bytes(from, length, &mut left)?));
-        let environment = head.environment.into_iter().map(pair).collect::<io::Result<_>>()?;
-        let stdin = read_bytes(from, head.stdin, &mut left)?;
-        let mut isolation = head.manner;
-        if let ProcessIsolation::Confined(view) = &mut isolation {
-            let contents = head.contents.iter().map(|length| read_bytes(from, *length, &mut left));
-            view.set_contents(contents.collect::<io::Result<_>>()?);
-        }
-        Ok(Self {
-            program: head.program,
-            arguments,
-            environment,
-            directory: head.directory,
-            root: head.root,
-            identity: head.identity,
-            umask: head.umask,
-            stdin,
-            output_limit: head.output_limit,
-            timeout: head.timeout,
-            isolation,
-            leftovers: head.leftovers,
-            control_group: head.control_group,
-        })
-    }
-}
-
-/// Writes the report of the helper.
-pub(super) fn write_report(
-    to: &mut impl Write,
-    report: &Result<ProcessReport, HelperError>,
-) -> io::Result<()> {
-    let head = report.as_ref().map(|report| ReportHead {
-        ended: report.ended,
-        stdout: report.stdout.len(),
-        stderr: report.stderr.len(),
-        cut: report.cut,
-        left_processes: report.left_processes,
-        blocked: report.blocked.clone(),
-        touched_watched: report.touched_watched,
-        opened_moved_secret: report.opened_moved_secret,
-    });
-    write_head(to, &head)?;
-    if let Ok(report) = report {
-        to.write_all(&report.stdout)?;
-        to.write_all(&report.stderr)?;
-    }
+/// Writes a spec or a report.
+pub(super) fn send(to: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
+    // A buffer that grows would leave copies of sensitive values behind.
+    let size = postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default());
+    let mut bytes = Zeroizing::new(vec![0; size.map_err(io::Error::other)?]);
+    postcard::to_slice(message, &mut bytes).map_err(io::Error::other)?;
+    to.write_all(&bytes.len().to_ne_bytes())?;
+    to.write_all(&bytes)?;
     to.flush()
 }
 
-/// Reads the report of the helper.
-pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<ProcessReport, HelperError>> {
-    let head: Result<ReportHead, HelperError> = read_head(from)?;
-    let head = match head {
-        Ok(head) => head,
-        Err(failure) => return Ok(Err(failure)),
-    };
-    let mut left = MAX_PART_BYTES;
-    let stdout = read_bytes(from, head.stdout, &mut left)?;
-    let stderr = read_bytes(from, head.stderr, &mut left)?;
-    let ReportHead {
-        ended,
-        cut,
-        left_processes,
-        blocked,
-        touched_watched,
-        opened_moved_secret,
-        ..
-    } = head;
-    Ok(Ok(ProcessReport {
-        ended,
-        stdout,
-        stderr,
-        cut,
-        left_processes,
-        blocked,
-        touched_watched,
-        opened_moved_secret,
-    }))
-}
-
-fn write_head(to: &mut impl Write, head: &impl Serialize) -> io::Result<()> {
-    let text = serde_json::to_vec(head)?;
-    to.write_all(&(text.len() as u64).to_le_bytes())?;
-    to.write_all(&text)
-}
-
-fn read_head<T: for<'a> Deserialize<'a>>(from: &mut impl Read) -> io::Result<T> {
-    let mut length = [0; 8];
+/// Reads what [`send`] has written, and no further byte.
+pub(super) fn receive<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+    let mut length = [0; size_of::<usize>()];
     from.read_exact(&mut length)?;
-    let length = u64::from_le_bytes(length);
-    let text =
-        read_bytes(from, usize::try_from(length).unwrap_or(usize::MAX), &mut { MAX_PART_BYTES })?;
-    Ok(serde_json::from_slice(&text)?)
-}
-
-/// Reads `length` bytes, and subtracts them from the number of bytes `left` to read.
-fn read_bytes(from: &mut impl Read, length: usize, left: &mut u64) -> io::Result<SensitiveBytes> {
-    *left = left
-        .checked_sub(length as u64)
-        .ok_or_else(|| io::Error::other("a part exceeds the size limit"))?;
+    let length = usize::from_ne_bytes(length);
+    if length > MAX_MESSAGE_BYTES {
+        return Err(io::Error::other("the message exceeds the size limit"));
+    }
     let mut bytes = Zeroizing::new(vec![0; length]);
     from.read_exact(&mut bytes)?;
-    Ok(bytes)
+    postcard::from_bytes(&bytes).map_err(io::Error::other)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
-    use crate::processes::native::{PlannedContent, PlannedKind, PlannedObject};
-
-    fn planned(path: &str, content: &str) -> PlannedObject {
-        let content =
-            PlannedContent { bytes: Arc::new(Zeroizing::new(content.into())), is_secret: true };
-        PlannedObject {
-            path: path.into(),
-            kind: PlannedKind::File(Some(content)),
-            owner: None,
-            group: None,
-            mode: None,
-        }
-    }
-
-    fn spec() -> ProcessSpec {
-        ProcessSpec {
-            program: "/bin/x".into(),
-            arguments: vec![Zeroizing::new(b"a\xff".to_vec()), SensitiveBytes::default()],
-            environment: vec![("K".into(), Zeroizing::new(b"v".to_vec()))],
-            directory: "/".into(),
-            root: None,
-            identity: Some(ProcessCredentials { user: 1, group: 2, groups: vec![3] }),
-            umask: 0o22,
-            stdin: Zeroizing::new(b"in".to_vec()),
-            output_limit: 9,
-            timeout: Duration::from_millis(7),
-            isolation: ProcessIsolation::Confined(PrivateCopy {
-                objects: vec![planned("/a", "one"), planned("/b", "")],
-                ..PrivateCopy::default()
-            }),
-            leftovers: Leftovers::End,
-            control_group: None,
-        }
-    }
 
     #[test]
-    fn spec_survives_round_trip() {
+    fn message_survives_round_trip() {
+        let message = vec![SensitiveBytes::new(b"a\xff".to_vec()), SensitiveBytes::default()];
         let mut bytes = Vec::new();
-        spec().write(&mut bytes).unwrap();
-        let read = ProcessSpec::read(&mut bytes.as_slice()).unwrap();
-        assert_eq!(read.isolation, spec().isolation);
-        assert_eq!((read.arguments, read.environment), (spec().arguments, spec().environment));
-        assert_eq!(
-            (read.stdin.as_slice(), read.identity, read.timeout),
-            (&b"in"[..], spec().identity, spec().timeout)
-        );
-        bytes.pop();
-        assert!(ProcessSpec::read(&mut bytes.as_slice()).is_err(), "one byte is missing");
+        send(&mut bytes, &message).unwrap();
+        assert_eq!(receive::<Vec<SensitiveBytes>>(&mut &bytes[..]).unwrap(), message);
+        assert!(receive::<Vec<SensitiveBytes>>(&mut &bytes[..bytes.len() - 1]).is_err());
+        let json = serde_json::to_string(&message).unwrap();
+        assert_eq!(serde_json::from_str::<Vec<SensitiveBytes>>(&json).unwrap(), message);
     }
 
     #[test]
-    fn too_long_part_is_rejected() {
-        let mut bytes = u64::MAX.to_le_bytes().to_vec();
-        bytes.extend([0; 16]);
-        assert_eq!(
-            ProcessSpec::read(&mut bytes.as_slice()).err().unwrap().to_string(),
-            "a part exceeds the size limit"
-        );
-    }
-
-    #[test]
-    fn failure_survives_round_trip() {
-        let failure = HelperError::start("starting `/x`", rustix::io::Errno::NOENT);
-        let mut bytes = Vec::new();
-        write_report(&mut bytes, &Err(failure.clone())).unwrap();
-        assert_eq!(read_report(&mut bytes.as_slice()).unwrap().err(), Some(failure));
+    fn too_long_message_is_rejected() {
+        let error = receive::<()>(&mut &[0xff; 24][..]).unwrap_err();
+        assert_eq!(error.to_string(), "the message exceeds the size limit");
     }
 }

@@ -1,8 +1,8 @@
 //! View of the node for a confined program: its current state, or the state after planned changes.
 
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +13,13 @@ use crate::network::TcpServer;
 /// is set.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PrivateCopy {
-    /// Network of the program.
-    pub network: Network,
+    /// Patterns of the only paths in the copy. Such a program does not see the node's network either, and cannot open
+    /// a moved secret. `None` shows the whole node.
+    pub visible: Option<Vec<String>>,
+    /// Limit of memory, in bytes. `None` is half of what the node has available.
+    pub memory_bytes: Option<u64>,
+    /// True if the program must not start where its connections cannot be watched and relayed.
+    pub needs_listener: bool,
     /// Local sockets of the node, or directories of sockets, that the program may connect to. The
     /// paths have no symbolic links.
     pub sockets: Vec<PathBuf>,
@@ -23,17 +28,15 @@ pub struct PrivateCopy {
     /// Directories of the node itself that the program may write, without symbolic links. If given,
     /// the rest of the copy is read-only, except for its temporary directories.
     pub writable: Option<Vec<PathBuf>>,
-    /// Objects that exist in the copy, but not yet on the node.
+    /// Objects that exist in the copy, but not yet on the node. Their paths have no symbolic links.
     pub objects: Vec<PlannedObject>,
     /// Files and directories of the node that are empty in the copy.
-    pub hidden: Vec<PathBuf>,
+    pub hidden: Vec<OsString>,
     /// Files of the copy for which the report says if the program has touched one.
     pub watched: Vec<PathBuf>,
     /// Files that are known to hold a secret. If given, the report says if the program has opened a
     /// secret elsewhere.
     pub known_secret_files: Option<Vec<PathBuf>>,
-    /// True if such an opening fails too, so that the program cannot pass the secret on.
-    pub denies_moved_secrets: bool,
     /// True if the program must not start where the kernel cannot watch its openings.
     pub requires_open_watch: bool,
 }
@@ -45,33 +48,6 @@ pub struct RelayedServer {
     pub server: TcpServer,
     /// Its addresses in the network of the node.
     pub addresses: Vec<SocketAddr>,
-}
-
-impl PrivateCopy {
-    /// Returns the contents of planned files, in order.
-    pub(super) fn contents(&self) -> impl Iterator<Item = &SensitiveBytes> {
-        self.objects.iter().filter_map(PlannedObject::content).map(|content| &*content.bytes)
-    }
-
-    /// Sets the contents of planned files, in the same order.
-    pub(super) fn set_contents(&mut self, contents: Vec<SensitiveBytes>) {
-        let places = self.objects.iter_mut().filter_map(|object| match &mut object.kind {
-            PlannedKind::File(content) => content.as_mut(),
-            _ => None,
-        });
-        places.zip(contents).for_each(|(content, bytes)| content.bytes = Arc::new(bytes));
-    }
-}
-
-/// Network of a confined program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Network {
-    /// Network of the node, only for reading `/proc/net` and `/proc/sys/net`. The program cannot
-    /// connect to anything.
-    #[default]
-    Node,
-    /// Empty network with loopback. The program may listen on any port.
-    Own,
 }
 
 /// Object at a path, in its state after planned changes. `C` is the content of a file, or its
@@ -103,12 +79,11 @@ pub enum PlannedKind<C = PlannedContent> {
     File(Option<C>),
 }
 
-/// Content of a planned file. Clones share the bytes.
+/// Content of a planned file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PlannedContent {
-    /// Bytes of the file. They may be sensitive, so a spec sends them separately from its JSON.
-    #[serde(skip)]
-    pub bytes: Arc<SensitiveBytes>,
+    /// Bytes of the file.
+    pub bytes: SensitiveBytes,
     /// True if the content is a sensitive value.
     pub is_secret: bool,
 }

@@ -13,7 +13,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use host_functions::processes::native::{Leftovers, ProcessIsolation, ProcessSpec, Runner, helper};
-use zeroize::Zeroizing;
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
@@ -32,19 +31,13 @@ fn main() -> ExitCode {
 fn host(timeout: &str, program: &str, arguments: &[&str]) {
     let spec = ProcessSpec {
         program: program.to_owned(),
-        arguments: arguments
-            .iter()
-            .map(|argument| Zeroizing::new(argument.as_bytes().to_vec()))
-            .collect(),
-        environment: vec![(
-            "PATH".to_owned(),
-            Zeroizing::new(b"/usr/sbin:/usr/bin:/sbin:/bin".to_vec()),
-        )],
+        arguments: arguments.iter().map(|argument| (*argument).into()).collect(),
+        environment: vec![("PATH".to_owned(), "/usr/sbin:/usr/bin:/sbin:/bin".into())],
         directory: "/".to_owned(),
         root: None,
         identity: None,
         umask: 0o022,
-        stdin: Zeroizing::default(),
+        stdin: Default::default(),
         output_limit: 1024,
         timeout: Duration::from_millis(timeout.parse().expect("milliseconds")),
         isolation: ProcessIsolation::Free,

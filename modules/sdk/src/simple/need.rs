@@ -39,7 +39,7 @@ impl Need {
         Self(NeedKind::SecretFiles { scope })
     }
 
-    /// Reads the file at this path, or all beneath one that ends in `/**`.
+    /// Reads the file at this path, or all beneath one that ends in `/**`. The programs of the module see it too.
     pub const fn read(path: &'static str) -> Self {
         Self(NeedKind::Read { path })
     }

@@ -338,8 +338,9 @@ impl Call {
         if finished.status == Status::Exited(0) {
             return Ok(finished);
         }
-        let withheld =
-            finished.withheld.then(|| "the host withholds its output as sensitive".to_owned());
+        let withheld = finished
+            .withheld
+            .then(|| "its output may be sensitive: `--reveal` shows it".to_owned());
         let output =
             finished.last_words(ERROR_OUTPUT_BYTES).or(withheld).map(|text| format!(": {text}"));
         let (program, status) = (&self.command.program, finished.status.words());

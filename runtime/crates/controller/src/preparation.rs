@@ -321,17 +321,9 @@ impl Preparation {
     }
 
     fn distrust_facts(&self, inputs: &mut VariableInputs) {
-        let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
-        let of_hosts = self.request.hosts_file().inputs().unwrap_or_default();
-        let private_files = variable_files
-            .iter()
-            .chain(hosts)
-            .chain(&of_hosts)
-            .chain(age_identity)
-            .filter_map(|path| path.file_name());
-        inputs.distrust_facts(
-            private_files.map(|name| name.to_string_lossy().into_owned()).collect(),
-        );
+        let private_files = self.request.private_files();
+        let names = private_files.iter().filter_map(|path| path.file_name());
+        inputs.distrust_facts(names.map(|name| name.to_string_lossy().into_owned()).collect());
     }
 
     /// Compiles the manifest with the inputs of a test.
@@ -497,8 +489,11 @@ pub(super) fn compile_request(
             TargetFacts::Own(_) | TargetFacts::Unknown => None,
         };
         let mut inputs = prepared.inputs.clone();
-        // The facts come from that host, as under `--on`.
-        if request.host.is_some() && matches!(request.facts, TargetFacts::File(_)) {
+        // The facts come from that host, as under `--on`, or from an image.
+        if matches!(
+            (&request.facts, &request.host),
+            (TargetFacts::File(_), Some(_)) | (TargetFacts::Given(_), _)
+        ) {
             prepared.distrust_facts(&mut inputs);
         }
         prepared.pack(inputs, facts.as_ref(), &[], progress)

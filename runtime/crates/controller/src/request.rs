@@ -47,6 +47,18 @@ pub struct CompileRequest {
 }
 
 impl CompileRequest {
+    /// Returns the inputs that may have sensitive values, or the values of other hosts.
+    pub fn private_files(&self) -> Vec<PathBuf> {
+        let of_hosts = self.hosts_file().inputs().unwrap_or_default();
+        self.variable_files
+            .iter()
+            .chain(&self.hosts)
+            .chain(&of_hosts)
+            .chain(&self.age_identity)
+            .cloned()
+            .collect()
+    }
+
     pub fn hosts_file(&self) -> HostsFile {
         HostsFile::find(self.hosts.as_deref(), Some(&self.manifest))
     }

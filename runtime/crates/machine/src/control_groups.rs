@@ -1,4 +1,5 @@
-//! The control groups of a machine: its limits, and a group of version 2 for its init system.
+//! Limits for the memory and the processes of a machine or a program. A machine also gets a group of version 2 for
+//! its init system.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
@@ -7,11 +8,13 @@ use std::os::unix::fs::{DirBuilderExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
-use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
+use rustix::mount::MountAttrFlags;
+use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{MachineError, StepContext as _};
 use crate::mount_table::{self, MountEntry};
+use crate::mounts::new_mount;
 use crate::spec::Isolation;
 use crate::user_namespace::FIRST_ID;
 
@@ -23,7 +26,7 @@ const INNER_GROUP: &str = "machine";
 /// Group for the commands of the caller, which the init system does not manage.
 const COMMANDS_GROUP: &str = "machine/commands.scope";
 
-const MAX_PROCESSES: u64 = 4096;
+const MAX_MACHINE_PROCESSES: u64 = 4096;
 const MAX_GROUPS: u64 = 2048;
 
 /// Time for the last processes to end.
@@ -37,10 +40,13 @@ pub(crate) struct GroupPaths {
     pids: Option<PathBuf>,
 }
 
-/// The groups of one machine. Dropping the value removes them.
+/// The groups of one machine or program. Dropping the value removes them.
 #[derive(Default)]
-pub(crate) struct ControlGroups {
+pub struct ControlGroups {
     pub(crate) paths: GroupPaths,
+    name: String,
+    /// Mounts of this computer.
+    table: Vec<MountEntry>,
     /// Each group, with the lock that shows that it is in use.
     locked: Vec<(PathBuf, File)>,
     /// Mount of version 2, on a computer that has none.
@@ -48,53 +54,100 @@ pub(crate) struct ControlGroups {
 }
 
 impl ControlGroups {
-    /// Also removes the groups of machines whose keeper was killed.
-    pub(crate) fn create(isolation: Isolation) -> Result<Self, MachineError> {
-        let table =
-            mount_table::topmost(&fs::read("/proc/self/mountinfo").step("list the mounts")?);
-        let mut groups = Self::default();
-        let top = match table.iter().find(|it| it.kind == "cgroup2") {
-            // Another mount would reset the options of this one.
-            Some(mount) => mount.point.clone(),
-            None => groups.mount_unified().step("mount control groups of version 2")?,
-        };
+    fn new() -> Result<Self, MachineError> {
         let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let name = format!("{PREFIX}{}-{time:x}", std::process::id());
-        let unified = groups.add(&top, &name)?;
-        fs::create_dir_all(unified.join(COMMANDS_GROUP)).step("create a control group")?;
-        groups.paths.unified = unified;
-        if let Isolation::Confined { memory_bytes, .. } = isolation {
-            groups.paths.memory = Some(groups.with_controller("memory", &table, &name)?);
-            groups.paths.pids = Some(groups.with_controller("pids", &table, &name)?);
-            groups.paths.limit(memory_bytes).step("set the limits of the machine")?;
-        }
+        let mut groups = Self::default();
+        groups.name = format!("{PREFIX}{}-{time:x}", std::process::id());
+        groups.table =
+            mount_table::topmost(&fs::read("/proc/self/mountinfo").step("list the mounts")?);
         Ok(groups)
     }
 
-    fn mount_unified(&mut self) -> io::Result<PathBuf> {
-        let context = fsopen("cgroup2", FsOpenFlags::FSOPEN_CLOEXEC)?;
-        fsconfig_create(&context)?;
-        let mount = fsmount(&context, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())?;
-        let number = self.own_mount.insert(mount).as_raw_fd();
-        Ok(format!("/proc/{}/fd/{number}", std::process::id()).into())
+    /// Creates the groups of a machine. Also removes those whose creator was killed.
+    pub(crate) fn create(isolation: Isolation) -> Result<Self, MachineError> {
+        let mut groups = Self::new()?;
+        // Another mount would reset the options of an existing one.
+        if groups.table.iter().all(|mount| mount.kind != "cgroup2") {
+            groups.mount_unified().step("mount control groups of version 2")?;
+        }
+        let top = groups.table.iter().find(|mount| mount.kind == "cgroup2").expect("it is mounted");
+        let unified = groups.add(&top.point.clone())?;
+        fs::create_dir_all(unified.join(COMMANDS_GROUP)).step("create a control group")?;
+        if let Isolation::Confined { memory_bytes } = isolation {
+            groups.limit(memory_bytes, MAX_MACHINE_PROCESSES)?;
+            delegate(&unified).step("set the limits of the machine")?;
+        }
+        groups.paths.unified = unified;
+        Ok(groups)
     }
 
-    /// Returns the group in which `controller` limits the machine.
-    fn with_controller(
-        &mut self,
-        controller: &str,
-        table: &[MountEntry],
-        name: &str,
-    ) -> Result<PathBuf, MachineError> {
-        let enabled = fs::read_to_string(self.paths.unified.join("cgroup.controllers"));
-        if enabled.unwrap_or_default().split_whitespace().any(|it| it == controller) {
-            return Ok(self.paths.unified.clone());
-        }
-        let has_controller = |mount: &&MountEntry| {
-            mount.kind == "cgroup" && mount.options.split(',').any(|it| it == controller)
+    /// Creates groups with these limits, for a program.
+    ///
+    /// # Errors
+    /// If a controller is missing, or this process cannot create groups.
+    pub fn limiting(memory_bytes: u64, processes: u64) -> Result<Self, MachineError> {
+        let mut groups = Self::new()?;
+        groups.limit(memory_bytes, processes).map(|()| groups)
+    }
+
+    /// Opens the files of the groups of a program. A process with one thread joins by writing `0` to each.
+    pub fn open(&self) -> io::Result<Vec<File>> {
+        // Only version 1 has `tasks`. A move of one thread does not wait for all other processors.
+        let open = |(group, _): &(PathBuf, File)| {
+            let open = |name| File::options().write(true).open(group.join(name));
+            open("tasks").or_else(|_| open("cgroup.procs"))
         };
-        match table.iter().find(has_controller) {
-            Some(mount) => self.add(&mount.point, name),
+        self.locked.iter().map(open).collect()
+    }
+
+    /// Returns what the processes have run out of: `memory` or `processes`.
+    pub fn reached_limit(&self) -> Option<&'static str> {
+        self.paths.reached_limit()
+    }
+
+    fn mount_unified(&mut self) -> io::Result<()> {
+        let number =
+            self.own_mount.insert(new_mount("cgroup2", MountAttrFlags::empty())?).as_raw_fd();
+        let point = format!("/proc/{}/fd/{number}", std::process::id()).into();
+        self.table.push(MountEntry { point, kind: "cgroup2".to_owned(), ..MountEntry::default() });
+        Ok(())
+    }
+
+    fn limit(&mut self, memory_bytes: u64, processes: u64) -> Result<(), MachineError> {
+        let (memory, pids) = (self.with_controller("memory")?, self.with_controller("pids")?);
+        let limit = || {
+            // A kernel that does not count swap lacks the second file of each pair.
+            if memory.join("memory.max").exists() {
+                set(&memory, "memory.max", memory_bytes)?;
+                let _ = set(&memory, "memory.swap.max", 0);
+            } else {
+                set(&memory, "memory.limit_in_bytes", memory_bytes)?;
+                let _ = set(&memory, "memory.memsw.limit_in_bytes", memory_bytes);
+                // Version 1 counts the buffers of TCP apart.
+                let _ = set(&memory, "memory.kmem.tcp.limit_in_bytes", memory_bytes);
+                set(&memory, "memory.swappiness", 0)?;
+            }
+            let all_ids = fs::read_to_string("/proc/sys/kernel/pid_max")?.trim().parse();
+            set(&pids, "pids.max", processes.min(all_ids.unwrap_or(u64::MAX) / 8))
+        };
+        limit().step("set the limits")?;
+        (self.paths.memory, self.paths.pids) = (Some(memory), Some(pids));
+        Ok(())
+    }
+
+    /// Returns the group in which `controller` sets limits.
+    fn with_controller(&mut self, controller: &str) -> Result<PathBuf, MachineError> {
+        let has_controller = |mount: &&MountEntry| {
+            let names = match mount.kind.as_str() {
+                "cgroup" => mount.options.clone(),
+                "cgroup2" => fs::read_to_string(mount.point.join("cgroup.subtree_control"))
+                    .unwrap_or_default(),
+                _ => return false,
+            };
+            names.split([',', ' ', '\n']).any(|name| name == controller)
+        };
+        match self.table.iter().find(has_controller) {
+            Some(mount) => self.add(&mount.point.clone()),
             None => Err(MachineError::new(format!(
                 "control groups have no `{controller}` controller"
             ))
@@ -104,8 +157,8 @@ impl ControlGroups {
         }
     }
 
-    fn add(&mut self, top: &Path, name: &str) -> Result<PathBuf, MachineError> {
-        let path = top.join(name);
+    fn add(&mut self, top: &Path) -> Result<PathBuf, MachineError> {
+        let path = top.join(&self.name);
         if self.locked.iter().any(|(other, _)| *other == path) {
             return Ok(path);
         }
@@ -139,31 +192,37 @@ impl Drop for ControlGroups {
     }
 }
 
-impl GroupPaths {
-    fn limit(&self, memory_bytes: u64) -> io::Result<()> {
-        let (Some(memory), Some(pids)) = (&self.memory, &self.pids) else { return Ok(()) };
-        let set =
-            |group: &Path, name: &str, value: u64| fs::write(group.join(name), value.to_string());
-        // A kernel that does not count swap lacks the second file of each pair.
-        if *memory == self.unified {
-            set(memory, "memory.max", memory_bytes)?;
-            let _ = set(memory, "memory.swap.max", 0);
-        } else {
-            set(memory, "memory.limit_in_bytes", memory_bytes)?;
-            let _ = set(memory, "memory.memsw.limit_in_bytes", memory_bytes);
-            set(memory, "memory.swappiness", 0)?;
-        }
-        let all_ids = fs::read_to_string("/proc/sys/kernel/pid_max")?.trim().parse();
-        set(pids, "pids.max", MAX_PROCESSES.min(all_ids.unwrap_or(u64::MAX) / 8))?;
-        set(&self.unified, "cgroup.max.descendants", MAX_GROUPS)?;
-        set(&self.unified, "cgroup.max.depth", 16)?;
-        let _ = set(&self.unified, "cpu.weight", 20);
-        for name in ["", "cgroup.procs", "cgroup.threads", "cgroup.subtree_control"] {
-            chown(self.unified.join(INNER_GROUP).join(name), Some(FIRST_ID), Some(FIRST_ID))?;
-        }
-        Ok(())
-    }
+fn set(group: &Path, name: &str, value: u64) -> io::Result<()> {
+    fs::write(group.join(name), value.to_string())
+}
 
+/// Lets the init system of a confined machine create groups, up to a limit.
+fn delegate(unified: &Path) -> io::Result<()> {
+    set(unified, "cgroup.max.descendants", MAX_GROUPS)?;
+    set(unified, "cgroup.max.depth", 16)?;
+    let _ = set(unified, "cpu.weight", 20);
+    for name in ["", "cgroup.procs", "cgroup.threads", "cgroup.subtree_control"] {
+        chown(unified.join(INNER_GROUP).join(name), Some(FIRST_ID), Some(FIRST_ID))?;
+    }
+    Ok(())
+}
+
+/// Returns half of the memory that this computer can spare, in bytes.
+pub fn spare_memory() -> u64 {
+    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
+    line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or_default()
+        << 9
+}
+
+/// Makes this process and its children the first to be killed when memory runs out. Returns true if the kernel
+/// also pipes none of their core dumps to a program.
+pub fn give_way() -> io::Result<bool> {
+    fs::write("/proc/self/oom_score_adj", "1000")?;
+    Ok(setrlimit(Resource::Core, Rlimit { current: Some(1), maximum: Some(1) }).is_ok())
+}
+
+impl GroupPaths {
     pub(crate) fn open_for_init(&self) -> io::Result<Vec<File>> {
         self.open(INNER_GROUP)
     }

@@ -91,7 +91,7 @@ fn enter_and_wait(target: &OsStr, command: &[OsString]) -> Result<ExitStatus, Ma
         // Until it starts its program, the child has the files of this process.
         rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
             .step("hide this process")?;
-        system_calls::restrict_machine()?;
+        system_calls::restrict()?;
     }
     let mut child = Command::new(program);
     child.args(arguments);

@@ -6,16 +6,14 @@ use std::time::Duration;
 
 use nix::sched::CloneFlags;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::control_groups::ControlGroups;
 use crate::error::{MachineError, StepContext as _};
 use crate::keeper::{outer_pid, spawn, wait_for};
-use crate::kernel_modules::ModuleBarrier;
 use crate::layers::{Layers, ProgramSource};
 use crate::spec::{Boot, Isolation, MachineSpec};
-use crate::{init, network, user_namespace};
+use crate::{init, mounts, network, user_namespace};
 
 const REBOOT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -25,12 +23,10 @@ pub(crate) fn run(
     users: Option<BorrowedFd<'_>>,
     programs: &[ProgramSource],
     groups: &ControlGroups,
-    barrier: Option<&ModuleBarrier>,
     keeper_end: BorrowedFd<'_>,
 ) -> Result<(), MachineError> {
     end_with_keeper(keeper_end)?;
-    mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
-        .step("make the mounts private")?;
+    mounts::make_private().step("make the mounts private")?;
     let membership = groups.paths.open_for_init().step("open the control groups")?;
     let layers = Layers::mount(spec, users, programs)?;
     let boot = Boot {
@@ -39,7 +35,6 @@ pub(crate) fn run(
         groups: groups.paths.clone(),
         overlays: layers.overlays.clone(),
         left_out: layers.left_out.clone(),
-        module_counter: barrier.map(ModuleBarrier::counter),
     };
     if let Some(users) = users {
         user_namespace::lower_priority()?;

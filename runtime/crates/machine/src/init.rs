@@ -9,14 +9,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use nix::sched::CloneFlags;
-use rustix::mount::{
-    FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, UnmountFlags, fsconfig_create, fsmount,
-    fsopen, mount, mount_bind, mount_remount, unmount,
-};
+use rustix::mount::{MountAttrFlags, MountFlags, mount, mount_bind, mount_remount};
 
 use crate::error::{MachineError, StepContext as _};
-use crate::keeper::{open_path, outer_pid, report};
-use crate::layers::{Layers, attach, clone_mount, mount_tmpfs};
+use crate::keeper::{outer_pid, report};
+use crate::layers::Layers;
+use crate::mounts::{self, attach, clone_mount, mount_tmpfs, new_mount, open_path};
 use crate::spec::{AddedFile, Boot, MachineSpec};
 use crate::{control_groups, system_calls};
 
@@ -42,7 +40,7 @@ pub(crate) fn run(
         add_file(file).step(format!("write {:?}", file.path))?;
     }
     if spec.isolation.is_confined() {
-        system_calls::restrict_machine()?;
+        system_calls::restrict()?;
     } else {
         guard_against_accidents().step("protect the kernel's parameters")?;
     }
@@ -58,19 +56,12 @@ pub(crate) fn run(
 
 /// Leaves the files of this computer. Only then does it follow the paths of the machine.
 fn enter_root(layers: &Layers) -> Result<(), MachineError> {
-    let parts = layers.parts.iter().map(|(staged, _)| clone_mount(&open_path(staged)?));
+    let parts = layers.parts.iter().map(|(staged, _)| clone_mount(open_path(staged)?));
     let parts = parts.collect::<io::Result<Vec<_>>>().step("clone the mounts")?;
     let proc = new_mount("proc", MountAttrFlags::empty()).step("create `/proc`")?;
     let sys = new_mount("sysfs", MountAttrFlags::MOUNT_ATTR_RDONLY).step("create `/sys`")?;
-    let pivot = || {
-        attach(&parts[0], &layers.parts[0].0)?;
-        rustix::process::fchdir(&parts[0])?;
-        rustix::process::pivot_root(".", ".")?;
-        // The old root is now mounted over the new one.
-        unmount(".", UnmountFlags::DETACH)?;
-        io::Result::Ok(rustix::process::chdir("/")?)
-    };
-    pivot().step("enter the root")?;
+    let attached = open_path(&layers.parts[0].0).and_then(|stage| attach(&parts[0], stage));
+    attached.and_then(|()| mounts::enter_root(&parts[0])).step("enter the root")?;
     let run = Path::new("/run");
     let mounted =
         fs::create_dir_all(run).and_then(|()| mount_tmpfs(run, MountFlags::empty(), "mode=755"));
@@ -88,15 +79,6 @@ fn enter_root(layers: &Layers) -> Result<(), MachineError> {
         .step("mount the control groups")
 }
 
-fn new_mount(kind: &str, more_flags: MountAttrFlags) -> io::Result<OwnedFd> {
-    let context = fsopen(kind, FsOpenFlags::FSOPEN_CLOEXEC)?;
-    fsconfig_create(&context)?;
-    let flags = MountAttrFlags::MOUNT_ATTR_NOSUID
-        | MountAttrFlags::MOUNT_ATTR_NODEV
-        | MountAttrFlags::MOUNT_ATTR_NOEXEC;
-    Ok(fsmount(&context, FsMountFlags::FSMOUNT_CLOEXEC, flags | more_flags)?)
-}
-
 fn attach_creating(part: &OwnedFd, target: &Path) -> io::Result<()> {
     if rustix::fs::FileType::from_raw_mode(rustix::fs::fstat(part)?.st_mode).is_dir() {
         fs::create_dir_all(target)?;
@@ -104,7 +86,7 @@ fn attach_creating(part: &OwnedFd, target: &Path) -> io::Result<()> {
         fs::create_dir_all(target.parent().unwrap_or(target))?;
         File::create(target)?;
     }
-    attach(part, target)
+    attach(part, open_path(target)?)
 }
 
 fn add_file(file: &AddedFile) -> io::Result<()> {

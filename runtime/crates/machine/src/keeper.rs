@@ -1,6 +1,5 @@
 //! The keeper: reads the description from standard input, and ends the machine when that input closes.
 
-use std::fs::File;
 use std::io::{self, BufRead as _, Write as _};
 use std::os::fd::{AsFd as _, BorrowedFd, RawFd};
 use std::process::ExitCode;
@@ -15,8 +14,7 @@ use rustix::process::{
 
 use crate::control_groups::ControlGroups;
 use crate::error::{MachineError, StepContext as _};
-use crate::kernel_modules::{self, ModuleBarrier};
-use crate::spec::{Boot, Isolation, MachineSpec};
+use crate::spec::{Boot, MachineSpec};
 use crate::{holder, layers, user_namespace};
 
 const CHILD_STACK_BYTES: usize = 8 << 20;
@@ -40,15 +38,11 @@ fn keep() -> Result<(), MachineError> {
     let programs = spec.programs.iter().map(|(path, _)| layers::open_program(path, users));
     let programs = programs.collect::<Result<Vec<_>, _>>()?;
     let groups = ControlGroups::create(spec.isolation)?;
-    let denies_modules = matches!(spec.isolation, Isolation::Confined { loads_modules: false, .. })
-        && kernel_modules::are_loaded_on_request();
-    let barrier =
-        denies_modules.then(|| ModuleBarrier::around(&groups.paths.unified)).transpose()?;
     let (keeper_end, life) = pipe_with(PipeFlags::CLOEXEC).step("create a pipe")?;
     let mut life = Some(life);
     let holder = spawn(CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS, || {
         drop(life.take());
-        holder::run(&spec, users, &programs, &groups, barrier.as_ref(), keeper_end.as_fd())
+        holder::run(&spec, users, &programs, &groups, keeper_end.as_fd())
     })
     .map_err(|error| error.needs("run it as root, outside of an unprivileged container"))?;
     if let Ok(holder_end) = pidfd_open(holder, PidfdFlags::empty()) {
@@ -113,10 +107,4 @@ pub fn close_on_exec() -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// Returns a handle of `path` that only names it.
-pub(crate) fn open_path(path: &std::path::Path) -> io::Result<File> {
-    use rustix::fs::{Mode, OFlags};
-    Ok(rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?.into())
 }

@@ -3,26 +3,25 @@
 //! Process 1 puts clones of them together. It can then clone them again, as confined programs need, but
 //! not change their flags.
 
-use std::ffi::CString;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, OwnedFd};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, lchown, symlink};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
 use rustix::io::Errno;
-use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, mount, move_mount, open_tree};
+use rustix::mount::{MountFlags, mount};
 
 use crate::error::{MachineError, StepContext as _};
-use crate::keeper::open_path;
 use crate::machine::PROGRAM_DIRECTORY;
 use crate::mount_table::{self, MountEntry};
+use crate::mounts::{
+    STAGE, attach, attach_staged, clone_mount, complete_devices, copy_attributes, mount_tmpfs,
+    open_path, overlay, path_of, staged,
+};
 use crate::spec::{Isolation, LeftOutMount, MachineRoot, MachineSpec};
 use crate::user_namespace::FIRST_ID;
-
-/// Directory that every computer has. The parts are mounted on it, invisible to others.
-pub(crate) const STAGE: &str = "/dev";
 
 /// Directories that the machine has of its own.
 const OWN_DIRECTORIES: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
@@ -86,10 +85,6 @@ struct Source {
     trees: io::Result<Vec<OwnedFd>>,
 }
 
-pub(crate) fn staged(name: &str, number: usize) -> PathBuf {
-    Path::new(STAGE).join(format!("{name}{number}"))
-}
-
 impl Layers {
     pub(crate) fn mount(
         spec: &MachineSpec,
@@ -100,7 +95,7 @@ impl Layers {
         // The stage may hide a source.
         let sources = layers.clone_sources(&spec.root, users)?;
         let (bytes, owner) = match spec.isolation {
-            Isolation::Confined { memory_bytes, .. } => (memory_bytes, FIRST_ID),
+            Isolation::Confined { memory_bytes } => (memory_bytes, FIRST_ID),
             Isolation::Trusted { .. } => (TRUSTED_STORAGE_BYTES, 0),
         };
         mount_tmpfs(Path::new(STAGE), MountFlags::empty(), &format!("size={bytes},mode=755"))
@@ -191,37 +186,23 @@ impl Layers {
         if self.is_left_out(&entry.point) {
             return Ok(());
         }
-        let [upper, work, merged] = ["upper", "work", "merged"].map(|name| staged(name, number));
         let top = fs::metadata(path_of(&trees[0]))?;
-        let copy_attributes = |path: &Path| {
-            chown(path, Some(top.uid()), Some(top.gid()))?;
-            fs::set_permissions(path, top.permissions())
-        };
         if top.is_file() && top.len() <= MAX_MOUNTED_FILE_BYTES {
-            fs::copy(path_of(&trees[0]), &merged).and_then(|_| copy_attributes(&merged))?;
-            self.parts.push((merged, entry.point.clone()));
+            let copy = staged("merged", number);
+            fs::copy(path_of(&trees[0]), &copy).and_then(|_| copy_attributes(&trees[0], &copy))?;
+            self.parts.push((copy, entry.point.clone()));
             return Ok(());
         }
-        let mut lower = Vec::new();
-        for (index, tree) in trees.iter().enumerate() {
-            let path = staged(&format!("lower{number}-"), index);
-            fs::create_dir(&path).and_then(|()| attach(tree, &path))?;
-            lower.push(path.display().to_string());
-        }
-        [&upper, &work, &merged].into_iter().try_for_each(fs::create_dir)?;
-        // The root of an overlay has the attributes of its upper layer.
-        copy_attributes(&upper)?;
-        let (lower, mut flags) = (lower.join(":"), entry.flags);
-        if entry.options.split(',').any(|it| it == "ro") {
+        let mut flags = entry.flags;
+        if entry.options.split(',').any(|option| option == "ro") {
             flags |= MountFlags::RDONLY;
         }
-        let mut options =
-            format!("lowerdir={lower},upperdir={},workdir={}", upper.display(), work.display());
-        if is_confined {
-            flags |= MountFlags::NODEV;
-            options += ",redirect_dir=on,xino=auto";
-        }
-        mount("overlay", &merged, "overlay", flags, Some(CString::new(options)?.as_c_str()))?;
+        let merged = match is_confined {
+            true => {
+                overlay(number, trees, flags | MountFlags::NODEV, ",redirect_dir=on,xino=auto")?
+            }
+            false => overlay(number, trees, flags, "")?,
+        };
         self.overlays.push((entry.point.as_os_str().as_encoded_bytes().to_vec(), number));
         self.parts.push((merged, entry.point.clone()));
         Ok(())
@@ -231,8 +212,7 @@ impl Layers {
         let merged = staged("merged", 0);
         fs::create_dir(&merged)?;
         for (index, tree) in trees.iter().enumerate().rev() {
-            let lower = staged("lower", index);
-            fs::create_dir(&lower).and_then(|()| attach(tree, &lower))?;
+            let lower = attach_staged(tree, "lower", index)?;
             let mut copy = std::process::Command::new("/bin/cp");
             if !copy.arg("-aT").args([&lower, &merged]).status()?.success() {
                 return Err(io::Error::other("`cp` has failed"));
@@ -247,34 +227,20 @@ impl Layers {
         let directory = staged("devices", 0);
         fs::create_dir(&directory)?;
         mount_tmpfs(&directory, MountFlags::NOSUID, &format!("mode=755,uid={owner},gid={owner}"))?;
-        let finish = |name: &str, mode: u32| {
-            lchown(directory.join(name), Some(owner), Some(owner))?;
-            fs::set_permissions(directory.join(name), fs::Permissions::from_mode(mode))
+        let add = |name: &str, major, minor| {
+            let path = directory.join(name);
+            mknodat(CWD, &path, FileType::CharacterDevice, Mode::empty(), makedev(major, minor))?;
+            let mode = if name == "console" { 0o600 } else { 0o666 };
+            fs::set_permissions(path, fs::Permissions::from_mode(mode))
         };
-        for (name, major, minor) in DEVICES {
-            let (kind, number) = (FileType::CharacterDevice, makedev(major, minor));
-            mknodat(CWD, directory.join(name), kind, Mode::empty(), number)?;
-            finish(name, if name == "console" { 0o600 } else { 0o666 })?;
-        }
+        DEVICES.into_iter().try_for_each(|(name, major, minor)| add(name, major, minor))?;
         // Its tunnels lie in the network of the machine. The stage hides the `/dev` of this computer.
         if owner != 0 && Path::new("/sys/class/misc/tun").exists() {
-            fs::create_dir(directory.join("net")).and_then(|()| finish("net", 0o755))?;
-            let (kind, number) = (FileType::CharacterDevice, makedev(10, 200));
-            mknodat(CWD, directory.join("net/tun"), kind, Mode::empty(), number)?;
-            finish("net/tun", 0o666)?;
+            fs::create_dir(directory.join("net")).and_then(|()| add("net/tun", 10, 200))?;
+            std::os::unix::fs::chown(directory.join("net/tun"), Some(owner), Some(owner))?;
         }
-        fs::create_dir(directory.join("shm")).and_then(|()| finish("shm", 0o1777))?;
-        let links = [
-            ("ptmx", "pts/ptmx"),
-            ("fd", "/proc/self/fd"),
-            ("stdin", "fd/0"),
-            ("stdout", "fd/1"),
-            ("stderr", "fd/2"),
-        ];
-        for (name, target) in links {
-            symlink(target, directory.join(name))?;
-            lchown(directory.join(name), Some(owner), Some(owner))?;
-        }
+        symlink("pts/ptmx", directory.join("ptmx"))?;
+        complete_devices(&directory, owner)?;
         self.parts.push((directory, "/dev".into()));
         Ok(())
     }
@@ -284,7 +250,7 @@ impl Layers {
         let mut file = File::create(&path)?;
         file.set_permissions(fs::Permissions::from_mode(0o755))?;
         match source {
-            ProgramSource::Mount(tree) => attach(tree, &path)?,
+            ProgramSource::Mount(tree) => attach(tree, &file)?,
             ProgramSource::File(source) => io::copy(&mut &*source, &mut file).map(drop)?,
         }
         self.parts.push((path, Path::new(PROGRAM_DIRECTORY).join(name)));
@@ -292,24 +258,9 @@ impl Layers {
     }
 }
 
-pub(crate) fn mount_tmpfs(path: &Path, flags: MountFlags, options: &str) -> io::Result<()> {
-    Ok(mount("tmpfs", path, "tmpfs", flags, Some(CString::new(options)?.as_c_str()))?)
-}
-
-pub(crate) fn attach(tree: &OwnedFd, path: &Path) -> io::Result<()> {
-    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_SYMLINKS;
-    Ok(move_mount(tree, "", CWD, path, flags)?)
-}
-
-/// Returns a detached mount of one file or directory, without the mounts beneath it.
-pub(crate) fn clone_mount(object: &File) -> io::Result<OwnedFd> {
-    let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
-    Ok(open_tree(object, "", flags | OpenTreeFlags::AT_EMPTY_PATH)?)
-}
-
 /// Returns a read-only clone, in which the files belong to the ids of `users`.
 #[allow(unsafe_code, reason = "no dependency has `mount_setattr`")]
-fn read_only_clone(object: &File, users: Option<BorrowedFd<'_>>) -> io::Result<OwnedFd> {
+fn read_only_clone(object: &OwnedFd, users: Option<BorrowedFd<'_>>) -> io::Result<OwnedFd> {
     let tree = clone_mount(object)?;
     let attributes = libc::mount_attr {
         attr_set: libc::MOUNT_ATTR_RDONLY | users.map_or(0, |_| libc::MOUNT_ATTR_IDMAP),
@@ -335,8 +286,4 @@ fn read_only_clone(object: &File, users: Option<BorrowedFd<'_>>) -> io::Result<O
         Some(Errno::INVAL) => Err(io::Error::other("its file system has no id-mapped mounts")),
         _ => Err(error),
     }
-}
-
-fn path_of(file: &OwnedFd) -> String {
-    format!("/proc/self/fd/{}", file.as_raw_fd())
 }

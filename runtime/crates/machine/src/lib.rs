@@ -10,6 +10,8 @@
 //! | `init` | assembles the root, and becomes process 1 of the machine |
 //!
 //! Everything that a machine writes lies in memory. docs/design/rehearsal.md explains the barriers.
+//!
+//! The sandbox of single programs uses the same [`mounts`], [`system_calls`] and [`ControlGroups`].
 #![cfg(target_os = "linux")]
 #![allow(
     clippy::disallowed_methods,
@@ -22,12 +24,11 @@ mod error;
 mod holder;
 mod init;
 mod keeper;
-mod kernel_modules;
 mod layers;
 mod machine;
 pub mod mount_table;
+pub mod mounts;
 pub mod network;
-mod shared_tables;
 mod spec;
 pub mod system_calls;
 mod terminal;
@@ -36,12 +37,15 @@ mod user_namespace;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-pub use control_groups::{kill_all as kill_control_group, remove as remove_control_group};
+pub use control_groups::{
+    ControlGroups, give_way, kill_all as kill_control_group, remove as remove_control_group,
+    spare_memory,
+};
 pub use error::MachineError;
 pub use keeper::close_on_exec;
 pub use machine::{Machine, PROGRAM_DIRECTORY, SEARCH_PATH};
 pub use spec::{AddedFile, Isolation, LeftOutMount, MachineRoot, MachineSpec};
-pub use user_namespace::is_inside;
+pub use user_namespace::{create_unshifted as unshifted_user_namespace, is_inside};
 
 /// First arguments that make this executable a helper. No command of the command line can look like them.
 const KEEPER_ARGUMENT: &str = "\u{1}machine";

@@ -9,17 +9,16 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, OnceLock};
 
-use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use rustix::termios::{OptionalActions, tcgetattr, tcsetattr};
 
 use crate::enter::{Entry, Target};
 use crate::error::{MachineError, StepContext as _};
-use crate::layers::staged;
+use crate::mounts::staged;
 use crate::spec::{Boot, Isolation, LeftOutMount, MachineSpec};
-use crate::{ENTER_ARGUMENT, KEEPER_ARGUMENT, kernel_modules, shared_tables};
+use crate::{ENTER_ARGUMENT, KEEPER_ARGUMENT};
 
 /// Directory of [`MachineSpec::programs`].
 pub const PROGRAM_DIRECTORY: &str = "/run/machine/bin";
@@ -36,7 +35,6 @@ pub struct Machine {
     boot: Boot,
     /// Process 1, which each reboot replaces.
     init: Arc<AtomicU32>,
-    full_table: Arc<OnceLock<&'static str>>,
 }
 
 fn helper(role: &str) -> Command {
@@ -55,13 +53,8 @@ impl Machine {
         let mut keeper = helper(KEEPER_ARGUMENT);
         keeper.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let keeper = keeper.spawn().step("start this program again")?;
-        let mut machine = Self {
-            keeper,
-            isolation: spec.isolation,
-            boot: Boot::default(),
-            init: Arc::default(),
-            full_table: Arc::default(),
-        };
+        let mut machine =
+            Self { keeper, isolation: spec.isolation, boot: Boot::default(), init: Arc::default() };
         // A keeper that has failed says why.
         let _ = machine.keeper.stdin.as_ref().expect("it is a pipe").write_all(line.as_bytes());
         let lines = BufReader::new(machine.keeper.stdout.take().expect("it is a pipe")).lines();
@@ -70,9 +63,6 @@ impl Machine {
         machine.boot =
             boots.next().ok_or(MachineError::new("the machine has ended at its start"))??;
         machine.init.store(machine.boot.init, Ordering::SeqCst);
-        if spec.isolation.is_confined() {
-            machine.full_table = shared_tables::watch(machine.control_group().to_owned());
-        }
         if spec.isolation == (Isolation::Trusted { reboots: true }) {
             let init = Arc::clone(&machine.init);
             std::thread::spawn(move || {
@@ -101,22 +91,9 @@ impl Machine {
         &self.boot.groups.unified
     }
 
-    /// Returns what the machine has run out of, such as `memory` or `processes`.
+    /// Returns what the machine has run out of: `memory` or `processes`.
     pub fn reached_limit(&self) -> Option<&'static str> {
-        self.boot.groups.reached_limit().or(self.full_table.get().copied())
-    }
-
-    /// Returns how often the machine has asked in vain for a kernel module.
-    pub fn denied_module_requests(&self) -> u64 {
-        let read = |descriptor| {
-            let keeper = pidfd_open(Pid::from_child(&self.keeper), PidfdFlags::empty())?;
-            kernel_modules::denied_requests(&pidfd_getfd(
-                keeper,
-                descriptor,
-                PidfdGetfdFlags::empty(),
-            )?)
-        };
-        self.boot.module_counter.and_then(|it| read(it).ok()).unwrap_or_default()
+        self.boot.groups.reached_limit()
     }
 
     pub fn left_out(&self) -> &[LeftOutMount] {

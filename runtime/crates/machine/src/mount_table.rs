@@ -46,12 +46,12 @@ pub fn topmost(mountinfo: &[u8]) -> Vec<MountEntry> {
     entries
 }
 
-/// Returns `paths` of the node at `root`, with the paths at which other mounts show the same objects.
+/// Returns `paths` of the node at `root`, with the paths at which other mounts show the same objects. The paths
+/// must have no symbolic links.
 pub fn with_aliases(paths: &[PathBuf], root: &Path, mountinfo: &[u8]) -> BTreeSet<PathBuf> {
     let mounts = Vec::from_iter(mountinfo.split(|byte| *byte == b'\n').filter_map(parse));
     let under_root = |path: &PathBuf| root.join(path.strip_prefix("/").unwrap_or(path));
-    let real = paths.iter().filter_map(|path| std::fs::canonicalize(under_root(path)).ok());
-    let aliases = real.flat_map(|path| aliases(&path, &mounts));
+    let aliases = paths.iter().flat_map(|path| aliases(&under_root(path), &mounts));
     let aliases =
         aliases.filter_map(|path| Some(Path::new("/").join(path.strip_prefix(root).ok()?)));
     aliases.chain(paths.iter().cloned()).collect()

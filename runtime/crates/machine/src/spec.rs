@@ -53,9 +53,8 @@ pub enum MachineRoot {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Isolation {
-    /// Root in the machine is nobody on this computer. The limit of memory includes all written files. With
-    /// `loads_modules`, the kernel loads the modules that the machine needs, and keeps them.
-    Confined { memory_bytes: u64, loads_modules: bool },
+    /// Root in the machine is nobody on this computer. The limit of memory includes all written files.
+    Confined { memory_bytes: u64 },
     /// Root keeps its capabilities, so the machine only guards against accidents. With `reboots`, a reboot
     /// starts it again instead of ending it.
     Trusted { reboots: bool },
@@ -99,6 +98,4 @@ pub(crate) struct Boot {
     /// Mount point of each overlay, with the number of its layers.
     pub(crate) overlays: Vec<(Vec<u8>, usize)>,
     pub(crate) left_out: Vec<LeftOutMount>,
-    /// Descriptor of the keeper that counts the denied requests for kernel modules.
-    pub(crate) module_counter: Option<i32>,
 }

@@ -1,6 +1,8 @@
 //! Filters of system calls, for confined machines and confined programs.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::os::fd::{FromRawFd as _, OwnedFd, RawFd};
 
 use libc::c_long;
 use seccompiler::{
@@ -9,6 +11,9 @@ use seccompiler::{
 };
 
 use crate::error::{MachineError, StepContext as _};
+
+/// `BPF_RET | BPF_K`.
+const RETURN: u16 = 0x06;
 
 /// `TIOCSETD`.
 const SET_LINE_DISCIPLINE: u64 = 0x5423;
@@ -54,14 +59,12 @@ const SYSTEM_WIDE: &[c_long] = &[
     libc::SYS_modify_ldt,
 ];
 
-/// Returns rules for the calls that nothing confined may make.
-pub fn system_wide() -> BTreeMap<c_long, Vec<SeccompRule>> {
-    SYSTEM_WIDE.iter().map(|call| (*call, vec![])).collect()
-}
-
 /// Denies those calls, and unusual sockets, to this process and everything that it starts. Some sockets
 /// lead to the hypervisor, and others make the kernel load a module.
-pub(crate) fn restrict_machine() -> Result<(), MachineError> {
+///
+/// # Errors
+/// If the kernel has no seccomp.
+pub fn restrict() -> Result<(), MachineError> {
     let value = |number: libc::c_int| u64::from(number.unsigned_abs());
     let none_of = |index: u8, allowed: &[libc::c_int]| {
         Vec::from_iter(allowed.iter().map(|it| (index, SeccompCmpOp::Ne, value(*it))))
@@ -96,7 +99,7 @@ pub(crate) fn restrict_machine() -> Result<(), MachineError> {
     }
     let sockets =
         BTreeMap::from([libc::SYS_socket, libc::SYS_socketpair].map(|it| (it, sockets.clone())));
-    let mut denied = system_wide();
+    let mut denied = BTreeMap::from_iter(SYSTEM_WIDE.iter().map(|call| (*call, vec![])));
     // The kernel would load the module of a line discipline.
     denied
         .insert(libc::SYS_ioctl, rule_matching_all(&[(1, SeccompCmpOp::Eq, SET_LINE_DISCIPLINE)]));
@@ -129,44 +132,75 @@ fn core_limit_changes() -> Result<BTreeMap<c_long, Vec<SeccompRule>>, seccompile
     ]))
 }
 
-/// Installs a filter without `no_new_privs`, which would break `sudo` in the machine.
-#[allow(unsafe_code, reason = "the library always sets `no_new_privs`")]
-fn install(
+/// Lets the calls of `rules` fail with `errno`, in this process and everything that it starts.
+///
+/// # Errors
+/// If the kernel has no seccomp.
+pub fn install(
     rules: BTreeMap<c_long, Vec<SeccompRule>>,
     errno: libc::c_int,
 ) -> Result<(), MachineError> {
-    let mut instructions = filter(rules, errno).map_err(MachineError::new)?;
+    let loaded =
+        load(rules, SeccompAction::Errno(errno.unsigned_abs()), 0).step("filter system calls");
+    loaded.map(drop).map_err(|error| error.needs("it needs a kernel with seccomp"))
+}
+
+/// Makes the calls of `rules` wait for an answer on the returned descriptor (`seccomp_unotify(2)`).
+///
+/// # Errors
+/// If an earlier filter of this process has a listener already.
+#[allow(unsafe_code, reason = "file descriptors by number")]
+pub fn install_listener(rules: BTreeMap<c_long, Vec<SeccompRule>>) -> io::Result<OwnedFd> {
+    let number = load(rules, SeccompAction::Trace(0), libc::SECCOMP_FILTER_FLAG_NEW_LISTENER)?;
+    // SAFETY: the descriptor is new.
+    Ok(unsafe { OwnedFd::from_raw_fd(number) })
+}
+
+/// Loads a filter without `no_new_privs`, which would break `sudo` in a machine. The library has no action for a
+/// listener, so `Trace(0)` stands for that.
+#[allow(unsafe_code, reason = "the library always sets `no_new_privs`, and has no listeners")]
+fn load(
+    rules: BTreeMap<c_long, Vec<SeccompRule>>,
+    action: SeccompAction,
+    flags: libc::c_ulong,
+) -> io::Result<RawFd> {
+    let mut instructions = filter(rules, action).map_err(io::Error::other)?;
+    for instruction in &mut instructions {
+        if (instruction.code, instruction.k) == (RETURN, libc::SECCOMP_RET_TRACE) {
+            instruction.k = libc::SECCOMP_RET_USER_NOTIF;
+        }
+    }
     let program = libc::sock_fprog {
         len: instructions.len() as u16,
         filter: instructions.as_mut_ptr().cast(),
     };
-    let mode = libc::c_ulong::from(libc::SECCOMP_MODE_FILTER);
+    let mode = c_long::from(libc::SECCOMP_SET_MODE_FILTER);
     // SAFETY: the instructions have the kernel's layout, and outlive the call.
-    match unsafe { libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const program) } {
-        0 => Ok(()),
-        _ => Err(std::io::Error::last_os_error())
-            .step("filter system calls")
-            .map_err(|error| error.needs("it needs a kernel with seccomp")),
+    match unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program) } {
+        ..0 => Err(io::Error::last_os_error()),
+        result => Ok(result as RawFd),
     }
 }
+
+/// Added to the number of an argument whose 64 bits all count. The kernel ignores the upper half of an `int`.
+pub const POINTER: u8 = 0x80;
 
 /// Returns one rule that applies if all conditions on arguments are met. Arguments are numbered
 /// from 0.
 pub fn rule_matching_all(conditions: &[(u8, SeccompCmpOp, u64)]) -> Vec<SeccompRule> {
     let conditions = conditions.iter().filter_map(|(index, operator, value)| {
-        let length = if *index == 4 { SeccompCmpArgLen::Qword } else { SeccompCmpArgLen::Dword };
-        SeccompCondition::new(*index, length, operator.clone(), *value).ok()
+        let length =
+            if index & POINTER != 0 { SeccompCmpArgLen::Qword } else { SeccompCmpArgLen::Dword };
+        SeccompCondition::new(index & !POINTER, length, operator.clone(), *value).ok()
     });
     SeccompRule::new(conditions.collect()).into_iter().collect()
 }
 
-/// Returns a filter that lets the calls of `rules` fail with `errno`.
-pub fn filter(
+fn filter(
     rules: BTreeMap<c_long, Vec<SeccompRule>>,
-    errno: libc::c_int,
+    action: SeccompAction,
 ) -> Result<BpfProgram, seccompiler::BackendError> {
     let here = TargetArch::try_from(std::env::consts::ARCH)?;
-    let action = SeccompAction::Errno(errno.unsigned_abs());
     let program: BpfProgram =
         SeccompFilter::new(rules, SeccompAction::Allow, action, here)?.try_into()?;
     Ok(if here == TargetArch::x86_64 { deny_x32_syscalls(program) } else { program })
@@ -178,6 +212,6 @@ fn deny_x32_syscalls(program: BpfProgram) -> BpfProgram {
     const LOAD_NUMBER: sock_filter = sock_filter { code: 0x20, jt: 0, jf: 0, k: 0 };
     const SKIP_IF_BELOW: sock_filter = sock_filter { code: 0x35, jt: 0, jf: 1, k: 0x4000_0000 };
     let deny =
-        sock_filter { code: 0x06, jt: 0, jf: 0, k: 0x0005_0000 | libc::EPERM.unsigned_abs() };
+        sock_filter { code: RETURN, jt: 0, jf: 0, k: 0x0005_0000 | libc::EPERM.unsigned_abs() };
     [LOAD_NUMBER, SKIP_IF_BELOW, deny].into_iter().chain(program).collect()
 }

@@ -77,8 +77,11 @@ impl RunContext {
             request.cache.as_deref(),
             bundle,
         ];
+        let inputs =
+            Vec::from_iter(request.manifest.iter().flat_map(|manifest| manifest.private_files()));
         let own = own
             .into_iter()
+            .chain(inputs.iter().map(|path| Some(path.as_path()).filter(|path| is_file(path))))
             .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
         // A later run on the root itself uses these, whatever the options of this run name.
         let usual: Vec<PathBuf> =
@@ -92,7 +95,8 @@ impl RunContext {
             ..EngineOptions::default()
         };
         let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
-        let node = Node::open_with(&request.root, &protected, runner)?;
+        let node =
+            Node::open_with(&request.root, &protected, runner)?.revealing(request.revealed.clone());
         // Programs of manifests may run this program, but read none of its files.
         let readable = request.program.as_deref();
         let hidden = protected.iter().filter(|path| Some(**path) != readable);
@@ -116,6 +120,12 @@ impl RunContext {
     pub(crate) fn admit(&self, bundle: Bundle) -> Result<AdmittedBundle, NodeError> {
         Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts())?)
     }
+}
+
+/// Returns false for a pipe such as `/dev/stdin`, which needs no protection.
+fn is_file(path: &Path) -> bool {
+    rustix::fs::stat(path)
+        .is_ok_and(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
 }
 
 /// Returns the absolute path, without symbolic links if the object exists.

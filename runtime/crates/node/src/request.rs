@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host_functions::Interrupt;
+use host_functions::processes::RevealedOutput;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_model::author::RunAuthor;
 use runtime_model::builtins::Builtins;
@@ -31,6 +32,9 @@ pub trait ManifestCompiler: fmt::Debug + Send + Sync {
 
     /// Returns [`SourceTrace::answers`] as they are now. `None` if one cannot be read.
     fn answers_digest(&self, questions: &str) -> Option<[u8; 32]>;
+
+    /// Returns the inputs that may have sensitive values, such as files of variables.
+    fn private_files(&self) -> Vec<PathBuf>;
 }
 
 /// Request for a run on a node.
@@ -92,6 +96,8 @@ pub struct NodeRequest {
     pub author: Option<RunAuthor>,
     /// Id of an apply that has the same on all its hosts.
     pub run_id: Option<runtime_model::ids::RunId>,
+    /// Gets the hidden output of programs, with `--reveal`.
+    pub revealed: Option<Arc<RevealedOutput>>,
     /// Requests to end the run early.
     pub interrupt: Arc<Interrupt>,
 }

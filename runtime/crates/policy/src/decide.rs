@@ -299,6 +299,7 @@ impl Policy {
             None => String::new(),
         };
         let mut grant = Grant::requested(module.builtin.is_some());
+        grant.signer = module.signer.map(ToString::to_string);
         grant.files = self.file_grant(grant.files, is_open, &rows);
         grant.objects = self.object_grant(is_open, &rows);
         grant.accounts &= rows.iter().all(|row| row.accounts != Some(false));

@@ -138,6 +138,11 @@ impl Policy {
     pub fn denied_files(&self) -> &[PathPattern] {
         &self.deny.files
     }
+
+    /// Returns a grant without rights, which knows the names that no module may use.
+    pub fn denied_objects(&self) -> host_access::ObjectGrant {
+        host_access::ObjectGrant { deny: self.deny.objects.clone(), ..Default::default() }
+    }
 }
 
 /// All `provider "TYPE" { … }` rows of one type.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use host_access::objects::http::UNIX_ORIGIN;
 use host_access::text::escape;
-use host_access::{ArgumentsPattern, CONNECT, Domain, Grant, TCP, is_read_only};
+use host_access::{ArgumentsPattern, CONNECT, Domain, Grant, TCP, is_for_data, is_read_only};
 use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
@@ -17,8 +17,6 @@ use super::{ModuleIdentity, parse, requested_row};
 pub struct Reach {
     /// Users whose whole power it has. Empty if it has only host functions and confined programs.
     users: BTreeSet<String>,
-    /// True if a program of root runs, which confinement does not keep from reading.
-    reads_as_root: bool,
     reads_secret_files: bool,
     changes_server: bool,
     /// True if a server decides whether a check changes it.
@@ -45,9 +43,9 @@ impl Reach {
         Ok(Self::of(&policy.grant(&module).map_err(|refusal| refusal.reason)?.0))
     }
 
-    /// Returns true if the module can act as no user, and read nothing as root.
+    /// Returns true if the module can act as no user, and read no file with a secret.
     pub fn is_contained(&self) -> bool {
-        self.users.is_empty() && !self.reads_as_root && !self.reads_secret_files
+        self.users.is_empty() && !self.reads_secret_files
     }
 
     pub(super) fn of(grant: &Grant) -> Self {
@@ -74,7 +72,12 @@ impl Reach {
             let origin = request.origin().as_str();
             origin.starts_with(UNIX_ORIGIN) || origin == "*"
         });
-        if ((files.code || files.setuid) && !files.write.is_empty())
+        // No list has all files that run code, so only directories for data count as harmless.
+        let writes_code = files
+            .write
+            .iter()
+            .any(|pattern| files.setuid || !is_for_data(&pattern.literal_directory()));
+        if writes_code
             || changes_system
             || has_http_socket
             || objects.unconfined_queries
@@ -86,12 +89,6 @@ impl Reach {
         let has_unsafe_read = reads.is_some_and(|reads| !reads.iter().all(|it| it.is_safe()));
         Self {
             users,
-            reads_as_root: commands("run")
-                .chain(commands("query"))
-                .map(|command| &command.inputs().users)
-                .any(|users| {
-                    users.is_empty() || users.iter().any(|it| it.matches("root") || it.matches("0"))
-                }),
             reads_secret_files: !files.secrets.is_empty(),
             changes_server: objects.requests.get("change").is_some_and(|it| !it.is_empty()),
             can_change_server_in_plan: commands(CONNECT).next().is_some() || has_unsafe_read,
@@ -108,7 +105,6 @@ impl fmt::Display for Reach {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let users: Vec<String> = self.users.iter().map(|user| escape(user)).collect();
         match users.join(", ").as_str() {
-            "" if self.reads_as_root => f.write_str("contained; reads as root")?,
             "" => f.write_str("contained")?,
             "root" => f.write_str("root")?,
             users => write!(f, "acts as {users}")?,

@@ -157,7 +157,7 @@ mod tests {
             format!("contained{warning}")
         );
         let as_both = ProgramRequest { users: vec!["root".into(), "app".into()], ..as_app() };
-        assert_eq!(reach(&[program("run", as_both)]), "contained; reads as root");
+        assert_eq!(reach(&[program("run", as_both)]), "contained");
         assert_eq!(reach(&[program("run", unconfined)]), "acts as app");
         assert_eq!(
             reach(&[program("query", as_app()), capability("processes connect /run/db")]),
@@ -167,7 +167,7 @@ mod tests {
             reach(&[program("query", as_app()), capability("processes connect tcp:db:5432")]),
             format!("contained{warning}")
         );
-        assert_eq!(reach(&[capability("processes query /usr/bin/x")]), "contained; reads as root");
+        assert_eq!(reach(&[capability("processes query /usr/bin/x")]), "contained");
         assert_eq!(
             reach(&[capability("http change * unix:/run/docker.sock:/networks/**")]),
             "root; changes a server"
@@ -175,6 +175,7 @@ mod tests {
         for request in [
             "processes run /usr/bin/x",
             "files write /etc/cron.d/*",
+            "files write /etc/logrotate.conf",
             "files write /etc/nginx/*.htpasswd",
             "packages install x",
             "kernel write kernel.core_pattern",

@@ -7,7 +7,7 @@ use host_access::{Access, AllowedForms, Domain, PATH, SECRET, SecretForm, Secret
 use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::digest::BundleDigest;
 use runtime_model::expression::ExpressionKind;
-use runtime_model::ids::{OwnerName, ResourceId, SecretName};
+use runtime_model::ids::{OwnerName, ResourceId, SecretName, TypeName};
 use serde_json::Value as Json;
 
 use super::decide::covers;
@@ -60,6 +60,20 @@ impl Policy {
             })
         };
         uses.iter().filter_map(refuse).collect()
+    }
+
+    /// Returns the limit for a file at `path` that holds this secret, or `None` if no row allows such a file.
+    pub fn file_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit> {
+        let limits =
+            self.secrets.iter().filter(|row| row.name.as_str() == secret).map(SecretRow::limit);
+        limits.filter(|limit| limit.allows_path(path)).reduce(SecretLimit::union)
+    }
+
+    /// Returns true if a row lets resources of this type use the secret.
+    pub fn allows_secret(&self, secret: &str, type_name: &TypeName) -> bool {
+        self.secrets
+            .iter()
+            .any(|row| row.name.as_str() == secret && row.modules.contains(type_name))
     }
 
     /// Returns the rows for the manifest `owner` whose secret it does not read.
@@ -126,6 +140,7 @@ impl SecretRow {
             mode: self.mode.unwrap_or(SecretLimit::ANY_MODE),
             accounts,
             forms: vec![self.allowed_forms()],
+            paths: [(self.name.to_string(), self.paths.clone())].into(),
         }
     }
 }

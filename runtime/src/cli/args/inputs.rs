@@ -212,9 +212,6 @@ pub struct TestArgs {
     /// Use this image in every test that has one
     #[arg(long, value_name = "DIR|FILE|ADDRESS")]
     pub image: Option<PathBuf>,
-    /// Let the kernel load the modules that a machine needs; they stay loaded
-    #[arg(long)]
-    pub load_modules: bool,
     /// Show the output of failed checks, although the manifest has a sensitive value
     #[arg(long)]
     pub reveal: bool,

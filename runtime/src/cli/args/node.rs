@@ -122,7 +122,8 @@ pub struct ApplyArgs {
 /// and health checks run. A second apply must then change nothing. The report also names failed
 /// units, and the users, ports, units and files in /etc that no resource declares.
 ///
-/// Root in the copy is nobody on the node, and reaches only the package repositories. What needs
+/// The copy guards against accidents, not against hostile code. Root in the copy is nobody on the
+/// node, and reaches only the node's package repositories. What needs
 /// the kernel, a block device or the network is reported as not rehearsed, with exit code 3.
 /// Needs root and Linux 5.19.
 #[derive(Debug, Args)]
@@ -163,11 +164,6 @@ pub struct MachineOptions {
     /// What they ask of those servers is real. They must follow $http_proxy and $https_proxy.
     #[arg(long)]
     pub network: bool,
-    /// Let the kernel load the modules that the copy needs, as for a firewall
-    ///
-    /// They stay loaded on the node.
-    #[arg(long)]
-    pub load_modules: bool,
     /// Limit for the memory and the written files of the copy [default: half of the available memory]
     #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     pub memory: Option<u64>,
@@ -182,16 +178,12 @@ pub struct RehearsalOptions {
     /// List every written file that no resource declares
     #[arg(long)]
     pub files: bool,
-    /// Show the names of new files, users and units, although the manifest has a sensitive value
-    #[arg(long)]
-    pub reveal: bool,
 }
 
 impl MachineOptions {
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> Vec<String> {
-        let flags =
-            super::set_flags([("--network", self.network), ("--load-modules", self.load_modules)]);
+        let flags = super::set_flags([("--network", self.network)]);
         let memory = self.memory.map(|bytes| format!("--memory={}KiB", bytes >> 10));
         self.start.iter().map(|unit| format!("--start={unit}")).chain(flags).chain(memory).collect()
     }
@@ -200,7 +192,7 @@ impl MachineOptions {
 impl RehearsalOptions {
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> Vec<String> {
-        let flags = super::set_flags([("--files", self.files), ("--reveal", self.reveal)]);
+        let flags = super::set_flags([("--files", self.files)]);
         self.machine.arguments().into_iter().chain(flags).collect()
     }
 }
@@ -340,6 +332,13 @@ pub struct RunArgs {
     /// program that had mapped the file into its memory before can change it without a trace.
     #[arg(long)]
     pub full: bool,
+    /// Show what is hidden because it may be sensitive
+    ///
+    /// This is the output of validators and commands, which goes to standard error, and the names
+    /// that a rehearsal withholds. Known sensitive values are masked, but other forms of them can
+    /// appear, such as a part or an encoding. Nothing that is revealed is stored.
+    #[arg(long)]
+    pub reveal: bool,
     /// Maximum number of resources to process in parallel [default: 16]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_ATTEMPTS)))]
     pub parallelism: Option<u16>,

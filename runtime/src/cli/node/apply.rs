@@ -128,6 +128,9 @@ pub(super) fn report(
             result => break result.map_err(CliError::with_bundle(&args.subject))?,
         }
     };
+    if let Some(revealed) = &request.revealed {
+        output.remark(&revealed.take());
+    }
     let view = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));

@@ -46,6 +46,7 @@ pub fn run_request(
         allow_removals: run.allow_removals,
         full: run.full,
         again: run.again,
+        revealed: run.reveal.then(Default::default),
         selection: run.selection(),
         run_id: run.run_id.clone(),
         author: (mode == RunMode::Apply).then(|| {
@@ -69,6 +70,7 @@ pub fn node_request(
     Ok(NodeRequest {
         builtins: crate::builtins::ALL,
         manifest: None,
+        revealed: None,
         bundle: bundle.map(context::bundle_file).transpose()?,
         root: root(node.state.root.as_deref()),
         state_dir: state_dir(&node.state, environment)?,

@@ -44,6 +44,10 @@ impl ManifestCompiler for LocalManifest {
         Ok(self.compiled.get_or_init(|| compiled).clone())
     }
 
+    fn private_files(&self) -> Vec<std::path::PathBuf> {
+        self.request.private_files()
+    }
+
     fn request_digest(&self) -> Option<[u8; 32]> {
         // The files may have changed back since the bundle was compiled.
         runtime_controller::request_digest(&self.request).filter(|_| self.compiled.get().is_none())

@@ -4,66 +4,26 @@
 //! programs of all distributions need. This filter is only one of several barriers.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::os::fd::OwnedFd;
 
 use libc::c_long;
-use runtime_machine::system_calls::{filter, rule_matching_all, system_wide};
-use seccompiler::{SeccompCmpOp, SeccompRule, apply_filter};
+use runtime_machine::MachineError;
+use runtime_machine::system_calls::{self, POINTER, install, rule_matching_all};
+use seccompiler::{SeccompCmpOp, SeccompRule};
 
-use super::super::spec::HelperError;
-use super::super::view::Network;
+use super::super::view::PrivateCopy;
 
-/// Number of a system call that the `libc` crate lacks for some architectures. It is the same on
-/// all of them.
-const OPEN_TREE_ATTR: c_long = 467;
+type Rules = BTreeMap<c_long, Vec<SeccompRule>>;
 
-/// Calls that fail with `EPERM`, besides the [`system_wide`] ones.
-const DENIED_SYSCALLS: &[c_long] = &[
-    // Access to other processes.
+/// Calls that access other processes.
+const PROCESS_ACCESS: [c_long; 6] = [
     libc::SYS_ptrace,
     libc::SYS_process_vm_readv,
     libc::SYS_process_vm_writev,
     libc::SYS_process_madvise,
     libc::SYS_pidfd_getfd,
     libc::SYS_kcmp,
-    // Ways out of the copy.
-    libc::SYS_mount,
-    libc::SYS_umount2,
-    libc::SYS_pivot_root,
-    libc::SYS_open_tree,
-    libc::SYS_move_mount,
-    libc::SYS_fsopen,
-    libc::SYS_fsconfig,
-    libc::SYS_fsmount,
-    libc::SYS_fspick,
-    libc::SYS_mount_setattr,
-    OPEN_TREE_ATTR,
-    libc::SYS_unshare,
-    libc::SYS_setns,
-    libc::SYS_fanotify_init,
-    // Changes of the whole system.
-    libc::SYS_sethostname,
-    libc::SYS_setdomainname,
-    libc::SYS_reboot,
-];
-
-/// Calls that are denied in the node's network and IPC namespaces: its queues and shared memory,
-/// and listening.
-const DENIED_IN_NODE_NETWORK: &[c_long] = &[
-    libc::SYS_bind,
-    libc::SYS_listen,
-    libc::SYS_mq_open,
-    libc::SYS_mq_unlink,
-    libc::SYS_msgctl,
-    libc::SYS_msgget,
-    libc::SYS_msgrcv,
-    libc::SYS_msgsnd,
-    libc::SYS_semctl,
-    libc::SYS_semget,
-    libc::SYS_semop,
-    libc::SYS_semtimedop,
-    libc::SYS_shmat,
-    libc::SYS_shmctl,
-    libc::SYS_shmget,
 ];
 
 /// Namespaces that `clone` can create.
@@ -75,27 +35,62 @@ const NEW_NAMESPACES: libc::c_int = libc::CLONE_NEWNS
     | libc::CLONE_NEWUTS
     | libc::CLONE_NEWCGROUP;
 
-/// Denies the listed calls to this process and everything that it starts. If `reaches_nobody` is
-/// false, also denies sending to an address.
-pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), HelperError> {
-    let mut denied = always_denied();
-    match network {
-        // The listener or `deny_connections` refuses the sockets.
-        Network::Node => denied.extend(DENIED_IN_NODE_NETWORK.iter().map(|call| (*call, vec![]))),
-        Network::Own => drop(denied.insert(libc::SYS_socket, denied_socket_domains(network))),
-    }
-    if !reaches_nobody {
-        denied.extend([(libc::SYS_sendmsg, vec![]), (libc::SYS_sendmmsg, vec![])]);
-        denied.insert(libc::SYS_sendto, rule_matching_all(&[(4, SeccompCmpOp::Ne, 0)]));
-    }
-    // The flags of `clone3` are in memory, where a filter cannot see them. If the call does not
-    // seem to exist, programs use `clone` instead.
-    apply(BTreeMap::from([(libc::SYS_clone3, vec![])]), libc::ENOSYS)?;
-    apply(denied, libc::EPERM)
+/// Returns rules for the calls that create namespaces or mounts. In a new user namespace, the program could mount.
+fn namespace_rules() -> Rules {
+    let bits = (0..32).map(|bit| 1 << bit).filter(|bit| NEW_NAMESPACES as u64 & bit != 0);
+    let rules = Vec::from_iter(
+        bits.flat_map(|bit| rule_matching_all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])),
+    );
+    [(libc::SYS_clone, rules.clone()), (libc::SYS_unshare, rules), (libc::SYS_mount, vec![])].into()
 }
 
-/// Denies making set-user-ID and set-group-ID files. They would keep their rights on the node.
-pub(super) fn deny_set_id_bits() -> Result<(), HelperError> {
+/// Makes the calls that the [listener](super::connections) answers wait for it.
+pub(super) fn install_listener() -> io::Result<OwnedFd> {
+    let mut rules = namespace_rules();
+    rules.extend([
+        (libc::SYS_socket, vec![]),
+        (libc::SYS_connect, vec![]),
+        (libc::SYS_sendto, rule_matching_all(&[(4 | POINTER, SeccompCmpOp::Ne, 0)])),
+        // Such a pair would lie in the node's network, and a socket for datagrams can send to any other. The mask
+        // selects `SOCK_DGRAM`, and `SOCK_RAW`, which means the same here.
+        (libc::SYS_socketpair, rule_matching_all(&[(1, SeccompCmpOp::MaskedEq(0xe), 2)])),
+        // The signal 0 only asks if a process exists.
+        (libc::SYS_kill, rule_matching_all(&[(1, SeccompCmpOp::Eq, 0)])),
+        // Questions about interfaces, as `ifconfig` asks them.
+        (libc::SYS_ioctl, rule_matching_all(&[(1, SeccompCmpOp::MaskedEq(!0xff), 0x8900)])),
+    ]);
+    system_calls::install_listener(rules)
+}
+
+/// Denies the calls that a machine denies, and a few more, to this process and everything that it starts.
+pub(super) fn restrict(view: &PrivateCopy, has_listener: bool) -> Result<(), MachineError> {
+    system_calls::restrict()?;
+    let mut denied = if has_listener { Rules::new() } else { namespace_rules() };
+    denied.extend(PROCESS_ACCESS.map(|call| (call, vec![])));
+    // The program has the user id of the process that supervises it, and could end it with a limit.
+    denied.insert(
+        libc::SYS_prlimit64,
+        rule_matching_all(&[(0, SeccompCmpOp::Ne, 0), (2 | POINTER, SeccompCmpOp::Ne, 0)]),
+    );
+    // If our listener ends, its calls fail. A listener of the program could let them continue.
+    let new_listener = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+    denied.insert(
+        libc::SYS_seccomp,
+        rule_matching_all(&[(1, SeccompCmpOp::MaskedEq(new_listener), new_listener)]),
+    );
+    // The arguments of `clone3` and `openat2` are in memory, where a filter cannot see them. If these calls do
+    // not seem to exist, programs use the older ones.
+    let mut missing = Rules::from([(libc::SYS_clone3, vec![])]);
+    if view.writable.is_some() {
+        denied.extend(set_id_rules());
+        missing.insert(libc::SYS_openat2, vec![]);
+    }
+    install(missing, libc::ENOSYS)?;
+    install(denied, libc::EPERM)
+}
+
+/// Returns rules for making set-user-ID and set-group-ID files. They would keep their rights on the node.
+fn set_id_rules() -> Rules {
     const FCHMODAT2: c_long = 452;
     // Each call with the number of its argument for the mode, and for the flags of `open`.
     let calls = [
@@ -125,54 +120,5 @@ pub(super) fn deny_set_id_bits() -> Result<(), HelperError> {
         }
         rules
     };
-    // The mode of `openat2` is in memory. Programs use `openat` instead.
-    apply(BTreeMap::from([(libc::SYS_openat2, vec![])]), libc::ENOSYS)?;
-    apply(calls.map(|(call, mode, flags)| (call, rules(mode, flags))).into(), libc::EPERM)
-}
-
-/// Denies every connection, and the sockets that the program does not need in this network.
-pub(super) fn deny_connections(network: Network) -> Result<(), HelperError> {
-    apply(
-        BTreeMap::from([
-            (libc::SYS_connect, vec![]),
-            (libc::SYS_socket, denied_socket_domains(network)),
-        ]),
-        libc::EACCES,
-    )
-}
-
-fn apply(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Result<(), HelperError> {
-    let failed = |error: &dyn std::error::Error| {
-        HelperError::confine("installing the seccomp filter", error)
-    };
-    let program = filter(rules, errno).map_err(|error| failed(&error))?;
-    apply_filter(&program).map_err(|error| failed(&error))
-}
-
-fn always_denied() -> BTreeMap<c_long, Vec<SeccompRule>> {
-    let mut rules = system_wide();
-    rules.extend(DENIED_SYSCALLS.iter().map(|call| (*call, vec![])));
-    let bits = (0..32).map(|bit| 1 << bit).filter(|bit| NEW_NAMESPACES as u64 & bit != 0);
-    rules.insert(
-        libc::SYS_clone,
-        bits.flat_map(|bit| rule_matching_all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])).collect(),
-    );
-    rules
-}
-
-/// Returns rules for sockets that a program does not need, or that reach beyond its network, such
-/// as those of the hypervisor and the kernel.
-fn denied_socket_domains(network: Network) -> Vec<SeccompRule> {
-    let value = |number: libc::c_int| u64::from(number.unsigned_abs());
-    let unix = (0, SeccompCmpOp::Ne, value(libc::AF_UNIX));
-    if network == Network::Node {
-        return rule_matching_all(&[unix]);
-    }
-    let others = [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]
-        .map(|domain| (0, SeccompCmpOp::Ne, value(domain)));
-    let netlink = [
-        (0, SeccompCmpOp::Eq, value(libc::AF_NETLINK)),
-        (2, SeccompCmpOp::Ne, value(libc::NETLINK_ROUTE)),
-    ];
-    [rule_matching_all(&[&[unix][..], &others].concat()), rule_matching_all(&netlink)].concat()
+    calls.map(|(call, mode, flags)| (call, rules(mode, flags))).into()
 }

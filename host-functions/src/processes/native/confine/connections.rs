@@ -1,28 +1,26 @@
-//! Connections of a confined program: its own loopback, and a record of each socket that it could
-//! not reach.
+//! Answers the calls of a confined program that seccomp holds back, and records what the program could not reach.
 //!
-//! A seccomp filter makes every `connect` wait for the first process of the program's namespaces.
-//! That process reads the address, answers the call, and records the address if it is blocked. The
-//! record shows that a guard failed because it reached no server, not because the server answered
-//! "no".
+//! The record shows that a guard failed because it reached no server, not because the server answered "no".
 
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd as _, OwnedFd, RawFd};
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use host_access::text::escape_bytes;
-use libc::{seccomp_data, seccomp_notif, seccomp_notif_resp, sock_filter};
+use libc::{c_int, seccomp_data, seccomp_notif, seccomp_notif_addfd, seccomp_notif_resp};
+use runtime_machine::mounts::new_mount;
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::io::Errno;
-use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
+use rustix::mount::MountAttrFlags;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with, socketpair};
+use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use super::super::view::Network;
-use super::Relay;
+use super::network::PrivateNetwork;
 
 /// Maximum number of blocked addresses to keep.
 const MAX_BLOCKED_ADDRESSES: usize = 16;
@@ -34,177 +32,224 @@ const MAX_ADDRESS_BYTES: usize = size_of::<libc::sockaddr_un>();
 const UNREPORTED_SOCKETS: [&str; 5] =
     ["/run/nscd", "/var/run/nscd", "/run/systemd/userdb", "/run/systemd/journal", "/dev/log"];
 
-/// Lets every user listen on every port in the network namespace of this process. Mounts `/proc`
-/// again, as that of a container is often read-only.
-fn open_ports() -> Result<(), Errno> {
-    let proc = fsopen("proc", FsOpenFlags::FSOPEN_CLOEXEC)?;
-    fsconfig_create(&proc)?;
-    let mounted = fsmount(&proc, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())?;
-    let setting = "sys/net/ipv4/ip_unprivileged_port_start";
-    let setting =
-        rustix::fs::openat(&mounted, setting, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
-    rustix::io::write(&setting, b"0").map(drop)
-}
+/// Name in the record for the interfaces, the firewall and the raw packets of the node.
+const NETWORK: &str = "the network";
 
-/// Starts loopback in the network namespace of this process, and lets every user listen on every
-/// port there.
-pub(super) fn open_loopback() -> Result<(), Errno> {
-    // Without it, a program without capabilities cannot listen on ports below 1024.
-    let _ = open_ports();
-    runtime_machine::network::start_loopback()
-}
+/// Name in the record for new namespaces and mounts.
+const NAMESPACES: &str = "namespaces";
 
-/// Program's end of the channel that hands over its seccomp listener.
-pub(in super::super) struct ListenerSender {
+/// Pipes through which the program hands its seccomp listener to the first process of its namespaces.
+pub(super) struct ListenerChannel {
     number: OwnedFd,
-    taken: OwnedFd,
+    number_end: Option<OwnedFd>,
+    taken: (OwnedFd, OwnedFd),
 }
 
-/// Receiver of that channel. It is notified of every connection that the program starts.
-pub(in super::super) struct Listener {
-    number: OwnedFd,
-    taken: OwnedFd,
-}
-
-/// Creates both ends of the channel.
-pub(in super::super) fn pair() -> Result<(ListenerSender, Listener), Errno> {
-    let (number, number_end) = rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC)?;
-    let (taken, taken_end) = rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC)?;
-    Ok((ListenerSender { number: number_end, taken }, Listener { number, taken: taken_end }))
-}
-
-impl ListenerSender {
-    /// Makes each `connect` of this process, and of everything that it starts, wait for the
-    /// listener. Returns false if the kernel refuses, as it does beneath another filter of this
-    /// kind.
-    ///
-    /// In the network of the node, the listener also refuses each socket that is not local.
-    pub(super) fn make(self, network: Network) -> bool {
-        let Ok(listener) = install(network) else { return false };
-        let number = listener.as_raw_fd().to_ne_bytes();
-        // If the other end is gone, this process will end in a moment.
-        let _ = rustix::io::write(&self.number, &number);
-        drop(self.number);
-        let _ = rustix::io::read(&self.taken, &mut [0]);
-        true
+impl ListenerChannel {
+    pub(super) fn new() -> Result<Self, Errno> {
+        let (number, number_end) = pipe_with(PipeFlags::CLOEXEC)?;
+        Ok(Self { number, number_end: Some(number_end), taken: pipe_with(PipeFlags::CLOEXEC)? })
     }
-}
 
-impl Listener {
-    /// Receives the listener of `program` and answers its connections on a new thread. Returns the
-    /// list to which that thread adds the blocked addresses.
-    pub(in super::super) fn answer(
-        self,
-        program: Pid,
-        open: OpenSockets,
-    ) -> Arc<Mutex<Vec<String>>> {
-        let blocked = Arc::default();
-        let mut number = [0; size_of::<RawFd>()];
-        let offered = rustix::io::read(&self.number, &mut number) == Ok(number.len());
-        let taken = pidfd_open(program, PidfdFlags::empty()).and_then(|program| {
+    /// Waits until the other process is ready, and has taken the listener. Returns true if there is one.
+    pub(super) fn offer(&self, listener: Option<OwnedFd>) -> bool {
+        let number = listener.as_ref().map_or(-1, OwnedFd::as_raw_fd);
+        // If the other process is gone, this one will end in a moment.
+        let _ = self.number_end.as_ref().map(|end| rustix::io::write(end, &number.to_ne_bytes()));
+        let mut is_taken = [0];
+        rustix::io::read(&self.taken.0, &mut is_taken).is_ok() && is_taken == [1]
+    }
+
+    /// Takes the listener of `program`, and answers its calls on a new thread.
+    pub(super) fn serve(&mut self, program: Pid, listener: Listener) {
+        // Without this end, the read below returns if the program fails before its offer.
+        self.number_end = None;
+        let mut number = RawFd::to_ne_bytes(-1);
+        let _ = rustix::io::read(&self.number, &mut number);
+        let calls = pidfd_open(program, PidfdFlags::empty()).and_then(|program| {
             pidfd_getfd(program, RawFd::from_ne_bytes(number), PidfdGetfdFlags::empty())
         });
-        if let (true, Ok(listener)) = (offered, taken) {
-            let thread_blocked = Arc::clone(&blocked);
+        let thread = calls.map(|calls| {
+            // If this thread ends, the calls fail.
             std::thread::spawn(move || {
-                while answer_next_connection(&listener, &open, &thread_blocked).is_ok() {}
-            });
-        }
-        let _ = rustix::io::write(&self.taken, &[0]);
-        blocked
+                if listener.network.enter().is_ok() {
+                    while listener.answer_next(&calls).is_ok() {}
+                }
+            })
+        });
+        let _ = rustix::io::write(&self.taken.1, &[u8::from(thread.is_ok())]);
     }
 }
 
-/// Connections that a program may make.
-pub(in super::super) struct OpenSockets {
-    /// Sockets of the node, and directories of sockets.
-    pub(in super::super) named: Vec<PathBuf>,
+/// Decides on the calls of one program. Its thread is in the private network.
+pub(super) struct Listener {
+    /// Granted sockets of the node, and directories of sockets.
+    pub(super) sockets: Vec<PathBuf>,
     /// True if no other socket is within reach, so that the program may try any connection.
-    pub(in super::super) reaches_nobody: bool,
-    /// `None` if the program may reach no TCP server.
-    pub(in super::super) relay: Option<Arc<Relay>>,
+    pub(super) hides_sockets: bool,
+    pub(super) network: Arc<PrivateNetwork>,
+    /// The node's `/proc`, if the program may ask which processes exist.
+    pub(super) processes_of_node: Option<OwnedFd>,
+    /// What the program could not reach.
+    pub(super) blocked: Arc<Mutex<Vec<String>>>,
 }
 
-impl OpenSockets {
-    fn contains(&self, path: &Path) -> bool {
-        self.reaches_nobody && self.named.iter().any(|named| path.starts_with(named))
-    }
-}
+/// Answer to a call: its result, or `None` to let the kernel make it.
+type Answer = Result<Option<RawFd>, Errno>;
 
-/// Answers the next connection. Fails with `PIPE` once the program and its children have ended.
-fn answer_next_connection(
-    listener: &OwnedFd,
-    open: &OpenSockets,
-    blocked: &Mutex<Vec<String>>,
-) -> Result<(), Errno> {
-    // After the last process, the request below returns at once, so a loop over it would spin.
-    let mut polled = [PollFd::new(listener, PollFlags::IN)];
-    rustix::io::retry_on_intr(|| poll(&mut polled, None))?;
-    if polled[0].revents().contains(PollFlags::HUP) {
-        return Err(Errno::PIPE);
+impl Listener {
+    /// Fails with `PIPE` once the program and its children have ended.
+    fn answer_next(&self, calls: &OwnedFd) -> Result<(), Errno> {
+        // After the last process, the request below returns at once, so a loop over it would spin.
+        let mut polled = [PollFd::new(calls, PollFlags::IN)];
+        rustix::io::retry_on_intr(|| poll(&mut polled, None))?;
+        if polled[0].revents().contains(PollFlags::HUP) {
+            return Err(Errno::PIPE);
+        }
+        let data = seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
+        let mut call = seccomp_notif { id: 0, pid: 0, flags: 0, data };
+        match request(calls, libc::SECCOMP_IOCTL_NOTIF_RECV, &mut call) {
+            // The calling process is dead.
+            Err(Errno::NOENT | Errno::INTR) => return Ok(()),
+            received => received?,
+        };
+        let answer = match call.data.nr.into() {
+            libc::SYS_socket => self.socket(calls, &call),
+            libc::SYS_connect => self.connect(&address(&call, 1)),
+            libc::SYS_sendto => self.note_unreachable(&address(&call, 4)),
+            libc::SYS_ioctl => self.note(NETWORK),
+            libc::SYS_socketpair => self.socket_pair(calls, &call),
+            libc::SYS_kill => self.find_process(call.data.args[0] as c_int),
+            _ => self.note(NAMESPACES).and(Err(Errno::PERM)),
+        };
+        let (val, error, flags) = match answer {
+            Ok(Some(result)) => (result.into(), 0, 0),
+            Ok(None) => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
+            Err(errno) => (0, -errno.raw_os_error(), 0),
+        };
+        let mut answer = seccomp_notif_resp { id: call.id, val, error, flags };
+        let _ = request(calls, libc::SECCOMP_IOCTL_NOTIF_SEND, &mut answer);
+        Ok(())
     }
-    let data = seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
-    let mut notification = seccomp_notif { id: 0, pid: 0, flags: 0, data };
-    match request(listener, libc::SECCOMP_IOCTL_NOTIF_RECV, &mut notification) {
-        Ok(()) => {}
-        // The calling process is dead.
-        Err(Errno::NOENT | Errno::INTR) => return Ok(()),
-        Err(errno) => return Err(errno),
+
+    /// Gives the program a socket of the private network.
+    fn socket(&self, calls: &OwnedFd, call: &seccomp_notif) -> Answer {
+        let [domain, kind, protocol] = [0, 1, 2].map(|index| call.data.args[index] as c_int);
+        let (kind, flags) = (kind & 0xf, SocketFlags::from_bits_truncate(kind.cast_unsigned()));
+        match (domain, kind, protocol) {
+            // Without capabilities in the node's network, these only list its addresses and ports.
+            (libc::AF_NETLINK, _, libc::NETLINK_ROUTE | libc::NETLINK_SOCK_DIAG) => {
+                return Ok(None);
+            }
+            // It could send to a socket of the node without a `connect`.
+            (libc::AF_UNIX, libc::SOCK_DGRAM | libc::SOCK_RAW, _) if !self.hides_sockets => {
+                return Err(Errno::ACCESS);
+            }
+            (libc::AF_UNIX, ..)
+            | (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP)
+            | (libc::AF_INET | libc::AF_INET6, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {}
+            _ => return self.note(NETWORK).and(Err(Errno::ACCESS)),
+        }
+        let (domain, kind) =
+            (AddressFamily::from_raw(domain as u16), SocketType::from_raw(kind as u32));
+        pass_socket(calls, call, &socket_with(domain, kind, flags, None)?, flags).map(Some)
     }
-    let is_socket = libc::c_long::from(notification.data.nr) == libc::SYS_socket;
-    let address = if is_socket { None } else { address(&notification) };
-    let relay = open.relay.as_ref().filter(|_| open.reaches_nobody);
-    let relayed = relay.and_then(|relay| relay.connect(internet_address(address.as_ref()?)?));
-    let blocked_address = match address {
-        _ if is_socket => network_socket_name(&notification),
-        Some(bytes) if relayed.is_none() => unreachable_address(&bytes, open),
-        _ => None,
-    };
-    if let Some(address) = blocked_address {
-        let mut blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner);
-        if blocked.len() < MAX_BLOCKED_ADDRESSES && !blocked.contains(&address) {
-            blocked.push(address);
+
+    /// Gives the program a pair of sockets for datagrams, in the private network.
+    fn socket_pair(&self, calls: &OwnedFd, call: &seccomp_notif) -> Answer {
+        if !self.hides_sockets {
+            return self.note(NETWORK).and(Err(Errno::PERM));
+        }
+        // The id of a process that has ended can be used again. `pass_socket` then fails, so it comes after this.
+        let writable_proc = new_mount("proc", MountAttrFlags::empty()).or(Err(Errno::PERM))?;
+        let flags = OFlags::WRONLY | OFlags::CLOEXEC;
+        let memory =
+            rustix::fs::openat(writable_proc, format!("{}/mem", call.pid), flags, Mode::empty())?;
+        let flags = SocketFlags::from_bits_truncate(call.data.args[1] as u32);
+        let (first, second) = socketpair(AddressFamily::UNIX, SocketType::DGRAM, flags, None)?;
+        let numbers =
+            [pass_socket(calls, call, &first, flags)?, pass_socket(calls, call, &second, flags)?];
+        rustix::io::pwrite(
+            memory,
+            numbers.map(RawFd::to_ne_bytes).as_flattened(),
+            call.data.args[3],
+        )?;
+        Ok(Some(0))
+    }
+
+    /// Answers `kill -0` for a process of the node, as a guard with a pid file asks it.
+    #[expect(clippy::disallowed_methods, reason = "reads the kernel's counter of process ids")]
+    fn find_process(&self, id: c_int) -> Answer {
+        let load = fs::read_to_string("/proc/loadavg").unwrap_or_default();
+        let last_own_id = load.split_whitespace().last().and_then(|word| word.parse().ok());
+        match &self.processes_of_node {
+            Some(processes) if last_own_id.is_some_and(|last: c_int| id > last) => {
+                rustix::fs::statat(processes, id.to_string(), AtFlags::empty())
+                    .map(|_| Some(0))
+                    .or(Err(Errno::SRCH))
+            }
+            _ => Ok(None),
         }
     }
-    // The program can still change the address after it was read here. So the call only continues
-    // if every address is harmless.
-    let (error, flags) = match relayed {
-        Some(Err(errno)) => (-errno.raw_os_error(), 0),
-        _ if open.reaches_nobody && !is_socket => {
-            (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32)
+
+    fn connect(&self, address: &[u8]) -> Answer {
+        // The program can still change the address after it was read here. So the call only continues if every
+        // address is harmless.
+        if !self.hides_sockets {
+            return self.note_unreachable(address).and(Err(Errno::ACCESS));
         }
-        _ => (-libc::EACCES, 0),
+        match internet_address(address).and_then(|address| self.network.connect(address)) {
+            Some(relayed) => relayed.map(|()| None),
+            None => self.note_unreachable(address),
+        }
+    }
+
+    fn note_unreachable(&self, address: &[u8]) -> Answer {
+        let granted = if self.hides_sockets { &self.sockets[..] } else { &[] };
+        unreachable_address(address, granted).map_or(Ok(None), |address| self.note(&address))
+    }
+
+    /// Adds to the record, and lets the call continue.
+    fn note(&self, name: &str) -> Answer {
+        let mut blocked = self.blocked.lock().unwrap_or_else(PoisonError::into_inner);
+        if blocked.len() < MAX_BLOCKED_ADDRESSES && !blocked.iter().any(|other| other == name) {
+            blocked.push(name.to_owned());
+        }
+        Ok(None)
+    }
+}
+
+/// Adds `socket` to the descriptors of the calling process, and returns its number there.
+fn pass_socket(
+    calls: &OwnedFd,
+    call: &seccomp_notif,
+    socket: &OwnedFd,
+    flags: SocketFlags,
+) -> Result<RawFd, Errno> {
+    let mut addition = seccomp_notif_addfd {
+        id: call.id,
+        flags: 0,
+        srcfd: socket.as_raw_fd().cast_unsigned(),
+        newfd: 0,
+        newfd_flags: (flags & SocketFlags::CLOEXEC).bits(),
     };
-    let mut answer = seccomp_notif_resp { id: notification.id, val: 0, error, flags };
-    let _ = request(listener, libc::SECCOMP_IOCTL_NOTIF_SEND, &mut answer);
-    Ok(())
+    request(calls, libc::SECCOMP_IOCTL_NOTIF_ADDFD, &mut addition)
 }
 
-/// Returns a name for the report if a `socket` call is for the network, or for the kernel's
-/// knowledge of it.
-fn network_socket_name(notification: &seccomp_notif) -> Option<String> {
-    let [domain, _, protocol] = [0, 1, 2].map(|index| notification.data.args[index] as libc::c_int);
-    // `su` and others work without their audit log.
-    let is_network = matches!(domain, libc::AF_INET | libc::AF_INET6)
-        || (domain == libc::AF_NETLINK && protocol != libc::NETLINK_AUDIT);
-    is_network.then(|| "the network".to_owned())
-}
-
-/// Reads the address that a `connect` call names.
+/// Reads the address in the argument with this index. Its length is in the next argument. Returns no bytes if the
+/// address is invalid.
 #[allow(clippy::disallowed_methods, reason = "reads the memory of a process in this namespace")]
-fn address(notification: &seccomp_notif) -> Option<Vec<u8>> {
-    let [_, at, length, ..] = notification.data.args;
-    let mut bytes = vec![0; usize::try_from(length).ok()?.min(MAX_ADDRESS_BYTES)];
-    fs::File::open(format!("/proc/{}/mem", notification.pid))
-        .ok()?
-        .read_exact_at(&mut bytes, at)
-        .ok()?;
-    Some(bytes)
+fn address(call: &seccomp_notif, index: usize) -> Vec<u8> {
+    let length = call.data.args[index + 1] as u32 as usize;
+    let mut bytes = vec![0; length.min(MAX_ADDRESS_BYTES)];
+    let memory = fs::File::open(format!("/proc/{}/mem", call.pid));
+    let read = memory.and_then(|memory| memory.read_exact_at(&mut bytes, call.data.args[index]));
+    read.map(|()| bytes).unwrap_or_default()
 }
 
-/// Returns the address for the report if a server may listen there that the program cannot reach.
-#[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]
-fn unreachable_address(address: &[u8], open: &OpenSockets) -> Option<String> {
+/// Returns the address for the record if a server may listen there that the program cannot reach.
+#[allow(clippy::disallowed_methods, reason = "only names a socket in the private copy")]
+fn unreachable_address(address: &[u8], granted: &[PathBuf]) -> Option<String> {
     let (family, rest) = address.split_first_chunk()?;
     match i32::from(u16::from_ne_bytes(*family)) {
         libc::AF_UNIX if rest.first() == Some(&0) => Some(format!("@{}", escape_bytes(&rest[1..]))),
@@ -214,11 +259,25 @@ fn unreachable_address(address: &[u8], open: &OpenSockets) -> Option<String> {
                 Path::new(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(path));
             let is_socket = fs::metadata(path).is_ok_and(|found| found.file_type().is_socket());
             let is_by_the_way = UNREPORTED_SOCKETS.iter().any(|known| path.starts_with(known));
-            let real = path.canonicalize().ok()?;
-            (is_socket && !is_by_the_way && !open.contains(&real))
-                .then(|| escape_bytes(real.as_os_str().as_encoded_bytes()))
+            let Ok(real) = path.canonicalize() else {
+                // In the sandbox, a client may take itself for rootless, and expect its server in another directory.
+                let name = path.file_name()?;
+                let has_name =
+                    |granted: &PathBuf| granted.ends_with(name) || granted.join(name).exists();
+                return granted
+                    .iter()
+                    .any(has_name)
+                    .then(|| escape_bytes(path.as_os_str().as_encoded_bytes()));
+            };
+            (is_socket
+                && !is_by_the_way
+                && !granted.iter().any(|granted| real.starts_with(granted)))
+            .then(|| escape_bytes(real.as_os_str().as_encoded_bytes()))
         }
-        _ => internet_address(address).map(|address| address.to_string()),
+        // `getaddrinfo` connects to port 0 to sort its answers.
+        _ => internet_address(address)
+            .filter(|address| address.port() != 0)
+            .map(|address| address.to_string()),
     }
 }
 
@@ -234,53 +293,13 @@ fn internet_address(address: &[u8]) -> Option<SocketAddr> {
 }
 
 #[allow(unsafe_code, reason = "no dependency has these requests")]
-fn request<T>(listener: &OwnedFd, request: libc::Ioctl, value: &mut T) -> Result<(), Errno> {
+fn request<T>(listener: &OwnedFd, request: libc::Ioctl, value: &mut T) -> Result<c_int, Errno> {
     // SAFETY: every caller passes a value of the type that its request expects.
     let result = unsafe { libc::ioctl(listener.as_raw_fd(), request, std::ptr::from_mut(value)) };
-    if result == 0 {
-        Ok(())
+    if result >= 0 {
+        Ok(result)
     } else {
         Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
-    }
-}
-
-/// Installs the filter on this process and returns its listener, which closes when the program
-/// starts.
-#[allow(unsafe_code, reason = "no dependency has filters with a listener")]
-fn install(network: Network) -> Result<OwnedFd, Errno> {
-    let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
-    let [connect, socket] = [libc::SYS_connect, libc::SYS_socket].map(|number| number as u32);
-    let load = |offset: usize| statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32);
-    let jump = |k, jt, jf| sock_filter {
-        jt,
-        jf,
-        ..statement(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k)
-    };
-    let low_half = if cfg!(target_endian = "big") { 4 } else { 0 };
-    let filter = [
-        load(std::mem::offset_of!(seccomp_data, nr)),
-        jump(connect, 3, 0),
-        jump(socket, if network == Network::Node { 0 } else { 3 }, 3),
-        load(std::mem::offset_of!(seccomp_data, args) + low_half),
-        jump(libc::AF_UNIX.cast_unsigned(), 1, 0),
-        statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_USER_NOTIF),
-        statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ALLOW),
-    ];
-    let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
-    // SAFETY: the filter and its length are those of an array that outlives the call. A returned
-    // descriptor is new.
-    unsafe {
-        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-        let listener = libc::syscall(
-            libc::SYS_seccomp,
-            libc::c_long::from(libc::SECCOMP_SET_MODE_FILTER),
-            flags,
-            &raw const program,
-        );
-        match RawFd::try_from(listener) {
-            Ok(listener) if listener >= 0 => Ok(OwnedFd::from_raw_fd(listener)),
-            _ => Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO)),
-        }
     }
 }
 
@@ -289,22 +308,22 @@ mod tests {
     use super::*;
 
     fn blocked_address(family: i32, rest: &[u8]) -> Option<String> {
-        let open = OpenSockets {
-            named: vec!["/run/postgresql".into()],
-            reaches_nobody: true,
-            relay: None,
-        };
-        unreachable_address(&[&u16::try_from(family).unwrap().to_ne_bytes(), rest].concat(), &open)
+        unreachable_address(&[&u16::try_from(family).unwrap().to_ne_bytes(), rest].concat(), &[])
     }
 
     #[test]
     fn listener_ends_with_program() {
-        let program = std::thread::spawn(|| {
-            rustix::thread::set_no_new_privs(true).and_then(|()| install(Network::Node))
-        });
-        let listener = program.join().unwrap().unwrap();
-        let open = OpenSockets { named: Vec::new(), reaches_nobody: true, relay: None };
-        assert_eq!(answer_next_connection(&listener, &open, &Mutex::default()), Err(Errno::PIPE));
+        let calls =
+            std::thread::spawn(super::super::calls::install_listener).join().unwrap().unwrap();
+        let (network, blocked) = (PrivateNetwork::new(&[]).unwrap().into(), Arc::default());
+        let listener = Listener {
+            sockets: Vec::new(),
+            hides_sockets: true,
+            network,
+            processes_of_node: None,
+            blocked,
+        };
+        assert_eq!(listener.answer_next(&calls), Err(Errno::PIPE));
     }
 
     #[test]
@@ -327,9 +346,7 @@ mod tests {
         let _listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
         let address =
             [&1_u16.to_ne_bytes()[..], path.as_os_str().as_encoded_bytes(), b"\0"].concat();
-        let with = |named: Vec<PathBuf>| {
-            unreachable_address(&address, &OpenSockets { named, reaches_nobody: true, relay: None })
-        };
+        let with = |granted: Vec<PathBuf>| unreachable_address(&address, &granted);
         assert_eq!(with(vec![]), Some(path.display().to_string()));
         assert_eq!(with(vec![path.parent().unwrap().to_owned()]), None);
     }

@@ -1,39 +1,44 @@
 //! Private copy of the node: an overlay over each of its mounts.
+//!
+//! Another user can put a link on any path in their directories. So every mount is made from an open descriptor
+//! onto another, and no link is followed that the file functions would not follow.
 
-use std::ffi::CString;
+use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::os::fd::{AsFd as _, OwnedFd};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use nix::sched::CloneFlags;
 use runtime_machine::mount_table::{self, with_aliases};
-use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags, chmodat, chownat, fstat, openat2,
+use runtime_machine::mounts::{
+    self, STAGE, attach, attach_staged, clone_mount, clone_tree, new_mount, open_path, path_of,
+    staged,
 };
+use rustix::fs::{FileType, Mode, OFlags, ResolveFlags, fstat, openat, openat2};
 use rustix::io::Errno;
-use rustix::mount::{
-    FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags,
-    OpenTreeFlags, UnmountFlags, fsconfig_create, fsmount, fsopen, mount, mount_change, move_mount,
-    open_tree, unmount,
-};
+use rustix::mount::{MountAttrFlags, MountFlags, mount_remount};
 
 use super::super::spec::HelperError;
-use super::super::view::{Network, PrivateCopy};
-use super::{FileWatch, OpenWatch, Relay, connections, planned};
-use crate::processes::native::mount_flags;
+use super::super::view::PrivateCopy;
+use super::watch::FileWatch;
+use super::{Confining as _, planned, visible};
+use crate::error::HostCallError;
+use crate::tree::resolve::{self, PathTarget};
+use crate::tree::root::Root;
 
 const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
 
-/// Directory that every node has. The copy is built on it, invisible to the node.
-const STAGING_DIRECTORY: &str = "/proc";
+/// Limits the space for everything that the program and the planned changes write.
+const STAGE_OPTIONS: &str = "size=256m,mode=755";
 
-/// Mount options that limit the space for everything that the program and the planned changes
-/// write.
-const STAGING_MOUNT_OPTIONS: &std::ffi::CStr = c"size=256m,mode=755";
+/// Directories that a program can write even if the rest of its copy is read-only.
+pub(super) const TEMPORARY_DIRECTORIES: [&str; 2] = ["/tmp", "/var/tmp"];
 
-/// File systems that contain no sockets, and either cannot be under an overlay or need none.
-const READ_ONLY_TYPES: [&str; 25] = [
+/// File systems of the kernel. They get no overlay, and a program with [`PrivateCopy::visible`] sees none.
+pub(super) const KERNEL_TYPES: [&str; 20] = [
     "autofs",
     "binfmt_misc",
     "bpf",
@@ -44,371 +49,328 @@ const READ_ONLY_TYPES: [&str; 25] = [
     "devpts",
     "devtmpfs",
     "efivarfs",
-    "exfat",
     "fusectl",
     "hugetlbfs",
-    "iso9660",
     "mqueue",
-    "msdos",
     "nsfs",
-    "ntfs3",
     "proc",
     "pstore",
     "securityfs",
     "selinuxfs",
     "sysfs",
     "tracefs",
-    "vfat",
 ];
 
-/// Private copy that this process is in.
-#[derive(Debug, Clone, Copy)]
-pub(in super::super) struct Enclosure {
-    /// True if no socket of the node is within reach, except those that the view names.
-    hides_sockets: bool,
+/// Other file systems that cannot be under an overlay, and contain no sockets.
+const SOCKETLESS_TYPES: [&str; 5] = ["exfat", "iso9660", "msdos", "ntfs3", "vfat"];
+
+/// Parameters that a new IPC namespace does not inherit. Guards ask for them.
+const IPC_PARAMETERS: [&str; 7] =
+    ["msgmax", "msgmnb", "msgmni", "sem", "shmall", "shmmax", "shmmni"];
+
+/// Maximum size of `/etc/hosts`, in bytes.
+const MAX_HOSTS_BYTES: u64 = 16 << 20;
+
+const HARMLESS: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
+const READ_ONLY: MountFlags = HARMLESS.union(MountFlags::RDONLY);
+
+pub(super) const PATH_ONLY: OFlags = OFlags::PATH.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+
+/// How the copy shows an object of the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Layer {
+    /// Under an overlay with these flags.
+    Overlay(MountFlags),
+    /// The object itself, with these flags.
+    Direct(MountFlags),
 }
 
-impl Enclosure {
-    /// Returns true if the program can connect only to the sockets that the view names.
-    pub(super) fn isolates_sockets(self, view: &PrivateCopy) -> bool {
-        self.hides_sockets && view.network == Network::Own
-    }
-
-    /// Returns the connections that a program in this copy may make.
-    pub(in super::super) fn open_sockets(
-        self,
-        view: &PrivateCopy,
-        relay: Option<Arc<Relay>>,
-    ) -> connections::OpenSockets {
-        connections::OpenSockets {
-            named: view.sockets.clone(),
-            relay,
-            reaches_nobody: self.isolates_sockets(view),
-        }
-    }
-}
-
-/// Moves this process into a private copy of the node. It must be the first process of a process
-/// namespace.
-#[allow(clippy::disallowed_methods, reason = "reads the kernel's list of mounts")]
-pub(in super::super) fn enclose(
-    root: Option<&Path>,
+/// Moves this process into a private copy of the node at `root`, whose `/etc/hosts` starts with `hosts`. Returns true
+/// if every mount that may contain sockets is under an overlay.
+pub(super) fn enter(
+    root: &Path,
     view: &PrivateCopy,
+    hosts: &str,
     watch: Option<&FileWatch>,
-    opens: Option<&OpenWatch<'_>>,
-) -> Result<Enclosure, HelperError> {
-    let network = match view.network {
-        Network::Node => CloneFlags::empty(),
-        Network::Own => CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWIPC,
+) -> Result<bool, HelperError> {
+    unshare().confining("creating namespaces")?;
+    // The modes of the directories that only the copy has must not depend on the caller.
+    rustix::process::umask(Mode::from_raw_mode(0o022));
+    let table = mount_list().confining("listing the mounts")?;
+    // A policy may let a program run without a sandbox if the node cannot make one. Other users must not cause that,
+    // so only these errors say so.
+    let hides_sockets = assemble(root, view, &table).map_err(|error| match error.kind() {
+        ErrorKind::PermissionDenied | ErrorKind::Unsupported | ErrorKind::InvalidInput => {
+            HelperError::confine("copying the node's mounts", error)
+        }
+        _ => HelperError::other("copying the node's mounts", error),
+    })?;
+    let copy = Root::open(&staged("root", 0)).confining("opening the copy")?;
+    // A planned object may take the place of a link on the way to a hidden one.
+    let hidden = all_paths(&copy, &view.hidden, root, &table)?;
+    let written = planned::make(&copy, &view.objects).confining("showing the planned files")?;
+    for path in all_paths(&copy, &view.watched, root, &table)? {
+        if let (Some(watch), Ok(file)) = (watch, open_in(&copy, path.as_os_str().as_bytes())) {
+            watch.add(&file).map_err(|errno| HelperError::other("watching a secret", errno))?;
+        }
+    }
+    for path in hidden.iter().filter(|path| !written.contains(path.as_path())) {
+        hide(&copy, path)
+            .map_err(|error| HelperError::other(format!("hiding `{}`", path.display()), error))?;
+    }
+    if !hosts.is_empty() {
+        prepend_hosts(&copy, hosts)
+            .map_err(|error| HelperError::other("writing `/etc/hosts`", error))?;
+    }
+    let top = match &view.visible {
+        Some(patterns) => visible::select(&copy, patterns, view.writable.is_some()),
+        None => copy.fd().try_clone_to_owned(),
     };
-    nix::sched::unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS | network)
-        .map_err(|errno| HelperError::confine("creating namespaces", errno))?;
-    mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
-        .map_err(|errno| HelperError::confine("making the mounts private", errno))?;
-    if view.network == Network::Own {
-        connections::open_loopback()
-            .map_err(|errno| HelperError::confine("starting the loopback interface", errno))?;
-    }
-    let root = root.unwrap_or(Path::new("/"));
-    let devices = DEVICES.map(|name| (name, clone_mount(Path::new("/dev").join(name).as_path())));
-    let sockets = view
-        .sockets
-        .iter()
-        .filter_map(|path| Some((path, clone_path(root, path, OpenTreeFlags::empty()).ok()?)))
-        .collect::<Vec<_>>();
-    let writable = view.writable.iter().flatten().map(|path| {
-        let failed = |errno| HelperError::confine(format!("opening `{}`", path.display()), errno);
-        Ok((path, clone_tree(root, path).map_err(failed)?))
-    });
-    let writable = writable.collect::<Result<Vec<_>, HelperError>>()?;
-    let mountinfo = std::fs::read("/proc/self/mountinfo")
-        .map_err(|error| HelperError::confine("listing the mounts", error))?;
-    let [hidden, watched] =
-        [&view.hidden, &view.watched].map(|paths| with_aliases(paths, root, &mountinfo));
-    // In a user namespace, the kernel mounts `/proc` only while another one is visible.
-    let proc = new_proc().map_err(|errno| HelperError::confine("creating `/proc`", errno))?;
-    let hides_sockets = build(root, &mountinfo)
-        .map_err(|errno| HelperError::confine("copying the node's mounts", errno))?;
-    enter()
-        .map_err(|errno| HelperError::confine("entering the copy of the node's mounts", errno))?;
-    if view.writable.is_some() {
-        allow_writes_only_to(&writable, &proc)
-            .map_err(|errno| HelperError::confine("making the copy read-only", errno))?;
-    }
-    mount_dev_and_proc(&proc, devices)
-        .map_err(|errno| HelperError::confine("mounting `/dev` and `/proc`", errno))?;
-    planned::make(view)
-        .map_err(|error| HelperError::confine("showing the planned files", error))?;
-    // A directory of sockets has files too, so it comes before the watches and the hiding.
-    for (path, socket) in &sockets {
-        attach_read_only(socket, path).map_err(|errno| {
-            HelperError::confine(format!("mounting the socket `{}`", path.display()), errno)
-        })?;
-    }
-    for (watch, path) in
-        watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path)))
-    {
-        watch
-            .add(path)
-            .map_err(|errno| HelperError::other(format!("watching `{}`", path.display()), errno))?;
-    }
-    if let Some(opens) = opens {
-        for NodeMount { path, .. } in
-            mounts(&mountinfo, root).into_iter().filter(|mounted| !mounted.is_read_only_type)
-        {
-            opens.add_mount(&Path::new("/").join(path));
-        }
-        writable.iter().chain(&sockets).for_each(|(path, _)| opens.add_mount(path));
-    }
-    for path in &hidden {
-        hide(path)
-            .map_err(|errno| HelperError::confine(format!("hiding `{}`", path.display()), errno))?;
-    }
-    Ok(Enclosure { hides_sockets })
+    let top = top.map_err(|error| HelperError::other("selecting the granted paths", error))?;
+    let entered = add_dev_and_proc(&top, view).and_then(|()| mounts::enter_root(top));
+    entered.map_err(|error| match error.kind() {
+        ErrorKind::StorageFull => HelperError::other("entering the copy", error),
+        _ => HelperError::confine("entering the copy", error),
+    })?;
+    Ok(hides_sockets)
 }
 
-/// Returns a detached copy of the mounts at and beneath a directory.
-fn clone_tree(root: &Path, path: &Path) -> Result<OwnedFd, Errno> {
-    clone_path(root, path, OpenTreeFlags::AT_RECURSIVE)
+#[expect(clippy::disallowed_methods, reason = "reads the kernel's list of mounts")]
+pub(super) fn mount_list() -> io::Result<Vec<u8>> {
+    std::fs::read("/proc/self/mountinfo")
 }
 
-/// Returns a detached mount of the object at `path`. Follows no link: somebody may have put one there
-/// since the host has checked the path.
-fn clone_path(root: &Path, path: &Path, more_flags: OpenTreeFlags) -> Result<OwnedFd, Errno> {
-    let flags = OFlags::PATH | OFlags::CLOEXEC;
-    let root = rustix::fs::open(root, flags, Mode::empty())?;
-    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS;
-    let object = openat2(root, path, flags, Mode::empty(), resolve)?;
-    let clone = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
-    open_tree(object, "", clone | OpenTreeFlags::AT_EMPTY_PATH | more_flags)
-}
-
-/// Makes the entered copy read-only, except for its temporary directories, and mounts the node's own
-/// `writable` directories in it. A write elsewhere so fails, and is not lost silently.
-fn allow_writes_only_to(writable: &[(&PathBuf, OwnedFd)], proc: &OwnedFd) -> Result<(), Errno> {
-    let root = Path::new("/");
-    let temporary = ["/tmp", "/var/tmp"].map(|path| (path, clone_tree(root, Path::new(path))));
-    let mountinfo = (proc.as_fd(), c"self/mountinfo");
-    if !mount_flags::set_on_tree(CWD, c"/", READ_ONLY)? {
-        mount_flags::remount_tree(mountinfo, b"/", READ_ONLY)?;
+#[expect(clippy::disallowed_methods, reason = "reads parameters of the kernel")]
+fn unshare() -> io::Result<()> {
+    let values = IPC_PARAMETERS.map(|name| std::fs::read(format!("/proc/sys/kernel/{name}")));
+    nix::sched::unshare(
+        CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS | CloneFlags::CLONE_NEWIPC,
+    )?;
+    for (name, value) in IPC_PARAMETERS.iter().zip(values) {
+        set_parameter(&format!("kernel/{name}"), &value.unwrap_or_default());
     }
-    for (path, tree) in temporary {
-        if let Ok(tree) = tree {
-            move_mount(tree, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+    mounts::make_private()
+}
+
+/// Sets a parameter of this thread's namespaces, if the kernel allows that.
+pub(super) fn set_parameter(name: &str, value: &[u8]) {
+    let open =
+        |proc| openat(proc, format!("sys/{name}"), OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty());
+    // The `/proc/sys` of a container is often read-only.
+    let file = open_path("/proc").and_then(|proc| Ok(open(proc)?));
+    let file = file.or_else(|_| io::Result::Ok(open(new_mount("proc", MountAttrFlags::empty())?)?));
+    let _ = file.and_then(|file| File::from(file).write_all(value));
+}
+
+/// Opens the object at `path` without following a link.
+pub(super) fn open_in(root: &Root, path: &[u8]) -> Result<OwnedFd, Errno> {
+    let flags = PATH_ONLY - OFlags::NOFOLLOW;
+    openat2(
+        root.fd(),
+        path,
+        flags,
+        Mode::empty(),
+        ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS,
+    )
+}
+
+/// Opens an entry of `directory`, or the link with this name.
+pub(super) fn open_child(directory: impl AsFd, name: &[u8]) -> Result<OwnedFd, Errno> {
+    openat(directory, name, PATH_ONLY, Mode::empty())
+}
+
+/// Returns true if the error says that root finds nothing at a path. Root may not look into the FUSE mount of a user.
+fn is_absent(errno: Errno) -> bool {
+    matches!(errno, Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::ACCESS | Errno::NOTCONN)
+}
+
+/// Returns the paths of the node at `root` that get a mount in the copy, parents first. `table` is the node's list of
+/// mounts.
+fn layers(root: &Path, view: &PrivateCopy, table: &[u8]) -> Vec<(PathBuf, Layer)> {
+    let overlay = Layer::Overlay(if view.writable.is_some() { READ_ONLY } else { HARMLESS });
+    let mut layers = vec![(PathBuf::from("/"), overlay)];
+    for mount in mount_table::topmost(table) {
+        let Ok(path) = mount.point.strip_prefix(root) else { continue };
+        let is_kernel = KERNEL_TYPES.contains(&mount.kind.as_str());
+        let is_own =
+            path.as_os_str().is_empty() || path.starts_with("proc") || path.starts_with("dev");
+        if !(is_own || (is_kernel && view.visible.is_some())) {
+            let is_direct = is_kernel || SOCKETLESS_TYPES.contains(&mount.kind.as_str());
+            layers.push((
+                Path::new("/").join(path),
+                if is_direct { Layer::Direct(READ_ONLY) } else { overlay },
+            ));
         }
     }
-    for (path, tree) in writable {
-        let flags = MountFlags::NOSUID | MountFlags::NODEV;
-        if !attach(tree, path, flags)? {
-            mount_flags::remount_tree(mountinfo, path.as_os_str().as_encoded_bytes(), flags)?;
+    if let Some(writable) = &view.writable {
+        layers.extend(TEMPORARY_DIRECTORIES.map(|path| (path.into(), Layer::Overlay(HARMLESS))));
+        layers.extend(writable.iter().map(|path| (path.clone(), Layer::Direct(HARMLESS))));
+    }
+    layers.extend(view.sockets.iter().map(|path| (path.clone(), Layer::Direct(READ_ONLY))));
+    // A mount inside a written directory thus lies on top of it, and is read-only like any other.
+    layers.sort_by_key(|(path, _)| path.components().count());
+    layers
+}
+
+/// Mounts the stage, with the copy as `root0` and its devices as `devices0`. Returns what [`enter`] does.
+fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<bool> {
+    // The stage hides the node's `/dev`, so everything is cloned before.
+    let devices = DEVICES.map(|name| clone_mount(open_path(Path::new("/dev").join(name))?));
+    let (node, mut trees) = (Root::open(root).map_err(io::Error::other)?, Vec::new());
+    for (path, layer) in layers(root, view, table) {
+        match open_in(&node, path.as_os_str().as_bytes()).and_then(|it| Ok((fstat(&it)?, it))) {
+            Err(errno) if is_absent(errno) && layer != Layer::Direct(HARMLESS) => {}
+            opened => {
+                let (stat, object) = opened?;
+                trees.push((
+                    path,
+                    layer,
+                    FileType::from_raw_mode(stat.st_mode),
+                    clone_mount(object)?,
+                ));
+            }
+        }
+    }
+    mounts::mount_tmpfs(Path::new(STAGE), HARMLESS, STAGE_OPTIONS)?;
+    stage_devices(devices)?;
+    let (mut copy, mut hides_sockets) = (None, true);
+    for (number, (path, layer, kind, tree)) in trees.into_iter().enumerate() {
+        let (tree, flags) = match (layer, kind) {
+            (Layer::Direct(flags), _) => (tree, flags),
+            (_, FileType::Socket | FileType::Fifo) => continue,
+            (Layer::Overlay(flags), FileType::Directory) => {
+                match mounts::overlay(number, std::slice::from_ref(&tree), flags, "") {
+                    Ok(merged) => (clone_mount(open_path(merged)?)?, flags),
+                    Err(_) => {
+                        hides_sockets = false;
+                        (clone_mount(tree)?, READ_ONLY)
+                    }
+                }
+            }
+            _ => (tree, READ_ONLY),
+        };
+        match copy.as_ref().map(|copy| open_in(copy, path.as_os_str().as_bytes())) {
+            None => {
+                copy =
+                    Some(Root::open(&attach_staged(&tree, "root", 0)?).map_err(io::Error::other)?)
+            }
+            // The mount above it is left out.
+            Some(Err(errno)) if is_absent(errno) => continue,
+            Some(target) => attach(&tree, target?)?,
+        }
+        add_flags(&tree, flags)?;
+    }
+    Ok(hides_sockets)
+}
+
+/// Adds flags to an attached mount.
+fn add_flags(mount: &OwnedFd, flags: MountFlags) -> io::Result<()> {
+    // `statvfs` has the same bits. A remount drops those that it does not repeat.
+    let present = MountFlags::from_bits_retain(rustix::fs::fstatvfs(mount)?.f_flag.bits() as u32);
+    if !present.contains(flags) {
+        let kept = present & (READ_ONLY | MountFlags::NOEXEC);
+        mount_remount(path_of(mount), MountFlags::BIND | kept | flags, c"")?;
+    }
+    Ok(())
+}
+
+pub(super) fn make_read_only(mount: &OwnedFd) -> io::Result<()> {
+    add_flags(mount, MountFlags::RDONLY)
+}
+
+/// Mounts `object` read-only on `target`. A device still works there, but keeps its owner and mode.
+fn bind(object: impl AsFd, target: impl AsFd) -> io::Result<()> {
+    let mount = clone_mount(object)?;
+    attach(&mount, target).and_then(|()| make_read_only(&mount))
+}
+
+fn create_file(path: &Path) -> io::Result<File> {
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(path, flags, Mode::from_raw_mode(0o644))?.into())
+}
+
+fn stage_devices(devices: [io::Result<OwnedFd>; DEVICES.len()]) -> io::Result<()> {
+    let directory = staged("devices", 0);
+    rustix::fs::mkdir(staged("empty", 0), Mode::RWXU)?;
+    rustix::fs::mkdir(&directory, Mode::from_raw_mode(0o755))?;
+    mounts::complete_devices(&directory, 0)?;
+    for (name, device) in DEVICES.into_iter().zip(devices) {
+        let device = device?;
+        attach(&device, create_file(&directory.join(name))?)?;
+        make_read_only(&device)?;
+    }
+    Ok(())
+}
+
+/// Returns the paths without links of those objects that exist, under all mounts that show them.
+fn all_paths(
+    copy: &Root,
+    paths: &[impl AsRef<OsStr>],
+    root: &Path,
+    table: &[u8],
+) -> Result<BTreeSet<PathBuf>, HelperError> {
+    let mut real = Vec::new();
+    for path in paths {
+        match resolve::open(copy, path.as_ref().as_bytes(), OFlags::PATH) {
+            Ok(PathTarget::Opened { path, .. }) => real.push(OsString::from_vec(path).into()),
+            // The link of another user does not decide what is hidden.
+            Ok(_) | Err(HostCallError::UnsafePath(_) | HostCallError::PermissionDenied(_)) => {}
+            // The fallback for a node that cannot confine programs must not depend on other users.
+            Err(error) => return Err(HelperError::other("finding the hidden files", error)),
+        }
+    }
+    Ok(with_aliases(&real, root, table))
+}
+
+/// Mounts an empty directory or file over a path of the copy. Ignores a missing one.
+fn hide(copy: &Root, path: &Path) -> io::Result<()> {
+    match open_in(copy, path.as_os_str().as_bytes()) {
+        Err(errno) if is_absent(errno) => Ok(()),
+        opened => cover(opened?),
+    }
+}
+
+fn cover(object: OwnedFd) -> io::Result<()> {
+    let is_directory = FileType::from_raw_mode(fstat(&object)?.st_mode).is_dir();
+    let empty = if is_directory { staged("empty", 0) } else { staged("devices", 0).join("null") };
+    bind(open_path(empty)?, object)
+}
+
+fn prepend_hosts(copy: &Root, lines: &str) -> io::Result<()> {
+    let Ok(PathTarget::Opened { fd, .. }) = resolve::open(copy, b"/etc/hosts", OFlags::PATH) else {
+        return Err(ErrorKind::NotFound.into());
+    };
+    let old = copy.read_file(b"/etc/hosts", MAX_HOSTS_BYTES).ok().flatten().unwrap_or_default();
+    let mut new = create_file(&staged("hosts", 0))?;
+    new.write_all(&[lines.as_bytes(), &old].concat())?;
+    bind(new, fd)
+}
+
+/// Mounts a separate `/dev` and `/proc` for the program, if the root has these directories.
+fn add_dev_and_proc(top: &OwnedFd, view: &PrivateCopy) -> io::Result<()> {
+    let directory = |name| openat(top, name, PATH_ONLY | OFlags::DIRECTORY, Mode::empty());
+    if let Ok(target) = directory("dev") {
+        attach(&clone_tree(open_path(staged("devices", 0))?)?, target)?;
+    }
+    if let Ok(target) = directory("proc") {
+        let proc = new_mount("proc", MountAttrFlags::MOUNT_ATTR_RDONLY)?;
+        attach(&proc, target)?;
+        if view.visible.is_some() {
+            hide_private_entries(&proc)?;
         }
     }
     Ok(())
 }
 
-/// Puts `lines` at the start of `/etc/hosts` in the entered copy.
-#[allow(clippy::disallowed_methods, reason = "files that only this process sees")]
-pub(super) fn prepend_hosts(lines: &str) -> std::io::Result<()> {
-    let (hosts, new) = ("/etc/hosts", Path::new("/dev/hosts"));
-    std::fs::write(new, [lines.as_bytes(), &std::fs::read(hosts)?].concat())?;
-    chmodat(CWD, new, Mode::from_raw_mode(0o644), AtFlags::empty())?;
-    Ok(attach_read_only(&clone_mount(new)?, Path::new(hosts))?)
-}
-
-/// Mounts an empty directory or file over a path of the copy. Ignores a missing one.
-fn hide(path: &Path) -> Result<(), Errno> {
-    let kind = match rustix::fs::stat(path) {
-        Ok(stat) => FileType::from_raw_mode(stat.st_mode),
-        Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => return Ok(()),
-        Err(errno) => return Err(errno),
-    };
-    if kind == FileType::Directory {
-        let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::RDONLY;
-        return mount("tmpfs", path, "tmpfs", flags, Some(c"size=4k,mode=700"));
-    }
-    let null = clone_mount(Path::new("/dev/null"))?;
-    attach(&null, path, READ_ONLY_DEVICE).map(drop)
-}
-
-fn clone_mount(path: &Path) -> Result<OwnedFd, Errno> {
-    open_tree(CWD, path, OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC)
-}
-
-/// Mount of the node.
-#[derive(Debug, PartialEq, Eq)]
-struct NodeMount {
-    /// Path relative to the root of the node. Empty for the root itself.
-    path: PathBuf,
-    is_read_only_type: bool,
-}
-
-/// Returns the mounts beneath `root`, parents first. `text` is the content of
-/// `/proc/self/mountinfo`. Skips `/proc` and `/dev`, because the copy has its own.
-fn mounts(text: &[u8], root: &Path) -> Vec<NodeMount> {
-    let mut found = vec![NodeMount { path: PathBuf::new(), is_read_only_type: false }];
-    for mount in mount_table::topmost(text) {
-        let Ok(path) = mount.point.strip_prefix(root) else { continue };
-        if !(path.as_os_str().is_empty() || path.starts_with("proc") || path.starts_with("dev")) {
-            let is_read_only_type = READ_ONLY_TYPES.contains(&mount.kind.as_str());
-            found.push(NodeMount { path: path.to_owned(), is_read_only_type });
+/// Hides the files of `proc` that only root may read, and the parameters of the kernel, which need a grant of their own.
+fn hide_private_entries(proc: &OwnedFd) -> io::Result<()> {
+    for name in resolve::entries(proc, "*") {
+        let Ok(entry) = open_child(proc, &name) else { continue };
+        if name == b"sys" || name == b"keys" || fstat(&entry)?.st_mode & 0o004 == 0 {
+            cover(entry)?;
         }
     }
-    found
-}
-
-/// Builds the copy at [`STAGING_DIRECTORY`]`/root`. Returns true if every mount that may contain sockets is
-/// under an overlay.
-#[allow(clippy::disallowed_methods, reason = "creates directories that only this process sees")]
-fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
-    // Clone all mounts before the stage hides some of them.
-    let mounted = mounts(mountinfo, root)
-        .into_iter()
-        .map(|mounted| (clone_mount(&root.join(&mounted.path)), mounted));
-    let mounted = mounted.collect::<Vec<_>>();
-    mount(
-        "tmpfs",
-        STAGING_DIRECTORY,
-        "tmpfs",
-        MountFlags::NOSUID | MountFlags::NODEV,
-        Some(STAGING_MOUNT_OPTIONS),
-    )?;
-    std::fs::create_dir(format!("{STAGING_DIRECTORY}/root")).map_err(|_| Errno::IO)?;
-    let mut hides_sockets = true;
-    for (index, (tree, NodeMount { path, is_read_only_type })) in mounted.into_iter().enumerate() {
-        let tree = match tree {
-            Ok(tree) => tree,
-            // Another mount hides this one.
-            Err(Errno::NOENT | Errno::NOTDIR) if index > 0 => continue,
-            Err(errno) => return Err(errno),
-        };
-        let target = Path::new(STAGING_DIRECTORY).join("root").join(path);
-        let kind = FileType::from_raw_mode(fstat(&tree)?.st_mode);
-        match kind {
-            FileType::Directory if !is_read_only_type => match overlay(index, &tree, &target) {
-                Ok(()) => {}
-                Err(_) => {
-                    hides_sockets = false;
-                    attach_read_only(&clone_mount(&layer("lower", index))?, &target)?;
-                }
-            },
-            FileType::Socket | FileType::Fifo => {}
-            _ => attach_read_only(&tree, &target)?,
-        }
-    }
-    Ok(hides_sockets)
-}
-
-fn layer(name: &str, index: usize) -> PathBuf {
-    PathBuf::from(format!("{STAGING_DIRECTORY}/{name}{index}"))
-}
-
-/// Mounts an overlay over `tree` at `target`. The tree stays attached as the lower layer.
-#[allow(clippy::disallowed_methods, reason = "creates directories that only this process sees")]
-fn overlay(index: usize, tree: &OwnedFd, target: &Path) -> Result<(), Errno> {
-    let [lower, upper, work] = ["lower", "upper", "work"].map(|name| layer(name, index));
-    for directory in [&lower, &upper, &work] {
-        std::fs::create_dir(directory).map_err(|_| Errno::IO)?;
-    }
-    move_mount(tree, "", CWD, &lower, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
-    // The root of an overlay has the attributes of its upper layer.
-    let top = fstat(tree)?;
-    chownat(
-        CWD,
-        &upper,
-        Some(rustix::fs::Uid::from_raw(top.st_uid)),
-        Some(rustix::fs::Gid::from_raw(top.st_gid)),
-        AtFlags::empty(),
-    )?;
-    chmodat(CWD, &upper, Mode::from_raw_mode(top.st_mode & 0o7777), AtFlags::empty())?;
-    let options = format!(
-        "lowerdir={},upperdir={},workdir={}",
-        lower.display(),
-        upper.display(),
-        work.display()
-    );
-    let options = CString::new(options).map_err(|_| Errno::INVAL)?;
-    mount(
-        "overlay",
-        target,
-        "overlay",
-        MountFlags::NOSUID | MountFlags::NODEV,
-        Some(options.as_c_str()),
-    )
-}
-
-const READ_ONLY_DEVICE: MountFlags = MountFlags::RDONLY.union(MountFlags::NOSUID);
-const READ_ONLY: MountFlags = READ_ONLY_DEVICE.union(MountFlags::NODEV);
-
-/// Attaches a single mount.
-fn attach_read_only(mount: &OwnedFd, target: &Path) -> Result<(), Errno> {
-    attach(mount, target, READ_ONLY).map(drop)
-}
-
-/// Attaches a tree of mounts with these flags. Returns false if only its top has got them.
-fn attach(tree: &OwnedFd, target: &Path, flags: MountFlags) -> Result<bool, Errno> {
-    let is_set = mount_flags::set_on_tree(tree.as_fd(), c"", flags)?;
-    move_mount(tree, "", CWD, target, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
-    if !is_set {
-        mount_flags::remount(target, flags)?;
-    }
-    Ok(is_set)
-}
-
-/// Makes the copy the root of this process, and unmounts the old root.
-fn enter() -> Result<(), Errno> {
-    rustix::process::chdir(format!("{STAGING_DIRECTORY}/root"))?;
-    rustix::process::pivot_root(".", ".")?;
-    // The old root is now mounted over the new one.
-    unmount(".", UnmountFlags::DETACH)?;
-    rustix::process::chdir("/")
-}
-
-/// Returns a detached, read-only `/proc` for the process namespace of this process.
-fn new_proc() -> Result<OwnedFd, Errno> {
-    let proc = fsopen("proc", FsOpenFlags::FSOPEN_CLOEXEC)?;
-    fsconfig_create(&proc)?;
-    let flags = MountAttrFlags::MOUNT_ATTR_RDONLY
-        | MountAttrFlags::MOUNT_ATTR_NOSUID
-        | MountAttrFlags::MOUNT_ATTR_NODEV;
-    fsmount(&proc, FsMountFlags::FSMOUNT_CLOEXEC, flags | MountAttrFlags::MOUNT_ATTR_NOEXEC)
-}
-
-/// Mounts a separate `/dev` and `/proc` for the program, if the root has these directories.
-fn mount_dev_and_proc(
-    proc: &OwnedFd,
-    devices: [(&str, Result<OwnedFd, Errno>); DEVICES.len()],
-) -> Result<(), Errno> {
-    match move_mount(proc, "", CWD, "/proc", MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH) {
-        Ok(()) | Err(Errno::NOENT) => {}
-        Err(errno) => return Err(errno),
-    }
-    match mount(
-        "tmpfs",
-        "/dev",
-        "tmpfs",
-        MountFlags::NOSUID | MountFlags::NOEXEC,
-        Some(c"size=16m,mode=755"),
-    ) {
-        Ok(()) => {}
-        Err(Errno::NOENT | Errno::NOTDIR) => return Ok(()),
-        Err(errno) => return Err(errno),
-    }
-    for (name, device) in devices {
-        let path = format!("/dev/{name}");
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-        drop(File::from(rustix::fs::open(path.as_str(), flags, Mode::from_raw_mode(0o666))?));
-        // A device on a read-only mount works, but keeps its owner and mode.
-        attach(&device?, Path::new(&path), READ_ONLY_DEVICE)?;
-    }
-    rustix::fs::mkdir("/dev/shm", Mode::empty())?;
-    chmodat(CWD, "/dev/shm", Mode::from_raw_mode(0o1777), AtFlags::empty())?;
-    let links = [
-        ("/proc/self/fd", "/dev/fd"),
-        ("fd/0", "/dev/stdin"),
-        ("fd/1", "/dev/stdout"),
-        ("fd/2", "/dev/stderr"),
-    ];
-    links.iter().try_for_each(|(target, path)| rustix::fs::symlink(*target, *path))
+    Ok(())
 }
 
 #[cfg(test)]
@@ -416,24 +378,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mounts_are_listed_parents_first() {
-        let text = b"1 0 8:1 / / rw - ext4 /dev/sda1 rw\n\
+    fn layers_are_listed_parents_first() {
+        let table = b"1 0 8:1 / / rw - ext4 /dev/sda1 rw\n\
             2 1 0:5 / /srv/data\\040x rw shared:1 - xfs /dev/sdb rw\n\
             3 1 0:6 / /srv rw - nfs4 server:/ rw\n\
             4 1 0:7 / /proc rw - proc proc rw\n\
             5 1 0:8 / /dev/pts rw - devpts devpts rw\n\
-            6 1 0:9 / /sys rw - sysfs sysfs rw\n\
-            7 1 0:9 / /srv rw - nfs4 server:/ rw\n";
-        let found = mounts(text, Path::new("/"));
-        let listed: Vec<_> = found
-            .iter()
-            .map(|mounted| (mounted.path.to_str().unwrap(), mounted.is_read_only_type))
-            .collect();
-        assert_eq!(listed, [("", false), ("sys", true), ("srv", false), ("srv/data x", false)]);
-        let found = mounts(text, Path::new("/srv"));
+            6 1 0:9 / /sys rw - sysfs sysfs rw\n";
+        let listed = |root: &str, view: &PrivateCopy| {
+            let layers = layers(Path::new(root), view, table).into_iter();
+            let name = |(path, layer): (PathBuf, Layer)| match layer {
+                Layer::Overlay(HARMLESS) => format!("{}", path.display()),
+                Layer::Overlay(_) => format!("{} ro", path.display()),
+                Layer::Direct(HARMLESS) => format!("{} written", path.display()),
+                Layer::Direct(_) => format!("{} direct", path.display()),
+            };
+            Vec::from_iter(layers.map(name)).join(", ")
+        };
+        assert_eq!(listed("/", &PrivateCopy::default()), "/, /srv, /sys direct, /srv/data x");
+        assert_eq!(listed("/srv", &PrivateCopy::default()), "/, /data x");
+        let (writable, visible) = (Some(vec!["/srv".into()]), Some(Vec::new()));
         assert_eq!(
-            found.iter().map(|mounted| mounted.path.to_str().unwrap()).collect::<Vec<_>>(),
-            ["", "data x"]
+            listed("/", &PrivateCopy { writable, visible, ..PrivateCopy::default() }),
+            "/ ro, /srv ro, /tmp, /srv written, /srv/data x ro, /var/tmp"
         );
     }
 }

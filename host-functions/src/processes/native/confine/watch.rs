@@ -1,9 +1,8 @@
 //! Detects that a program has touched one of some files of its copy, or has listed its processes.
 
-use std::cell::{Cell, RefCell};
 use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,40 +10,37 @@ use nix::sys::fanotify::{
     EventFFlags, Fanotify, FanotifyEvent, FanotifyResponse, InitFlags, MarkFlags, MaskFlags,
     Response,
 };
+use runtime_machine::mount_table;
+use runtime_machine::mounts::path_of;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::Errno;
 
 use super::super::spec::HelperError;
 use super::super::view::PrivateCopy;
+use super::Confining as _;
+use super::copy::{KERNEL_TYPES, mount_list};
 use crate::files::labels::Label;
 use crate::tree::identity::FileIdentity;
 
 /// Queue of inotify events. The helper creates it, its child in the copy adds the files, and the
 /// helper reads it once all processes of the program have ended.
-pub(in super::super) struct FileWatch(OwnedFd);
+pub(super) struct FileWatch(OwnedFd);
 
 impl FileWatch {
-    pub(in super::super) fn new() -> Result<Self, HelperError> {
+    pub(super) fn new() -> Result<Self, HelperError> {
         let queue = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK);
         queue
             .map(Self)
             .map_err(|errno| HelperError::other("watching the files that hold secrets", errno))
     }
 
-    /// Watches the file at `path`. Ignores a missing one.
-    pub(super) fn add(&self, path: &Path) -> Result<(), Errno> {
-        match inotify::add_watch(
-            &self.0,
-            path,
-            WatchFlags::OPEN | WatchFlags::ATTRIB | WatchFlags::MOVE_SELF,
-        ) {
-            Ok(_) | Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(()),
-            Err(errno) => Err(errno),
-        }
+    pub(super) fn add(&self, file: &OwnedFd) -> Result<(), Errno> {
+        let events = WatchFlags::OPEN | WatchFlags::ATTRIB | WatchFlags::MOVE_SELF;
+        inotify::add_watch(&self.0, path_of(file), events).map(drop)
     }
 
     /// Returns true if a file was touched, or if the queue cannot be read.
-    pub(in super::super) fn has_events(&self) -> bool {
+    pub(super) fn has_events(&self) -> bool {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut events = inotify::Reader::new(&self.0, &mut buffer);
         loop {
@@ -60,13 +56,13 @@ impl FileWatch {
 }
 
 /// Queue of all files that the program opens. Their labels show a secret that somebody has moved.
-pub(in super::super) struct OpenWatch<'a> {
+pub(super) struct OpenWatch<'a> {
     queue: Arc<Fanotify>,
     known_secret_files: &'a [PathBuf],
     /// True if each opening waits for [`answer`](Self::answer).
     denies: bool,
-    mounts: RefCell<Vec<PathBuf>>,
-    is_complete: Cell<bool>,
+    /// True if all mounts are watched.
+    is_complete: bool,
     has_denied: Arc<AtomicBool>,
 }
 
@@ -76,48 +72,56 @@ fn is_moved(file: BorrowedFd<'_>, known: &[FileIdentity]) -> bool {
 }
 
 impl<'a> OpenWatch<'a> {
-    /// Returns `None` if the view asks for no watch, and without the capabilities of the machine's own
-    /// root.
-    pub(in super::super) fn new(view: &'a PrivateCopy) -> Option<Self> {
-        let (known_secret_files, denies) =
-            (view.known_secret_files.as_deref()?, view.denies_moved_secrets);
-        let mode = if denies { InitFlags::FAN_CLASS_CONTENT } else { InitFlags::FAN_NONBLOCK };
+    /// Creates the queue for [`start`](Self::start). Returns `None` if the view asks for no watch, and without the
+    /// capabilities of the machine's own root.
+    pub(super) fn queue(view: &PrivateCopy) -> Option<Arc<Fanotify>> {
+        view.known_secret_files.as_ref()?;
+        let mode = if view.visible.is_some() {
+            InitFlags::FAN_CLASS_CONTENT
+        } else {
+            InitFlags::FAN_NONBLOCK
+        };
         let queue = Fanotify::init(
             InitFlags::FAN_CLOEXEC | InitFlags::FAN_UNLIMITED_QUEUE | mode,
             EventFFlags::O_RDONLY | EventFFlags::O_NONBLOCK | EventFFlags::O_LARGEFILE,
         );
-        Some(Self {
-            queue: Arc::new(queue.ok()?),
-            known_secret_files,
-            denies,
-            mounts: RefCell::default(),
-            is_complete: Cell::new(true),
-            has_denied: Arc::default(),
-        })
+        queue.ok().map(Arc::new)
     }
 
-    /// Notes the mount at `path` for [`start`](Self::start).
-    pub(super) fn add_mount(&self, path: &Path) {
-        self.mounts.borrow_mut().push(path.to_owned());
+    /// Watches the mounts of the copy that this process is in. It must open no file on them before it calls
+    /// [`answer`](Self::answer).
+    pub(super) fn start(
+        view: &'a PrivateCopy,
+        queue: Option<&Arc<Fanotify>>,
+    ) -> Result<Option<Self>, HelperError> {
+        let watch = queue.and_then(|queue| Self::new(view, Arc::clone(queue)));
+        if view.requires_open_watch && !watch.as_ref().is_some_and(|watch| watch.is_complete) {
+            let doing =
+                "watching for a secret that another user may have moved out of their directory";
+            return Err(Errno::NOTSUP).confining(doing);
+        }
+        Ok(watch)
     }
 
-    /// Watches the mounts. This process must open no file on them before it calls
-    /// [`answer`](Self::answer). Returns true if all are watched.
-    pub(in super::super) fn start(&self) -> bool {
-        let flags = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_MOUNT;
-        let event = if self.denies { MaskFlags::FAN_OPEN_PERM } else { MaskFlags::FAN_OPEN };
-        for path in self.mounts.take() {
-            match self.queue.mark(flags, event, rustix::fs::CWD, Some(&path)) {
-                // Another mount hides it.
-                Ok(()) | Err(nix::Error::ENOENT | nix::Error::ENOTDIR) => {}
-                Err(_) => self.is_complete.set(false),
+    fn new(view: &'a PrivateCopy, queue: Arc<Fanotify>) -> Option<Self> {
+        let (known_secret_files, denies) =
+            (view.known_secret_files.as_deref()?, view.visible.is_some());
+        let event = if denies { MaskFlags::FAN_OPEN_PERM } else { MaskFlags::FAN_OPEN };
+        let mut is_complete = true;
+        for mount in mount_table::topmost(&mount_list().ok()?) {
+            if !KERNEL_TYPES.contains(&mount.kind.as_str()) {
+                let flags = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_MOUNT;
+                let marked = queue.mark(flags, event, rustix::fs::CWD, Some(&mount.point));
+                // With these errors, another mount hides it.
+                is_complete &=
+                    matches!(marked, Ok(()) | Err(nix::Error::ENOENT | nix::Error::ENOTDIR));
             }
         }
-        self.is_complete.get()
+        Some(Self { queue, known_secret_files, denies, is_complete, has_denied: Arc::default() })
     }
 
     /// Allows or denies each opening on a new thread, if the view asks for that.
-    pub(in super::super) fn answer(&self) {
+    pub(super) fn answer(&self) {
         if !self.denies {
             return;
         }
@@ -144,25 +148,25 @@ impl<'a> OpenWatch<'a> {
 
     /// Kills what the program has left, and returns true if a moved secret was opened. `None` if
     /// events are missing. Only the first process of the program's namespace may call it.
-    pub(in super::super) fn finish(&self) -> Option<bool> {
+    pub(super) fn finish(&self) -> Option<bool> {
         let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(-1), nix::sys::signal::SIGKILL);
         if self.denies {
             let has_denied = self.has_denied.load(Ordering::SeqCst);
-            return (has_denied || self.is_complete.get()).then_some(has_denied);
+            return (has_denied || self.is_complete).then_some(has_denied);
         }
-        let known = self.known();
+        // A known file counts too: under another name, it has another inode in the overlay.
         loop {
             match self.queue.read_events() {
                 Ok(events)
                     if events
                         .iter()
                         .filter_map(FanotifyEvent::fd)
-                        .any(|it| is_moved(it, &known)) =>
+                        .any(|file| Label::Secret.is_on(file)) =>
                 {
                     return Some(true);
                 }
                 Ok(_) => {}
-                Err(nix::Error::EAGAIN) => return self.is_complete.get().then_some(false),
+                Err(nix::Error::EAGAIN) => return self.is_complete.then_some(false),
                 Err(_) => return None,
             }
         }
@@ -171,17 +175,17 @@ impl<'a> OpenWatch<'a> {
 
 /// Watch on `/proc` in the copy. A program that lists it looks for processes, and misses those of
 /// the node.
-pub(in super::super) struct ProcessListWatch(OwnedFd);
+pub(super) struct ProcessListWatch(OwnedFd);
 
 impl ProcessListWatch {
-    pub(in super::super) const PATH: &str = "/proc";
+    pub(super) const PATH: &str = "/proc";
 
-    pub(in super::super) fn new() -> Option<Self> {
+    pub(super) fn new() -> Option<Self> {
         let queue = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok()?;
         inotify::add_watch(&queue, Self::PATH, WatchFlags::ACCESS).ok().map(|_| Self(queue))
     }
 
-    pub(in super::super) fn was_listed(&self) -> bool {
+    pub(super) fn was_listed(&self) -> bool {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut events = inotify::Reader::new(&self.0, &mut buffer);
         // Events with a name are about files such as `/proc/meminfo`.

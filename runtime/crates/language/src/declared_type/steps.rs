@@ -94,6 +94,7 @@ impl TypeReader<'_> {
                     "user",
                     "connect",
                     "unreachable",
+                    "reads",
                     "writes",
                     "unconfined",
                 ],
@@ -212,6 +213,11 @@ impl TypeReader<'_> {
         let line: Vec<String> = words.iter().map(|it| self.input_pattern(it)).chain(own).collect();
         let lists: Vec<usize> =
             [command].into_iter().chain(arguments).map(|it| self.add(it)).collect();
+        let paths = |list: &Json| serde_json::from_value::<Vec<String>>(list.clone()).ok();
+        let reads = self
+            .blocks
+            .constant_as(program, "reads", "a list of paths", paths)
+            .map(|(paths, _)| paths);
         Some(json!({
             "line": line,
             "lists": lists,
@@ -220,6 +226,7 @@ impl TypeReader<'_> {
             "user": self.single_text(program, "user"),
             "connect": self.single_text(program, "connect"),
             "unreachable": self.single_text(program, "unreachable"),
+            "reads": reads.unwrap_or_default(),
             "writes": self.single_text(program, "writes"),
             "unconfined": self.flag(program, "unconfined"),
         }))

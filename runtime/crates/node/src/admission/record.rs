@@ -63,7 +63,7 @@ fn module_record(
     granted: &ComponentGrant,
     secrets: &[&SecretName],
 ) -> Json {
-    let Grant { builtin: _, files, accounts, objects: granted_objects, facts, limits } =
+    let Grant { builtin: _, signer: _, files, accounts, objects: granted_objects, facts, limits } =
         &granted.grant;
     let FileGrant { read, write, deny, secrets: secret_files, setuid, chown, links, code } = files;
     let GrantedLimits { memory, deadline } = limits;

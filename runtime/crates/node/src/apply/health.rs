@@ -140,13 +140,12 @@ mod tests {
     use super::*;
 
     fn report(ended: ProcessStatus, stdout: &str, stderr: &str) -> ProcessReport {
-        let bytes = |text: &str| zeroize::Zeroizing::new(text.as_bytes().to_vec());
         ProcessReport {
             touched_watched: false,
             opened_moved_secret: None,
             ended,
-            stdout: bytes(stdout),
-            stderr: bytes(stderr),
+            stdout: stdout.into(),
+            stderr: stderr.into(),
             cut: false,
             left_processes: false,
             blocked: Vec::new(),

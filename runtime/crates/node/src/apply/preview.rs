@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use host_access::Domain;
 use host_functions::HostContext;
+use host_functions::error::HostCallError;
 use host_functions::files::FileContent;
 use host_functions::processes::native::PlannedObject;
 use runtime_engine::{Attempt, CheckResult, LifecycleContext};
@@ -24,8 +25,8 @@ pub(super) const MAX_TOTAL_CONTENT_BYTES: usize = 24 << 20;
 #[derive(Default)]
 pub struct PlannedFiles(Mutex<BTreeMap<ResourceId, PlannedObjects>>);
 
-/// Planned objects of one resource. `None` if they are too large, or depend on values or steps of
-/// the run itself.
+/// Planned objects of one resource. `None` if they are too large, depend on values or steps of
+/// the run itself, or come from a module that is not built in.
 type PlannedObjects = Option<Vec<PlannedObject>>;
 
 impl PlannedFiles {
@@ -83,17 +84,17 @@ impl PlannedFiles {
 /// Loads the content of planned objects and subtracts its size from `remaining_bytes`, in bytes.
 /// Returns `None` if it does not fit.
 pub(super) fn load_contents(
-    host: &HostContext,
+    host: &mut HostContext,
     planned: Vec<PlannedObject<FileContent>>,
     remaining_bytes: &mut usize,
-) -> PlannedObjects {
+) -> Result<PlannedObjects, HostCallError> {
     let mut objects = Vec::with_capacity(planned.len());
     for object in planned {
-        let object = host.load_planned(object, *remaining_bytes)?;
+        let Some(object) = host.load_planned(object, *remaining_bytes)? else { return Ok(None) };
         *remaining_bytes -= object.content().map_or(0, |content| content.bytes.len());
         objects.push(object);
     }
-    Some(objects)
+    Ok(Some(objects))
 }
 
 async fn planned_objects(
@@ -109,8 +110,12 @@ async fn planned_objects(
     match attempt.check(&resolved.desired, &LifecycleContext::default()).await.ok()? {
         CheckResult::InSync(_) | CheckResult::Skipped(_) => Some(Vec::new()),
         CheckResult::CannotPlan(_) => None,
+        // The validator of another resource may read what this module must not, and run what it plans.
+        CheckResult::NeedsApply(needed) if !attempt.host().permissions().grant.builtin => {
+            needed.planned.is_empty().then(Vec::new)
+        }
         CheckResult::NeedsApply(needed) => {
-            load_contents(attempt.host(), needed.planned, remaining_bytes)
+            load_contents(attempt.host(), needed.planned, remaining_bytes).ok()?
         }
     }
 }

@@ -168,7 +168,7 @@ async fn run_module_recovery(
     let desired = &desired_state.desired;
     let validated = on_large_stack(|| admitted.module.validate(desired))
         .map_err(|error| unresolved(error.to_string()))?;
-    let limits = permissions::limits_for(admitted, validated.semantics.timeout_ms);
+    let limits = permissions::limits_for(admitted, &validated.semantics, None);
     let mut permissions = permissions::for_effects(
         admitted,
         &intent.resource,

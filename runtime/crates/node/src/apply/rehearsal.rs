@@ -7,18 +7,14 @@ use runtime_model::catalog::Resource;
 use runtime_model::report::{Action, Outcome, ResourceReport};
 
 const KERNEL: &str = "it changes the kernel, which the copy shares with the node";
-const MODULE: &str = "it needs a kernel module that is not loaded";
 const DEVICE: &str = "it needs a block device";
 const NETWORK: &str = "it needs the network";
 
 /// Words with which programs fail because of the walls of the copy, in lower case. A failure without such words
 /// counts as a failure.
-const SYMPTOMS: [(&str, &[&str]); 19] = [
+const SYMPTOMS: [(&str, &[&str]); 16] = [
     (KERNEL, &["modprobe", "operation not permitted"]),
     (KERNEL, &["sysctl: permission denied"]),
-    (MODULE, &["error: unknown device type"]),
-    (MODULE, &["failed to initialize nft: protocol not supported"]),
-    (MODULE, &["unable to initialize netlink socket: protocol not supported"]),
     (DEVICE, &["failed to setup loop device"]),
     (DEVICE, &["special device /dev/", "does not exist"]),
     (DEVICE, &["swapon failed"]),

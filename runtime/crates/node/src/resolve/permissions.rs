@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use host_access::digest::Digest;
 use host_access::{
-    AssetName, ModuleLabel, Permissions, PermittedEffect, READ_SECRET_FILES, Sensitivity,
+    AssetName, Grant, ModuleLabel, Permissions, PermittedEffect, READ_SECRET_FILES, Sensitivity,
 };
 use runtime_engine::AttemptLimits;
 use runtime_model::asset::AssetRef;
@@ -17,6 +17,9 @@ use crate::admission::{AdmittedModule, AdmittedProvider};
 
 /// Memory limit of an attempt if policy sets none, in bytes.
 const DEFAULT_MEMORY_LIMIT_BYTES: usize = 64 << 20;
+
+/// Longest deadline that a module which is not built in can choose by itself. It holds the node's lock meanwhile.
+const MAX_FOREIGN_DEADLINE: Duration = Duration::from_secs(10 * 60);
 
 /// Returns the permissions that the host calls of `resource` are checked against.
 pub(super) fn of(
@@ -131,15 +134,46 @@ pub(super) fn limits(
     resource: &Resource,
     semantics: &Semantics,
 ) -> AttemptLimits {
-    limits_for(admitted, resource.timeout_ms.unwrap_or(semantics.timeout_ms))
+    limits_for(admitted, semantics, resource.timeout_ms)
 }
 
-/// Returns the limits of an attempt with this deadline, in milliseconds. Policy may shorten it.
-pub(crate) fn limits_for(admitted: &AdmittedModule, timeout_ms: u64) -> AttemptLimits {
-    let own = Duration::from_millis(timeout_ms);
-    let granted = admitted.grant.limits;
+/// Returns the limits of an attempt. `declared_ms` is the `timeout` of the manifest. Policy may shorten the deadline.
+pub(crate) fn limits_for(
+    admitted: &AdmittedModule,
+    semantics: &Semantics,
+    declared_ms: Option<u64>,
+) -> AttemptLimits {
     AttemptLimits {
-        memory_bytes: memory_limit_bytes(granted.memory),
-        deadline: granted.deadline.map_or(own, |granted| own.min(granted)),
+        memory_bytes: memory_limit_bytes(admitted.grant.limits.memory),
+        deadline: deadline(&admitted.grant, semantics.timeout_ms, declared_ms),
+    }
+}
+
+fn deadline(grant: &Grant, requested_ms: u64, declared_ms: Option<u64>) -> Duration {
+    let own = Duration::from_millis(declared_ms.unwrap_or(requested_ms));
+    match grant.limits.deadline {
+        Some(granted) => own.min(granted),
+        None if grant.builtin || declared_ms.is_some() => own,
+        None => own.min(MAX_FOREIGN_DEADLINE),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn foreign_module_cannot_choose_long_deadline() {
+        const HOUR_MS: u64 = 3_600_000;
+        let minutes = |builtin, granted_minutes: Option<u64>, declared_ms| {
+            let mut grant = Grant { builtin, ..Grant::none() };
+            grant.limits.deadline = granted_minutes.map(Duration::from_mins);
+            deadline(&grant, 24 * HOUR_MS, declared_ms).as_secs() / 60
+        };
+        assert_eq!(minutes(false, None, None), 10);
+        assert_eq!(minutes(false, None, Some(HOUR_MS)), 60);
+        assert_eq!(minutes(false, Some(30), None), 30);
+        assert_eq!(minutes(false, Some(30), Some(HOUR_MS)), 30);
+        assert_eq!(minutes(true, None, None), 24 * 60);
     }
 }

@@ -183,10 +183,7 @@ impl ResolvedResource {
             || (is_editor && !self.secrets.is_empty());
         let paths = runtime_policy::secret_paths(self.resource())
             .filter(move |path| has_secret && !path.ends_with(b"/**"));
-        paths.map(|path| SecretFile {
-            path: path.to_vec(),
-            widest_mode: self.secret_limit.as_ref().map(|limit| limit.mode),
-        })
+        paths.map(|path| SecretFile::limited(path.to_vec(), self.secret_limit.as_deref()))
     }
 
     pub fn health(&self) -> &[Health] {

@@ -5,6 +5,7 @@
 //! completes it.
 
 pub(crate) mod confirm;
+mod policy;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -20,6 +21,7 @@ use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
 use runtime_state::{FingerprintKey, RunKind, StateView, Store, secret_files};
 
+use self::policy::TodaysPolicy;
 use crate::admission::AdmittedBundle;
 use crate::apply::SettledIntents;
 use crate::context::{OpenedParts, RunContext};
@@ -378,7 +380,7 @@ impl<'l> Selection<'l> {
         let mut undo = Undo::plan(
             &context.node,
             self.target.read()?,
-            context.policy.denied_files(),
+            &TodaysPolicy(&context.policy),
             self.packages,
             interrupted.as_ref(),
         );

@@ -143,6 +143,7 @@ impl HostRun<'_> {
             ("--allow-older", args.allow_older),
             ("--allow-removals", args.allow_removals),
             ("--full", args.full),
+            ("--reveal", args.reveal),
             ("--without-policy", args.node.without_policy),
         ]);
         let mut arguments =
@@ -194,6 +195,9 @@ impl HostRun<'_> {
                 )));
             }
         };
+        if args.reveal {
+            estate.progress.reveal(host, &end.stderr);
+        }
         let mut report = match records.result {
             Some(Ok(report)) if (report.mode == RunMode::Noop) == is_noop => report,
             Some(Ok(_)) => return failed(RemoteError::Invalid),

@@ -29,6 +29,8 @@ struct ProgressState {
     done: usize,
     /// Names of the hosts at work, each with what it does.
     active: Vec<(String, String)>,
+    /// What the hosts have printed for `--reveal`.
+    revealed: String,
 }
 
 impl Progress {
@@ -56,6 +58,12 @@ impl Progress {
         }
     }
 
+    /// Keeps the standard error of a host's run, and prints it when the phase has ended.
+    pub(super) fn reveal(&self, host: &str, stderr: &str) {
+        let lines = stderr.lines().map(|text| format!("{host}: {}\n", line(text)));
+        self.state().revealed.extend(lines);
+    }
+
     /// Shows the progress of `total` hosts while `work` runs.
     pub(super) fn show<T>(
         &self,
@@ -78,6 +86,7 @@ impl Progress {
             work()
         });
         bar.finish_and_clear();
+        output.remark(&std::mem::take(&mut self.state().revealed));
         result
     }
 

@@ -10,6 +10,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use host_functions::processes::RevealedOutput;
 use host_functions::rehearsal::{RehearsalSettings, SETTINGS_PATH};
 use runtime_bundle::Bundle;
 use runtime_controller::remote::RunRecords;
@@ -23,6 +24,7 @@ use serde_json::Value as Json;
 
 use super::super::manifest::LocalManifest;
 use super::relay::Relay;
+use super::secrecy::SecretNames;
 use super::space::TemporarySpace;
 use crate::cli::args::{MachineOptions, RunArgs};
 use crate::cli::context::{self, Environment};
@@ -90,6 +92,7 @@ pub(super) struct CopyRequest {
     pub(super) secrets_dir: PathBuf,
     pub(super) state_dir: PathBuf,
     pub(super) cache: Option<PathBuf>,
+    pub(super) revealed: Option<Arc<RevealedOutput>>,
 }
 
 impl CopyRequest {
@@ -118,6 +121,7 @@ impl CopyRequest {
             secrets_dir: absolute(&request.secrets_dir),
             state_dir: absolute(&request.state_dir),
             cache: request.cache.as_ref().map(absolute),
+            revealed: request.revealed.clone(),
             ..Self::plain(options, environment)?
         })
     }
@@ -148,8 +152,7 @@ impl CopyRequest {
 
     fn spec(&self, memory_bytes: u64, facts: &Json) -> Result<MachineSpec, CliError> {
         let root = self.image.clone().map_or(MachineRoot::Node, |it| MachineRoot::Layers(vec![it]));
-        let loads_modules = self.options.load_modules;
-        let mut spec = MachineSpec::new(root, Isolation::Confined { memory_bytes, loads_modules });
+        let mut spec = MachineSpec::new(root, Isolation::Confined { memory_bytes });
         spec.programs.push(("/proc/self/exe".into(), "runtime".to_owned()));
         if let Some(systemd) = self.has_systemd() {
             let target = self.image.is_none().then_some("--unit=basic.target");
@@ -165,7 +168,7 @@ impl CopyRequest {
             spec.hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
             spec.addresses = addresses(facts);
             let mounts = fs::read("/proc/self/mountinfo").unwrap_or_default();
-            let old_contents = [self.state_dir.join("undo")];
+            let old_contents = Vec::from_iter(self.state_dir.join("undo").canonicalize());
             spec.hidden.extend(mount_table::with_aliases(&old_contents, Path::new("/"), &mounts));
         }
         // The copy has its own `/run` and `/dev`.
@@ -220,13 +223,6 @@ fn addresses(facts: &Json) -> Vec<IpAddr> {
     Vec::from_iter(std::collections::BTreeSet::from_iter(addresses.filter(|it| !is_local(it))))
 }
 
-/// Returns half of the memory that the node can spare, in bytes.
-fn default_memory() -> u64 {
-    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
-    line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or_default() << 9
-}
-
 pub(super) struct NodeCopy {
     pub(super) machine: Machine,
     pub(super) relay: Arc<Relay>,
@@ -239,6 +235,9 @@ pub(super) struct NodeCopy {
     pub(super) temporary_space: TemporarySpace,
     pub(super) settings: RefCell<RehearsalSettings>,
     pub(super) arguments: Vec<String>,
+    pub(super) secret_names: RefCell<SecretNames>,
+    /// Gets the hidden output of the runs, with `--reveal`.
+    revealed: Option<Arc<RevealedOutput>>,
     memory_bytes: u64,
 }
 
@@ -268,7 +267,7 @@ fn ended(exit: Exit, message: String, hint: &str) -> CliError {
 impl NodeCopy {
     /// Returns once the copy has booted.
     pub(super) fn start(request: &CopyRequest) -> Result<Self, CliError> {
-        let memory_bytes = request.options.memory.unwrap_or_else(default_memory);
+        let memory_bytes = request.options.memory.unwrap_or_else(runtime_machine::spare_memory);
         if memory_bytes < MIN_MEMORY_BYTES {
             let message =
                 format!("it would get only {} of memory", runtime_report::size(memory_bytes));
@@ -298,6 +297,8 @@ impl NodeCopy {
             settings: RehearsalSettings { facts, proxy, is_network_open, ..Default::default() }
                 .into(),
             arguments: request.arguments(),
+            secret_names: RefCell::default(),
+            revealed: request.revealed.clone(),
             memory_bytes,
         };
         copy.script(BOOT_SCRIPT, &[if copy.has_systemd { "systemd" } else { "" }], "")?;
@@ -395,12 +396,19 @@ impl NodeCopy {
         send_lines(child.stderr.take().expect("it is a pipe"), 1, sender);
         let (mut outputs, mut deadline, mut status) =
             ([Vec::new(), Vec::new()], Instant::now() + timeout, None);
+        // The scripts of a survey must not ask for another one.
+        let is_run = self.secret_names.try_borrow_mut().is_ok();
         let mut next_look = Instant::now();
         let result = loop {
             match lines.recv_timeout(WATCH_INTERVAL) {
                 Ok((stream, line)) => {
-                    if stream == 0 {
-                        observe(&line);
+                    match (stream, SecretNames::request(&line)) {
+                        (0, _) => observe(&line),
+                        (_, Some(request)) if is_run => {
+                            SecretNames::answer(self, request)?;
+                            continue;
+                        }
+                        _ => {}
                     }
                     outputs[stream].extend(line);
                     if Instant::now() < next_look {
@@ -488,6 +496,7 @@ impl NodeCopy {
                 records.resources.iter().skip(count).for_each(|it| observer.resource_finished(it));
             },
         )?;
+        self.revealed.iter().for_each(|revealed| revealed.add(&end.stderr));
         Ok((records, end))
     }
 

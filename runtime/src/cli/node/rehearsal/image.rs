@@ -30,11 +30,11 @@ pub(super) fn directory(image: &Path, environment: &Environment) -> Result<PathB
         let layers = carrier.image_layers()?;
         let digest =
             Sha256::digest(String::from_iter(layers.iter().map(|it| it.digest().to_string())));
-        return unpacked(&digest, environment, |root| {
+        return unpacked(&digest, environment, |root, reserve| {
             layers.iter().try_for_each(|layer| {
                 let mut file = tempfile::tempfile_in(root).map_err(unreadable)?;
                 carrier.copy_layer(layer, &mut file)?;
-                unpack(file, root, image)
+                unpack(file, root, reserve, image)
             })
         });
     }
@@ -46,23 +46,25 @@ pub(super) fn directory(image: &Path, environment: &Environment) -> Result<PathB
     while let count @ 1.. = file.read(&mut buffer).map_err(unreadable)? {
         digest.update(&buffer[..count]);
     }
-    unpacked(&digest.finalize(), environment, |root| unpack(file, root, image))
+    unpacked(&digest.finalize(), environment, |root, reserve| unpack(file, root, reserve, image))
 }
 
-fn unpack(mut archive: File, root: &Path, image: &Path) -> Result<(), CliError> {
-    let unpacked =
-        archive.rewind().and_then(|()| host_functions::rehearsal::unpack_layer(archive, root));
+fn unpack(mut archive: File, root: &Path, reserve: u64, image: &Path) -> Result<(), CliError> {
+    let unpacked = archive
+        .rewind()
+        .and_then(|()| host_functions::rehearsal::unpack_layer(archive, root, reserve));
     unpacked.map_err(|error| CliError::InvalidFile {
         path: image.to_owned(),
         reason: error.to_string(),
     })
 }
 
-/// Returns the directory of the image with this digest. `fill` unpacks one that the cache lacks.
+/// Returns the directory of the image with this digest. `fill` unpacks one that the cache lacks, and leaves as many
+/// bytes free as it is told.
 fn unpacked(
     digest: &[u8],
     environment: &Environment,
-    fill: impl FnOnce(&Path) -> Result<(), CliError>,
+    fill: impl FnOnce(&Path, u64) -> Result<(), CliError>,
 ) -> Result<PathBuf, CliError> {
     let images = environment.cache().expect("root has a cache").join("images");
     let unwritable = |source| CliError::Write { path: images.clone(), source };
@@ -88,7 +90,9 @@ fn unpacked(
             .map_err(unwritable)?;
         rustix::fs::chmod(partial.join("root"), 0o755.into())
             .map_err(|errno| unwritable(errno.into()))?;
-        fill(&partial.join("root")).inspect_err(|_| drop(fs::remove_dir_all(&partial)))?;
+        let disk = rustix::fs::statvfs(&partial).map_err(|errno| unwritable(errno.into()))?;
+        fill(&partial.join("root"), disk.f_bavail * disk.f_frsize / 2)
+            .inspect_err(|_| drop(fs::remove_dir_all(&partial)))?;
         let synced = File::open(&partial).and_then(|it| Ok(rustix::fs::syncfs(it)?));
         synced.and_then(|()| fs::rename(&partial, &directory)).map_err(unwritable)?;
     }

@@ -1,6 +1,7 @@
 //! `runtime rehearse`: applies a bundle twice to a throwaway copy of the node, and reports what happened.
 //!
-//! The copy is hostile. Its programs run only inside it, its output has limits, and nothing follows its links.
+//! The copy guards against accidents. Its programs run only inside it, its output has limits, and nothing follows its
+//! links.
 #![allow(
     clippy::disallowed_methods,
     reason = "reads the node to imitate it, and changes only its copy"
@@ -114,8 +115,9 @@ fn rehearse(
     output: &CommandOutput,
 ) -> Result<Report, CliError> {
     let catalog = bundle.catalog().map_err(runtime_node::NodeError::from)?;
-    let secrecy = Secrecy::of(bundle, &catalog, &request.secrets_dir, options.reveal);
-    repositories::open(copy, bundle, &catalog, &request.selection)?;
+    let secrecy =
+        Secrecy::of(copy, bundle, &catalog, &request.secrets_dir, request.revealed.is_some())?;
+    repositories::open(copy)?;
     let mut arguments = run_arguments(request);
     let progress = |name| RunProgress::new(output, name).without_records();
     let node_plan = copy.is_of_node.then(|| copy.plan_on_node(&arguments, bundle)).transpose()?;
@@ -126,7 +128,7 @@ fn rehearse(
         copy_plan.map(|copy_plan| PlanComparison::of(&node_plan, &copy_plan, &catalog, copy))
     });
     let comparison = comparison.transpose()?;
-    let (before, denied_before) = (Survey::of(copy)?, copy.machine.denied_module_requests());
+    let before = Survey::of(copy)?;
     let mut report = copy.converge("apply", &arguments, bundle, &progress("rehearse"))?;
     report.run = None;
     report.rehearsal = Some(Vec::new());
@@ -149,11 +151,6 @@ fn rehearse(
     notes.extend(copy.relay.note(&secrecy));
     let texts = findings.iter().flat_map(|it| [&it.subject, &it.message]);
     notes.extend(secrecy::note_on_withheld(texts.chain(notes.iter().map(|it| &it.message))));
-    if findings.iter().any(|it| it.kind.is_problem())
-        || report.resources.iter().any(|it| !it.outcome.meets_requirement())
-    {
-        notes.extend(note_on_kernel_modules(copy, denied_before));
-    }
     if report.needs_reboot {
         notes.push(note(Severity::Info, "the reboot is not rehearsed".to_owned(), None));
     }
@@ -163,17 +160,10 @@ fn rehearse(
     }
     let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
     texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrecy.secrets.mask(it));
+    request.revealed.iter().for_each(|revealed| output.remark(&revealed.take()));
     report.rehearsal = Some(findings);
     report.notes.splice(..0, notes);
     Ok(report)
-}
-
-/// Says that the kernel has denied modules since it had denied `before`. A failure may come from that.
-fn note_on_kernel_modules(copy: &NodeCopy, before: u64) -> Option<Note> {
-    let message = "the copy has asked for a kernel module that is not loaded";
-    let hint = Some("if a resource needs it, pass `--load-modules`: the module then stays loaded");
-    (copy.machine.denied_module_requests() > before)
-        .then(|| note(Severity::Warning, message.to_owned(), hint))
 }
 
 /// Returns the options of `request` that the plans and applies of a rehearsal share.
@@ -183,6 +173,7 @@ fn run_arguments(request: &NodeRequest) -> Vec<String> {
         ("--allow-older", request.allow_older),
         ("--allow-removals", request.allow_removals),
         ("--full", request.full),
+        ("--reveal", request.revealed.is_some()),
         ("--without-policy", request.without_policy),
     ]);
     let only = request.selection.only.iter().map(|it| format!("--only={it}"));

@@ -245,8 +245,8 @@ impl Trial<'_> {
     }
 
     fn prepare(&self, copy: &NodeCopy) -> Result<(), CliError> {
-        let Declarations { bundle, catalog } = &self.steps[0];
-        repositories::open(copy, bundle, catalog, &Default::default())?;
+        let catalog = &self.steps[0].catalog;
+        repositories::open(copy)?;
         imitate::prepare(copy, catalog, None, &self.request.options.start)?;
         copy.configure(|settings| settings.logs_requests = true)?;
         copy.write(POLICY_PATH, &self.row)?;

@@ -59,8 +59,6 @@ pub(super) struct Relay {
 pub(super) enum NamedBy {
     /// It may lie anywhere.
     Node,
-    /// It must not lie on the node.
-    Manifest,
     /// It must not lie on the node, or in a private network.
     Image,
 }
@@ -168,11 +166,6 @@ impl Relay {
         let addresses = (self.is_open || named_by.is_some())
             .then(|| resolve(url))
             .filter(|it| !it.iter().any(is_closed));
-        if let Some(proxy) =
-            proxy.filter(|_| addresses.is_some() && named_by == Some(NamedBy::Manifest))
-        {
-            return Some((resolve(&proxy), true));
-        }
         let mut routes = self.routes();
         if addresses.is_none() && routes.refused.len() < MAX_REFUSED_NAMES {
             routes.refused.insert(url.origin().ascii_serialization());
@@ -180,14 +173,19 @@ impl Relay {
         Some((addresses?, false))
     }
 
+    /// Returns the servers that the copy has tried in vain.
+    pub(super) fn refused(&self) -> BTreeSet<String> {
+        self.routes().refused.clone()
+    }
+
     /// Returns a note on what the copy has reached, or has tried in vain.
-    pub(super) fn note(&self, secrecy: &Secrecy) -> Option<Note> {
+    pub(super) fn note(&self, secrecy: &Secrecy<'_>) -> Option<Note> {
         if self.is_open {
             let message = "with `--network`, what the copy has asked of other servers is real";
             return Some(note(Severity::Warning, message.to_owned(), None));
         }
-        let routes = self.routes();
-        let refused = BTreeSet::from_iter(routes.refused.iter().map(|it| secrecy.new_name(it)));
+        let refused = self.refused();
+        let refused = BTreeSet::from_iter(refused.iter().map(|server| secrecy.new_name(server)));
         let refused = list(refused.iter().map(|it| format!("`{it}`")));
         let hint = Some("`--network` lets it download from any server");
         (!refused.is_empty())
@@ -283,11 +281,7 @@ mod tests {
 
     #[test]
     fn only_the_node_names_its_own_ports() {
-        let cases = [
-            (NamedBy::Node, [true, true, true]),
-            (NamedBy::Manifest, [false, true, true]),
-            (NamedBy::Image, [false, false, true]),
-        ];
+        let cases = [(NamedBy::Node, [true, true, true]), (NamedBy::Image, [false, false, true])];
         for (named_by, expected) in cases {
             let relay = Relay::start(TcpListener::bind("127.0.0.1:0").unwrap(), false);
             let urls =

@@ -1,13 +1,11 @@
-//! Finds the package repositories that the node or the manifest names, and opens the relay for them.
+//! Finds the package repositories of the node or the image, and opens the relay for them.
+//!
+//! Those of the manifest stay closed: any server could be written into a list of sources.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::Read as _;
 use std::path::Path;
 
-use host_access::PATH;
-use runtime_bundle::Bundle;
-use runtime_model::catalog::{Catalog, CatalogState, Resource};
-use runtime_model::selection::Selection;
 use rustix::fs::{Mode, OFlags, ResolveFlags};
 use url::Url;
 
@@ -37,49 +35,29 @@ const APT_PROXY_FILE: &str = "/etc/apt/apt.conf.d/zz-runtime-rehearsal";
 /// Bytes that are read of each file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-pub(super) fn open(
-    copy: &NodeCopy,
-    bundle: &Bundle,
-    catalog: &Catalog,
-    selection: &Selection,
-) -> Result<(), CliError> {
-    let left_out = selection.left_out(catalog);
-    let of_root = |root| SOURCES.iter().flat_map(move |path| texts(root, path));
-    let of_node = of_root(Path::new("/")).flat_map(|text| {
-        let named_by = |part| if is_disabled(part) { NamedBy::Manifest } else { NamedBy::Node };
-        let parts = text.split("\n\n").flat_map(|it| it.split("\n["));
-        Vec::from_iter(parts.map(|part| (named_by(part), part.to_owned())))
-    });
-    let of_image = of_root(&copy.origin).map(|text| (NamedBy::Image, text));
-    let of_manifest = catalog
-        .resources
-        .iter()
-        .filter(|it| is_source(it) && !left_out.contains_key(&it.id))
-        .flat_map(|it| declared_texts(it, bundle));
-    let sources = of_node.chain(of_manifest.map(|text| (NamedBy::Manifest, text))).chain(of_image);
-    let repositories = sources
-        .flat_map(|(named_by, text)| addresses(&text).into_iter().map(move |url| (named_by, url)));
+pub(super) fn open(copy: &NodeCopy) -> Result<(), CliError> {
+    let of_root = |named_by, root| {
+        let texts = Vec::from_iter(SOURCES.iter().flat_map(|path| texts(root, path)));
+        let parts =
+            texts.iter().flat_map(|text| text.split("\n\n")).flat_map(|text| text.split("\n["));
+        Vec::from_iter(
+            parts.filter(|part| !is_disabled(part)).flat_map(addresses).map(|url| (named_by, url)),
+        )
+    };
+    let repositories =
+        [of_root(NamedBy::Node, Path::new("/")), of_root(NamedBy::Image, &copy.origin)].concat();
     let settings =
         APT_SETTINGS.iter().flat_map(|path| texts(Path::new("/"), path)).collect::<String>();
     let is_proxy = |line: &&str| {
         line.to_lowercase().contains("http::proxy ") && !line.trim_start().starts_with("//")
     };
     let proxy = settings.lines().filter(is_proxy).flat_map(addresses).last();
-    copy.relay.allow(repositories, proxy);
+    copy.relay.allow(repositories.into_iter(), proxy);
     let own = copy.settings.borrow().proxy.clone();
     let lines = format!(
         "Acquire::http::Proxy \"{own}\";\nAcquire::https::Proxy \"{own}\";\nAcquire::http::Pipeline-Depth 0;\n"
     );
     copy.write(APT_PROXY_FILE, &lines)
-}
-
-fn is_source(resource: &Resource) -> bool {
-    let mut paths =
-        resource.claims.iter().filter(|it| it.domain == PATH).map(|it| it.key.display());
-    paths.any(|path| {
-        is_read(Path::new(&path))
-            && SOURCES.iter().any(|source| Path::new(&path).starts_with(source))
-    })
 }
 
 /// Returns false for a file that package managers ignore, such as a backup.
@@ -88,29 +66,12 @@ fn is_read(path: &Path) -> bool {
     path.extension().is_none_or(|it| extensions.iter().any(|known| it == *known))
 }
 
-/// Returns true for a paragraph of apt, or a section of dnf, that is switched off. A manifest may enable it.
+/// Returns true for a paragraph of apt, or a section of dnf, that is switched off.
 fn is_disabled(source: &str) -> bool {
     let mut lines = source.lines().map(|line| line.to_lowercase().replace(' ', ""));
     lines.any(|line| {
         ["enabled:no", "enabled=0", "enabled=false", "enabled=no"].contains(&line.as_str())
     })
-}
-
-/// Returns the attributes of a resource, and its content.
-fn declared_texts(resource: &Resource, bundle: &Bundle) -> Vec<String> {
-    let state = match &resource.state {
-        CatalogState::Compiled { desired, .. } => desired.text().to_owned(),
-        deferred => serde_json::json!(deferred).to_string(),
-    };
-    let assets = bundle.assets().filter(|(digest, _)| state.contains(&digest.hex()));
-    let mut texts =
-        Vec::from_iter(assets.filter_map(|(digest, _)| text(bundle.asset_reader(digest).ok()?)));
-    texts.push(state.replace("\\n", "\n"));
-    texts
-}
-
-fn text(source: impl Read) -> Option<String> {
-    std::io::read_to_string(source.take(MAX_FILE_BYTES)).ok()
 }
 
 /// Returns the content of a file beneath `root`, or of the files in a directory.
@@ -123,7 +84,10 @@ fn texts(root: &Path, path: &str) -> Vec<String> {
         let file = File::from(
             rustix::fs::openat2(root, path, flags, Mode::empty(), ResolveFlags::IN_ROOT).ok()?,
         );
-        file.metadata().ok()?.is_file().then(|| text(file))?
+        file.metadata()
+            .ok()?
+            .is_file()
+            .then(|| std::io::read_to_string(file.take(MAX_FILE_BYTES)).ok())?
     };
     let mut paths = Vec::from_iter(paths.filter(|it| is_read(it)));
     paths.sort();

@@ -9,14 +9,13 @@ use runtime_controller::{TestFile, TestResult};
 use runtime_model::catalog::Catalog;
 use runtime_model::expression::SourceSpan;
 use runtime_model::report::{Note, Outcome};
-use runtime_model::selection::Selection;
 use runtime_node::NodeError;
 
 use super::super::progress::RunProgress;
 use super::copy::{COMMAND_TIMEOUT, CopyRequest, NodeCopy};
 use super::secrecy::{Secrecy, note_on_withheld};
 use super::survey::Survey;
-use super::{image, imitate, note_on_kernel_modules, repositories, unsettled};
+use super::{image, imitate, repositories, unsettled};
 use crate::cli::args::{MachineOptions, TestArgs};
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
@@ -29,11 +28,7 @@ pub(in crate::cli) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<TestResult, CliError> {
-    let options = MachineOptions {
-        network: test.has_network,
-        load_modules: args.load_modules,
-        ..MachineOptions::default()
-    };
+    let options = MachineOptions { network: test.has_network, ..MachineOptions::default() };
     let image = Some(image::directory(image, environment)?);
     let copy =
         NodeCopy::start(&CopyRequest { image, ..CopyRequest::plain(&options, environment)? })?;
@@ -41,8 +36,7 @@ pub(in crate::cli) fn run(
     if let Some(bundle) = bundle.filter(|_| result.failures.is_empty()) {
         let bundle = Bundle::from_file(bundle).map_err(NodeError::from)?;
         let catalog = bundle.catalog().map_err(NodeError::from)?;
-        let secrecy = Secrecy::of(&bundle, &catalog, Path::new(""), args.reveal);
-        let denied_before = copy.machine.denied_module_requests();
+        let secrecy = Secrecy::of(&copy, &bundle, &catalog, Path::new(""), args.reveal)?;
         result.failures = match converge(&copy, (&bundle, &catalog), test, &secrecy, output) {
             Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks, &secrecy)?,
             Ok(failures) => failures.into_iter().map(|it| (run.span.clone(), it)).collect(),
@@ -51,9 +45,8 @@ pub(in crate::cli) fn run(
         };
         if !result.failures.is_empty() {
             let withheld = note_on_withheld(result.failures.iter().map(|(_, message)| message));
-            let notes = withheld.into_iter().chain(note_on_kernel_modules(&copy, denied_before));
             let text = |note: Note| format!("{}; {}", note.message, note.hint.unwrap_or_default());
-            result.failures.extend(notes.map(|note| (run.span.clone(), text(note))));
+            result.failures.extend(withheld.map(|note| (run.span.clone(), text(note))));
         }
         result.failures.iter_mut().for_each(|(_, message)| secrecy.secrets.mask(message));
     }
@@ -65,11 +58,10 @@ fn converge(
     copy: &NodeCopy,
     (bundle, catalog): (&Bundle, &Catalog),
     test: &MachineTest,
-    secrecy: &Secrecy,
+    secrecy: &Secrecy<'_>,
     output: &CommandOutput,
 ) -> Result<Vec<String>, CliError> {
-    let selection = Selection { skip: test.skip.clone(), ..Selection::default() };
-    repositories::open(copy, bundle, catalog, &selection)?;
+    repositories::open(copy)?;
     imitate::prepare(copy, catalog, None, &[])?;
     if let Some(failure) = copy.first_failure(&test.setup)? {
         return Ok(vec![format!("`setup`: {failure}")]);
@@ -99,7 +91,7 @@ fn converge(
 fn check_all(
     copy: &NodeCopy,
     checks: &[CommandCheck],
-    secrecy: &Secrecy,
+    secrecy: &Secrecy<'_>,
 ) -> Result<Vec<(SourceSpan, String)>, CliError> {
     let mut failures = Vec::new();
     for check in checks {

@@ -118,6 +118,24 @@ impl Survey {
         })
     }
 
+    /// Returns the names of all accounts, units and ports, and each part of the paths of the written files.
+    pub(super) fn names(&self) -> BTreeSet<String> {
+        let accounts = self.accounts.keys().map(|(_, name)| name);
+        let ports = self.listeners.iter().map(|listener| &listener.port);
+        let files = self
+            .files
+            .keys()
+            .flat_map(|path| path.iter())
+            .map(|name| name.to_string_lossy().into_owned());
+        accounts
+            .chain(ports)
+            .chain(&self.failed_units)
+            .chain(&self.running_units)
+            .cloned()
+            .chain(files)
+            .collect()
+    }
+
     pub(super) fn written_since<'a>(
         &'a self,
         before: &'a Self,
@@ -131,7 +149,7 @@ impl Survey {
         before: &Self,
         copy: &NodeCopy,
         catalog: &Catalog,
-        secrecy: &Secrecy,
+        secrecy: &Secrecy<'_>,
         lists_all_files: bool,
     ) -> Vec<Finding> {
         let declared = DeclaredObjects::of(catalog);
@@ -172,7 +190,7 @@ impl Survey {
         for change in self.file_findings(before, copy, &declared, lists_all_files) {
             let subject = match change.kind {
                 FindingKind::Unit => unit_name(&change.subject),
-                _ => secrecy.path(&change.subject, copy),
+                _ => secrecy.path(&change.subject),
             };
             findings.insert(Finding { subject, ..change });
         }
@@ -202,7 +220,7 @@ impl Survey {
         &self,
         before: &Self,
         copy: &NodeCopy,
-        secrecy: &Secrecy,
+        secrecy: &Secrecy<'_>,
         unit_name: impl Fn(&str) -> String,
     ) -> Vec<Finding> {
         let is_old = |it: &Listener| before.listeners.iter().any(|old| old.has_place_of(it));

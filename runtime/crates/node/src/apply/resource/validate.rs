@@ -30,24 +30,20 @@ impl ResourceTurn<'_> {
     ) -> Result<(), FailureVerdict> {
         let (mut objects, unknown) = self.run.preview.objects_of_others(self.resolved.id());
         let host = attempt.host();
-        let own = preview::load_contents(host, planned.to_vec(), &mut {
-            preview::MAX_TOTAL_CONTENT_BYTES
-        });
-        let Some(own) = own else {
-            return Err(self.validation_failure(
-                validation,
-                format!(
-                    "cannot load the planned files (limit: {} MiB)",
-                    preview::MAX_TOTAL_CONTENT_BYTES >> 20
-                ),
-                None,
-            ));
+        let validate = || {
+            let mut room = preview::MAX_TOTAL_CONTENT_BYTES;
+            let own =
+                preview::load_contents(host, planned.to_vec(), &mut room)?.ok_or_else(|| {
+                    let limit = preview::MAX_TOTAL_CONTENT_BYTES >> 20;
+                    HostCallError::TooLarge(format!(
+                        "cannot load the planned files (limit: {limit} MiB)"
+                    ))
+                })?;
+            objects.extend(own);
+            host.validate(&command(validation)?, objects)
         };
-        objects.extend(own);
-        let command = command(validation)
-            .map_err(|error| self.validation_failure(validation, error.to_string(), None))?;
         let is_plan = self.run.mode == RunMode::Noop;
-        match host.validate(&command, objects) {
+        match validate() {
             Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
                 if is_plan && !unknown.is_empty() {
                     self.report.log.push(format!(
@@ -137,7 +133,7 @@ fn failure_message(result: &ValidatorResult) -> String {
         ProcessStatus::TimedOut => "the program timed out".to_owned(),
     };
     let Some(output) = &result.output else {
-        return format!("{ended}; its output is hidden because it may be sensitive");
+        return format!("{ended}; its output may be sensitive: `--reveal` shows it");
     };
     let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
     let last = &lines[lines.len().saturating_sub(MAX_QUOTED_OUTPUT_LINES)..];

@@ -1,0 +1,393 @@
+//! Changes that the host makes to files for itself: in an [undo](crate::undo), and when it retires a resource.
+//!
+//! They go through the file functions, like those of a module. This code only selects the function.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
+
+use host_access::digest::Digest;
+use host_access::{
+    Access, AssetName, Attributes, CapabilityRequest, DenialRule, Grant, IntentGate, ModuleLabel,
+    NodePath, PATH, PathPattern, Permissions, PermittedEffect, Phase,
+};
+use rustix::fd::{AsFd as _, BorrowedFd};
+use rustix::fs::Stat;
+use sha2::{Digest as _, Sha256};
+use zeroize::Zeroizing;
+
+use super::attributes::{reopen, set_attributes_on_fd};
+use super::extended::{ACCESS_LIST, ExtendedAttributes};
+use super::object::{FileContent, FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
+use super::resolved_path::ResolvedPath;
+use super::takeover::names_accounts;
+use super::undo::{failed, parents_of};
+use super::{SecretFile, requests};
+use crate::assets::{AssetSource, NoAssets};
+use crate::context::HostContext;
+use crate::error::HostCallError;
+use crate::node::Node;
+use crate::undo::{Extent, ObjectState, ParentState, PathKind, PathState};
+
+/// Name under which the host stages objects. It makes one step at a time, and a later one removes what a crash has
+/// left.
+pub(super) const STAGING_NAME: &str = ".runtime-undo";
+
+/// The log of the undo is the intent of these changes.
+struct OpenGate;
+
+impl IntentGate for OpenGate {
+    fn is_open(&self) -> bool {
+        true
+    }
+}
+
+/// The copy of an old content, as the only asset of a step.
+struct OldContent(PathBuf);
+
+#[expect(clippy::disallowed_methods, reason = "the copy lies in the program's own state directory")]
+impl AssetSource for OldContent {
+    fn size(&self, _: &Digest) -> Option<u64> {
+        None
+    }
+
+    fn open(&self, _: &Digest) -> io::Result<Box<dyn Read + Send>> {
+        Ok(Box::new(File::open(&self.0)?))
+    }
+
+    fn secret(&self, _: &str) -> Option<Zeroizing<Vec<u8>>> {
+        std::fs::read(&self.0).ok().map(Zeroizing::new)
+    }
+
+    fn has_secrets(&self) -> bool {
+        true
+    }
+}
+
+impl PathState {
+    fn attributes(&self) -> Attributes {
+        Attributes { owner: Some(self.owner), group: Some(self.group), mode: Some(self.mode) }
+    }
+
+    fn access_list(&self) -> Option<&[u8]> {
+        self.extended.iter().find(|(name, _)| name.0 == ACCESS_LIST).map(|(_, list)| &list.0[..])
+    }
+
+    /// Returns the copy of the file's content in the directory of a log, if there is one.
+    pub(crate) fn copy_in(&self, log: &Path) -> Option<PathBuf> {
+        let PathKind::File(Some(digest)) = &self.kind else { return None };
+        Some(log.join(digest)).filter(|copy| rustix::fs::stat(copy).is_ok())
+    }
+}
+
+impl HostContext {
+    /// Creates a context in which the host can read and change every file, except protected ones and those in `deny`.
+    pub(crate) fn of_host(node: &Arc<Node>, deny: &[PathPattern], deadline: Instant) -> Self {
+        let mut grant = Grant::requested(true);
+        grant.files.deny = deny.to_vec();
+        let accesses = [Access::Read, Access::Write];
+        let requests = |pattern: &PathPattern| {
+            accesses.map(|access| CapabilityRequest::Files(access, pattern.clone()))
+        };
+        let effect = |pattern: &PathPattern| PermittedEffect {
+            domain: PATH.into(),
+            key: pattern.as_str().into(),
+            actions: accesses.map(|access| access.as_str().to_owned()).into(),
+            qualifier: None,
+        };
+        let permissions = Permissions {
+            resource: String::new(),
+            slot_prefix: String::new(),
+            module: ModuleLabel { name: String::new(), digest: String::new() },
+            requested: Arc::new(grant.files.read.iter().flat_map(requests).collect()),
+            effects: grant.files.read.iter().map(effect).collect(),
+            grant: Arc::new(grant),
+            assets: [].into(),
+            reads_secret_files: false,
+            secret_limit: None,
+            provider: None,
+            holds_data: false,
+        };
+        let mut context = Self::new(Arc::clone(node), permissions, Arc::new(NoAssets), deadline);
+        context.is_of_host = true;
+        context.set_phase(Phase::Apply);
+        context.set_intent(Arc::new(OpenGate), STAGING_NAME.parse().expect("it is a valid name"));
+        context
+    }
+
+    /// Returns a handle on `path` that has observed the object with this `stat`. Removes what a crash has staged there.
+    fn observed(&mut self, path: &[u8], stat: Option<&Stat>) -> Result<FileHandle, HostCallError> {
+        let object = FileHandle::new(NodePath::parse(path.to_vec())?);
+        object.last_observation.set(LastObservation::from(stat));
+        self.discard(
+            &requests::set_attributes(&object.path, Attributes::default()),
+            &object.path,
+            STAGING_NAME,
+        )?;
+        self.node().packages().file_changed(path);
+        Ok(object)
+    }
+
+    /// Returns true if the file or directory may get the attributes of `earlier` without its content. Another user may
+    /// have moved any object to its path, and a file with other names may be any file.
+    fn is_recorded_object(
+        &self,
+        resolved: &ResolvedPath,
+        (present, stat): (&PathState, &Stat),
+        earlier: &PathState,
+    ) -> Result<bool, HostCallError> {
+        // The number of a device can change with a reboot.
+        let is_same_inode =
+            (present.identity.1, present.born) == (earlier.identity.1, earlier.born);
+        let has_one_name = stat.st_nlink == 1 || present.kind == PathKind::Directory;
+        // The earlier owner and mode were not meant for a secret that a later run has written.
+        let has_new_secret = present.secret.is_some() && earlier.secret.is_none();
+        Ok(present.kind == earlier.kind
+            && !has_new_secret
+            && (is_same_inode || (has_one_name && !self.may_be_planted(resolved)?)))
+    }
+
+    /// Returns the secrets beneath `directory` that every user could read, if the directory were open.
+    pub(crate) fn open_secrets_beneath(&self, directory: &[u8]) -> Vec<Vec<u8>> {
+        let is_open = |path: &[u8]| matches!(self.path_state(path, Extent::Attributes, false), Ok(ObjectState::Path(state)) if state.mode & 0o004 != 0);
+        let marked = self.node().secret_files().paths().into_iter();
+        marked.filter(|path| host_access::is_beneath(path, directory) && is_open(path)).collect()
+    }
+
+    /// Returns true unless restoring the object at `path` would give the attributes of `earlier` to another object.
+    pub(crate) fn has_recorded_object(
+        &self,
+        path: &[u8],
+        earlier: &PathState,
+    ) -> Result<bool, HostCallError> {
+        let Some(resolved) = self.resolve_recorded(path)? else { return Ok(true) };
+        let Some((handle, stat)) = resolved.handle()? else { return Ok(true) };
+        let present = self.state_of_handle(&resolved, (&handle, &stat), earlier.extent(), false)?;
+        let is_created = earlier.kind == PathKind::Directory && present.kind != PathKind::Directory;
+        Ok(is_created || self.is_recorded_object(&resolved, (&present, &stat), earlier)?)
+    }
+
+    /// Returns the mark of the file that is at `path` now.
+    pub(crate) fn secret_mark_at(&self, path: &[u8]) -> Option<SecretFile> {
+        let resolved = self.resolve_recorded(path).ok()??;
+        self.node().secret_files().find(self.node().root(), &resolved, &resolved.stat().ok()??)
+    }
+
+    /// Returns the rule of the present secret limit that a file with this state would break.
+    pub(crate) fn rule_against(
+        &self,
+        state: &PathState,
+    ) -> Result<Option<DenialRule>, HostCallError> {
+        self.broken_secret_rule(state.attributes(), state.access_list().is_some_and(names_accounts))
+    }
+
+    /// Gives the object at `path` this state. `log` is the directory with the copies of old contents.
+    pub(crate) fn restore_path(
+        &mut self,
+        path: &[u8],
+        state: &ObjectState,
+        log: &Path,
+    ) -> Result<(), HostCallError> {
+        let Some(resolved) = self.resolve_recorded(path)? else {
+            let path = host_access::text::escape_bytes(path);
+            let missing =
+                HostCallError::WrongKind(format!("the directory of `{path}` does not exist"));
+            return if *state == ObjectState::Absent { Ok(()) } else { Err(missing) };
+        };
+        // While the handle is open, no other object gets the number of its inode.
+        let found = resolved.handle()?;
+        let stat = found.as_ref().map(|(_, stat)| stat);
+        let (object, kind) = (self.observed(path, stat)?, stat.map(FileKind::of).transpose()?);
+        let (replacing, modifying) = (
+            requests::commit(&object.path),
+            requests::set_attributes(&object.path, Attributes::default()),
+        );
+        let ObjectState::Path(state) = state else {
+            return self.remove_object(&replacing, &object, false);
+        };
+        check_parents(&resolved, state)?;
+        let copy = state.copy_in(log);
+        let must_go = match (&state.kind, kind) {
+            (PathKind::Directory, Some(kind)) => kind != FileKind::Directory,
+            (PathKind::Symlink(_), Some(kind)) => {
+                !matches!(kind, FileKind::File | FileKind::Symlink)
+            }
+            (_, kind) => copy.is_some() && kind == Some(FileKind::Directory),
+        };
+        if must_go {
+            self.remove_object(&replacing, &object, false)?;
+        }
+        // The bits of the group are those of the mask, which the group must not get before the access list is there.
+        let mode = if state.access_list().is_some() { state.mode & !0o070 } else { state.mode };
+        let attributes = Attributes { mode: Some(mode), ..state.attributes() };
+        match (&state.kind, copy, found.as_ref().filter(|_| !must_go)) {
+            (PathKind::Symlink(target), ..) => {
+                return self.make_object_symlink(&replacing, &object, &target.0, attributes);
+            }
+            (PathKind::Directory, _, None) => {
+                self.make_object_directory(&modifying, &object, attributes)?
+            }
+            (PathKind::File(Some(digest)), Some(copy), found) => {
+                self.restored_moved_secret = state.moved_secret_mode;
+                let content = self.old_content(&resolved, copy, digest, state.secret.is_some())?;
+                // The other names of a file that was overwritten need the old content too.
+                let is_shared = found.is_some_and(|(_, stat)| {
+                    stat.st_nlink > 1 && (stat.st_dev, stat.st_ino) == state.identity
+                }) && state.mode & SET_ID_BITS == 0
+                    && self.is_in_trusted_directory(&resolved)?;
+                if !(is_shared || resolved.is_mount_point()) {
+                    return self.replace_file(&object, &content, attributes, Some(state));
+                }
+                self.write_object_in_place(&modifying, &object, &content, attributes)?;
+            }
+            (_, _, Some((handle, stat))) => {
+                let present =
+                    self.state_of_handle(&resolved, (handle, stat), state.extent(), false)?;
+                if !self.is_recorded_object(&resolved, (&present, stat), state)? {
+                    return Err(replaced(&resolved));
+                }
+                self.set_object_attributes(&modifying, &object, attributes)?;
+            }
+            _ => return Err(replaced(&resolved)),
+        }
+        let stat = resolved.stat()?.ok_or_else(|| replaced(&resolved))?;
+        object.last_observation.get().expect(
+            Some(&stat),
+            MatchLevel::Identity,
+            &resolved.display_path,
+        )?;
+        let open = reopen(&resolved, FileKind::of(&stat)?, &stat)?;
+        open.map_or(Ok(()), |open| restore_extended(&resolved, open.as_fd(), state))
+    }
+
+    /// Checks the `copy` of an old content against its keyed digest, and makes it an asset.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the copy lies in the program's own state directory"
+    )]
+    fn old_content(
+        &mut self,
+        resolved: &ResolvedPath,
+        copy: PathBuf,
+        digest: &str,
+        is_secret: bool,
+    ) -> Result<FileContent, HostCallError> {
+        let digest_with = |key: &str| {
+            let digest = File::open(&copy).and_then(|file| {
+                crate::undo::recorder::hash(&file, Sha256::new_with_prefix(key), |_| {})
+            });
+            digest.map_err(|error| failed(resolved, "reading the old content of", &error))
+        };
+        if hex::encode(digest_with(&self.node().recorder().key())?) != digest {
+            let path = &resolved.display_path;
+            return Err(HostCallError::Other(format!(
+                "the copy of the old content of `{path}` is damaged"
+            )));
+        }
+        let name = if is_secret {
+            AssetName::Secret(String::new())
+        } else {
+            AssetName::Plain(Digest(digest_with("")?))
+        };
+        self.extend_assets(Arc::new(OldContent(copy)), None);
+        Ok(FileContent::Asset(name))
+    }
+
+    /// Stages and commits a file. Without a `state`, it keeps the extended attributes of the present one.
+    fn replace_file(
+        &mut self,
+        object: &FileHandle,
+        content: &FileContent,
+        attributes: Attributes,
+        state: Option<&PathState>,
+    ) -> Result<(), HostCallError> {
+        let request = requests::commit(&object.path);
+        let mut staged = self.stage_file(&request, object, content, attributes)?;
+        state.map_or(Ok(()), |state| {
+            restore_extended(&staged.staging.resolved, staged.file.as_fd(), state)
+        })?;
+        self.commit_with(&mut staged, |context, staged| context.commit_staged(&request, staged))
+    }
+
+    /// Replaces the content of a file of the account database, and keeps its attributes.
+    pub(crate) fn rewrite_file(&self, path: &[u8], content: &[u8]) -> Result<(), HostCallError> {
+        // `deny { files }` keeps the file functions of modules from these files, and not the tools for accounts.
+        let mut context = Self::of_host(self.node(), &[], self.deadline());
+        let resolved = self.resolve_recorded(path)?.ok_or(HostCallError::NotFound)?;
+        let object = context.observed(path, resolved.stat()?.as_ref())?;
+        let (content, kept) = (FileContent::Inline(content.into()), Attributes::default());
+        match resolved.is_mount_point() {
+            true => context.write_object_in_place(
+                &requests::set_attributes(&object.path, kept),
+                &object,
+                &content,
+                kept,
+            ),
+            false => context.replace_file(&object, &content, kept, None),
+        }
+    }
+
+    /// Gives a directory or file of this `owner` to root alone, so that a later user with that id cannot use it.
+    pub(crate) fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), HostCallError> {
+        let is_allowed =
+            |real: &Vec<u8>| real != b"/" && !self.is_denied(path) && !self.is_denied(real);
+        let Some(path) = self.node().real_directory(path).filter(is_allowed) else { return Ok(()) };
+        let ObjectState::Path(state) = self.path_state(&path, Extent::Attributes, false)? else {
+            return Ok(());
+        };
+        let mode = match state.kind {
+            PathKind::Directory if state.owner == owner => 0o700,
+            PathKind::File(_) if state.owner == owner => 0o600,
+            _ => return Ok(()),
+        };
+        self.record_path(&path, Extent::Attributes)?;
+        let ((owner, group), extended) = (self.node().run_as(), Vec::new());
+        let state = PathState { owner, group, mode, extended, ..*state };
+        self.restore_path(&path, &ObjectState::Path(state.into()), Path::new(""))
+    }
+
+    /// Returns true if a pattern in `deny` covers `path`.
+    pub(crate) fn is_denied(&self, path: &[u8]) -> bool {
+        let mut patterns =
+            self.permissions().grant.files.deny.iter().chain(&self.denied_objects().real_patterns);
+        patterns.any(|pattern| pattern.matches(path))
+    }
+}
+
+/// Fails unless each directory above an object is the recorded one, or gives the same access. Another user can put any
+/// of their directories in its place, and so read the object, or have root create it anywhere.
+fn check_parents(resolved: &ResolvedPath, earlier: &PathState) -> Result<(), HostCallError> {
+    let is_replaced = |(present, earlier): (&ParentState, &ParentState)| {
+        present.identity != earlier.identity && present.access != earlier.access
+    };
+    if parents_of(resolved)?.iter().zip(&earlier.parents).any(is_replaced) {
+        let path = &resolved.display_path;
+        return Err(HostCallError::UnsafePath(format!(
+            "somebody has replaced a directory above `{path}`"
+        )));
+    }
+    Ok(())
+}
+
+/// Gives an open object the extended attributes of `state`, and then the mode, which they can change.
+fn restore_extended(
+    resolved: &ResolvedPath,
+    object: BorrowedFd<'_>,
+    state: &PathState,
+) -> Result<(), HostCallError> {
+    let recorded = ExtendedAttributes(
+        state.extended.iter().map(|(name, value)| (name.0.clone(), value.0.clone())).collect(),
+    );
+    if ExtendedAttributes::of(resolved, object)? == recorded && state.access_list().is_none() {
+        return Ok(());
+    }
+    recorded.apply_to(resolved, object)?;
+    set_attributes_on_fd(resolved, object, state.attributes())?;
+    rustix::fs::fsync(object).map_err(|errno| resolved.failed("syncing", errno))
+}
+
+fn replaced(resolved: &ResolvedPath) -> HostCallError {
+    HostCallError::Changed(format!("`{}` is another object now", resolved.display_path))
+}

@@ -1,0 +1,63 @@
+//! Hidden output of programs, for an operator who has passed `--reveal`.
+//!
+//! It has a way of its own, past guests and reports. So it cannot reach the state, a saved plan or a fleet.
+
+use std::sync::{Mutex, PoisonError};
+
+use host_access::terminal::line;
+
+use super::Command;
+use super::native::ProcessReport;
+use crate::context::HostContext;
+use crate::known_secrets::MASK;
+
+/// Number of lines that are shown of one program: its last ones.
+const MAX_LINES: usize = 100;
+
+/// Maximum size of all revealed text of a run, in bytes.
+const MAX_TOTAL_BYTES: usize = 1 << 20;
+
+/// Text for standard error. Known sensitive values are masked, and control characters are escaped.
+#[derive(Debug, Default)]
+pub struct RevealedOutput(Mutex<String>);
+
+impl RevealedOutput {
+    /// Removes and returns the text.
+    pub fn take(&self) -> String {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Adds lines, unless the text has them already. They may come from another run.
+    pub fn add(&self, lines: &str) {
+        let lines = String::from_iter(lines.lines().map(|text| line(text) + "\n"));
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() < MAX_TOTAL_BYTES && !all.contains(&lines) {
+            *all += &lines;
+        }
+    }
+}
+
+impl HostContext {
+    /// Shows the operator the output that the guest and the report do not get, if the operator has asked for that.
+    pub(super) fn reveal(&self, command: &Command, report: &ProcessReport) {
+        let Some(revealed) = self.node().revealed() else { return };
+        let mut text =
+            String::from_utf8_lossy(&[&*report.stdout, &*report.stderr].concat()).into_owned();
+        self.node().known_secrets().mask(&mut text);
+        // The known values lack hashes, and short values.
+        let values = command.slots().filter_map(|slot| self.assets().secret(slot));
+        for value in values.filter(|value| !value.trim_ascii().is_empty()) {
+            text = text.replace(&*String::from_utf8_lossy(value.trim_ascii()), MASK);
+        }
+        let lines = Vec::from_iter(text.lines().map(|line| format!("  {line}\n")));
+        if !lines.is_empty() {
+            let (resource, last) =
+                (&self.permissions().resource, &lines[lines.len().saturating_sub(MAX_LINES)..]);
+            revealed.add(&format!(
+                "output of `{}` for {resource}:\n{}",
+                command.program,
+                last.concat()
+            ));
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Decides what a guard, validator, query or confined program sees of the node, and what it can reach.
+
+use std::ffi::OsString;
+use std::os::fd::AsFd as _;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use host_access::{CONNECT, DenialRule, NodePath, PathPattern, ProgramInputs, join};
+use rustix::fs::OFlags;
+
+use super::native::{PrivateCopy, RelayedServer};
+use super::{Command, requests};
+use crate::context::HostContext;
+use crate::error::HostCallError;
+use crate::tree::protected::is_on_kernel_file_system;
+use crate::tree::resolve::{self, PathTarget, entries, open_directory};
+use crate::tree::root::Root;
+
+/// Programs and libraries of the system, and the public files without which they do not work. The programs of every
+/// module see these.
+const SYSTEM_PATHS: [&str; 31] = [
+    "/bin/**",
+    "/sbin/**",
+    "/lib*/**",
+    "/usr/bin/**",
+    "/usr/sbin/**",
+    "/usr/lib*/**",
+    "/usr/share/**",
+    "/usr/local/bin/**",
+    "/usr/local/sbin/**",
+    "/usr/local/lib*/**",
+    "/usr/local/share/**",
+    "/etc/alternatives/**",
+    "/etc/ca-certificates/extracted/**",
+    "/etc/crypto-policies/**",
+    "/etc/group",
+    "/etc/hosts",
+    "/etc/ld-musl-*",
+    "/etc/ld.so.cache",
+    "/etc/localtime",
+    "/etc/nsswitch.conf",
+    "/etc/os-release",
+    "/etc/passwd",
+    "/etc/pki/ca-trust/extracted/**",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/protocols",
+    "/etc/services",
+    "/etc/ssl/cert.pem",
+    "/etc/ssl/certs/**",
+    "/etc/ssl/openssl.cnf",
+    "/var/lock",
+    "/var/run",
+];
+
+/// Limit for a program of a module that is not built in, unless the policy sets one, in bytes.
+const FOREIGN_MEMORY_BYTES: u64 = 512 << 20;
+
+impl HostContext {
+    /// Returns the sandbox for an authorized command. Its program cannot pass a secret file to the guest.
+    pub(super) fn private_copy(&mut self, command: &Command) -> Result<PrivateCopy, HostCallError> {
+        let grant = Arc::clone(&self.permissions().grant);
+        let mut secret_files = self.node().secret_files().existing(self.node().root());
+        secret_files.retain(|path| !self.may_read_secret(path.as_os_str().as_bytes()));
+        let mut view = PrivateCopy {
+            writable: command
+                .writes
+                .as_ref()
+                .map(|paths| self.writable(command, paths))
+                .transpose()?,
+            sockets: self.resolved_sockets(command)?,
+            servers: self.resolved_servers(command)?,
+            hidden: self.hidden_paths()?,
+            known_secret_files: self
+                .known_secret_files()
+                .filter(|_| !self.permissions().reads_secret_files),
+            memory_bytes: grant.limits.memory,
+            needs_listener: !command.servers.is_empty(),
+            ..PrivateCopy::default()
+        };
+        if grant.builtin {
+            return Ok(PrivateCopy { watched: secret_files, ..view });
+        }
+        // Withheld output is not enough here: the module could learn the content from exit codes.
+        view.hidden.extend(secret_files.into_iter().map(PathBuf::into_os_string));
+        view.requires_open_watch = view.known_secret_files.is_some() && self.has_movable_secret();
+        view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
+        view.visible = Some(self.visible_patterns(command, &view));
+        Ok(view)
+    }
+
+    /// Returns the paths that the program of a module that is not built in sees: those of the system, those that the
+    /// module may read, and what the command is granted.
+    fn visible_patterns(&self, command: &Command, view: &PrivateCopy) -> Vec<String> {
+        let literal = |path: &[u8]| String::from_utf8_lossy(path).replace('*', "[*]");
+        let mut patterns = Vec::from(SYSTEM_PATHS.map(str::to_owned));
+        patterns.extend(self.permissions().grant.files.read.iter().map(PathPattern::to_string));
+        let named =
+            command.sockets.iter().chain(command.writes.iter().flatten()).chain([&command.program]);
+        patterns.extend(named.map(|path| literal(path.as_bytes())));
+        patterns.extend(
+            self.node().real_directory(command.program.as_bytes()).map(|path| literal(&path)),
+        );
+        for path in view.sockets.iter().chain(view.writable.iter().flatten()) {
+            let path = literal(path.as_os_str().as_bytes());
+            patterns.extend([format!("{path}/**"), path]);
+        }
+        patterns
+    }
+
+    /// Returns the paths that no program in a sandbox can read: the program's own files, and everything that policy
+    /// denies.
+    ///
+    /// # Errors
+    /// If policy denies files in any directory. They cannot be hidden without hiding the program.
+    fn hidden_paths(&self) -> Result<Vec<OsString>, HostCallError> {
+        let mut hidden = Vec::from_iter(self.node().hidden().iter().map(OsString::from));
+        for pattern in &self.permissions().grant.files.deny {
+            let found = expand_pattern(self.node().root(), pattern);
+            if found.iter().any(|path| path == b"/") {
+                return Err(HostCallError::Unsupported(format!(
+                    "no query can run, because the policy denies `{pattern}`, which may be in any directory"
+                )));
+            }
+            hidden.extend(found.into_iter().map(OsString::from_vec));
+        }
+        Ok(hidden)
+    }
+
+    /// Returns the value for [`PrivateCopy::known_secret_files`]: `None` if no run has written a secret.
+    pub(super) fn known_secret_files(&self) -> Option<Vec<PathBuf>> {
+        let files = self.node().secret_files();
+        (!files.paths().is_empty()).then(|| files.existing(self.node().root()))
+    }
+
+    /// Resolves the paths of the sockets that `command` names, and checks them against policy
+    /// again. Missing sockets are left out.
+    fn resolved_sockets(&mut self, command: &Command) -> Result<Vec<PathBuf>, HostCallError> {
+        let mut sockets = Vec::new();
+        for declared in &command.sockets {
+            let PathTarget::Opened { path, fd } =
+                resolve::open(self.node().root(), declared.as_bytes(), OFlags::PATH)?
+            else {
+                continue;
+            };
+            let path = String::from_utf8(path)
+                .map_err(|_| HostCallError::invalid("the path of a socket is not UTF-8"))?;
+            if is_on_kernel_file_system(fd.as_fd()) != Ok(false) {
+                return Err(HostCallError::invalid("a file system of the kernel has no sockets"));
+            }
+            if !self.permissions().grant.objects.grants_command(CONNECT, &[Some(&path)]) {
+                let (arguments, inputs) = (vec![Some(path)], ProgramInputs::default());
+                let rule = DenialRule::CommandNotGranted {
+                    verb: CONNECT,
+                    arguments,
+                    inputs,
+                    missing: None,
+                };
+                let request = requests::query(command, self.inputs(command)?);
+                return Err(self.deny(&request, rule));
+            }
+            sockets.push(path.into());
+        }
+        Ok(sockets)
+    }
+
+    /// Finds the addresses of the TCP servers that `command` names.
+    fn resolved_servers(&mut self, command: &Command) -> Result<Vec<RelayedServer>, HostCallError> {
+        let mut servers = Vec::new();
+        for server in &command.servers {
+            let request = requests::query(command, self.inputs(command)?);
+            let may_be_local =
+                self.permissions().grant.objects.grants_local_server(&server.to_string());
+            let addresses = self.resolve_server(&request, server, may_be_local)?;
+            servers.push(RelayedServer { server: server.clone(), addresses });
+        }
+        Ok(servers)
+    }
+
+    /// Checks the directories that a confined program may write, and returns their paths without links.
+    fn writable(
+        &mut self,
+        command: &Command,
+        writes: &[NodePath],
+    ) -> Result<Vec<PathBuf>, HostCallError> {
+        let mut writable = Vec::new();
+        for directory in writes {
+            let request = requests::write_directory(directory);
+            self.authorize(&request)?;
+            let is_directory = self.open_archive_directory(&request, directory)?.1.is_some();
+            let found = open_directory(self.node().root(), directory.as_bytes())?;
+            let (true, PathTarget::Opened { path, fd }) = (is_directory, found) else {
+                return Err(HostCallError::WrongKind(format!("`{directory}` is not a directory")));
+            };
+            self.authorize_resolved(&request, &path)?;
+            self.require_control(command, directory)?;
+            if !self.permissions().grant.builtin {
+                self.check_writable_tree(&request, command, fd, &path)?;
+            }
+            writable.push(OsString::from_vec(path).into());
+        }
+        Ok(writable)
+    }
+}
+
+/// Returns the paths that `pattern` may cover. A `**` covers the whole directory before it.
+fn expand_pattern(root: &Root, pattern: &PathPattern) -> Vec<Vec<u8>> {
+    let parts = pattern.as_str().split('/').filter(|part| !part.is_empty());
+    parts.take_while(|part| *part != "**").fold(vec![b"/".to_vec()], |directories, part| {
+        let matches = |directory: &Vec<u8>| match open_directory(root, directory) {
+            Ok(PathTarget::Opened { fd, path }) => {
+                entries(fd, part).iter().map(|name| join(&path, name)).collect()
+            }
+            _ => Vec::new(),
+        };
+        directories.iter().flat_map(matches).collect()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_cover_existing_directories() {
+        let directory = tempfile::tempdir().unwrap();
+        for path in ["home/a/.ssh", "home/b/.ssh", "home/c"] {
+            std::fs::create_dir_all(directory.path().join(path)).unwrap();
+        }
+        std::os::unix::fs::symlink("/home", directory.path().join("home/c/.ssh")).unwrap();
+        std::os::unix::fs::lchown(directory.path().join("home/c/.ssh"), Some(1500), None).unwrap();
+        let root = Root::open(directory.path()).unwrap();
+        let hidden = |text: &str| {
+            let mut found = expand_pattern(&root, &PathPattern::parse(text).unwrap());
+            found.sort();
+            Vec::from_iter(found.into_iter().map(|path| String::from_utf8(path).unwrap()))
+        };
+        assert_eq!(hidden("/home/*/.ssh/**"), ["/home/a/.ssh", "/home/b/.ssh", "/home/c/.ssh"]);
+        assert_eq!(hidden("/home/*/.ssh/*"), [""; 0], "the link of a user is not followed");
+        assert_eq!(hidden("/home/b*"), ["/home/b"]);
+        assert_eq!(hidden("/srv/**/key"), ["/srv"], "everything that may match");
+        assert_eq!(hidden("/**/.env"), ["/"]);
+    }
+}

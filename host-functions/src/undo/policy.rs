@@ -1,0 +1,99 @@
+//! Asks today's policy about each step of an undo.
+//!
+//! An undo needs no grant to reverse what the run was allowed to do. But `deny` and the `secret` rows hold for it, and
+//! so does the row of a module for the commands that the module has named.
+
+use host_access::{Domain, Grant, ObjectGrant, PathPattern, SecretLimit};
+
+use super::log::{RecordedCommand, RecordedModule};
+use super::state::{ObjectName, ObjectState, PathKind, TextOrBytes};
+use crate::context::HostContext;
+
+/// What an undo asks of the node's policy.
+pub trait UndoPolicy {
+    /// Returns the paths in `deny`, and a grant with the names in `deny`.
+    fn denied(&self) -> (&[PathPattern], ObjectGrant);
+
+    /// Returns what a module may do, or why it is refused.
+    fn grant(&self, module: &RecordedModule) -> Result<Grant, String>;
+
+    /// Returns the limit for a file at `path` that holds this secret, or `None` if no row allows such a file.
+    fn file_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit>;
+
+    /// Returns true if a row lets the resource with this address use the secret.
+    fn allows_secret(&self, secret: &str, resource: &str) -> bool;
+}
+
+/// Returns the reason why the policy refuses a command of `resource`.
+pub(super) fn check_command(
+    context: &HostContext,
+    policy: &dyn UndoPolicy,
+    resource: &str,
+    command: &RecordedCommand,
+) -> Result<(), String> {
+    let grant = policy.grant(&command.module)?;
+    let line = Vec::from_iter(command.line.iter().map(Option::as_deref));
+    if grant.objects.check_command("run", &line, &command.inputs).is_err()
+        || context.is_denied_program(&grant, command.spec.program.as_bytes())
+    {
+        return Err(format!("the policy no longer lets `{}` run it", command.module.name));
+    }
+    match command.secrets.iter().find(|secret| !policy.allows_secret(secret, resource)) {
+        Some(secret) => Err(format!("the policy no longer gives it the secret `{secret}`")),
+        None => Ok(()),
+    }
+}
+
+/// Returns true if `deny` names an object other than a file.
+pub(super) fn is_denied(denied: &ObjectGrant, object: &ObjectName) -> bool {
+    let (domain, name) = match object {
+        ObjectName::OpenrcService(name) => (Domain::Unit, format!("{name}.service")),
+        ObjectName::Memberships(user) => (Domain::User, user.clone()),
+        _ => match object.claim().and_then(|(domain, name)| Some((Domain::parse(domain)?, name))) {
+            Some(claim) => claim,
+            None => return false,
+        },
+    };
+    denied.denies(domain, &name).is_some()
+}
+
+/// Returns the limit under which an object goes from its `present` to its `earlier` state, or the reason why the policy
+/// refuses that. `has_copy` is true if a file gets its old content back.
+pub(super) fn check_object(
+    context: &mut HostContext,
+    policy: &dyn UndoPolicy,
+    object: &ObjectName,
+    (present, earlier): (&ObjectState, &ObjectState),
+    has_copy: bool,
+) -> Result<Option<SecretLimit>, String> {
+    let denied = policy.denied().1;
+    let has_denied_part = match (object, present, earlier) {
+        (ObjectName::Path(TextOrBytes(path)), ..) => context.is_denied(path),
+        (ObjectName::Mount(path), ..) => context.is_denied(path.as_bytes()),
+        (_, ObjectState::Groups(present), ObjectState::Groups(earlier)) => present
+            .symmetric_difference(earlier)
+            .any(|group| denied.denies(Domain::Group, group).is_some()),
+        _ => false,
+    };
+    if has_denied_part || is_denied(&denied, object) {
+        return Err("the policy denies it".to_owned());
+    }
+    let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state)) = (object, earlier) else {
+        return Ok(None);
+    };
+    if !matches!(state.kind, PathKind::File(_)) {
+        return Ok(None);
+    }
+    let mark = if has_copy { state.secret.clone() } else { context.secret_mark_at(path) };
+    let limits = mark.iter().flat_map(|mark| &mark.secrets).map(|secret| {
+        let named = mark.as_ref().and_then(|mark| policy.file_limit(secret, &mark.path));
+        named.ok_or_else(|| format!("the policy no longer allows the secret `{secret}` there"))
+    });
+    let limit =
+        limits.collect::<Result<Vec<_>, _>>()?.into_iter().reduce(SecretLimit::intersection);
+    context.set_undo_resource("", limit.clone());
+    match context.rule_against(state).map_err(|error| error.to_string())? {
+        Some(rule) => Err(rule.to_string()),
+        None => Ok(limit),
+    }
+}
