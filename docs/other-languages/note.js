@@ -76,6 +76,7 @@ export const definition = {
       timeoutMs: 30_000n,
       prerequisites: [],
       programs: [],
+      needs: {},
     };
   },
 };

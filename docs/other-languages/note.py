@@ -84,6 +84,7 @@ class Definition(exports.Definition):
             timeout_ms=30_000,
             prerequisites=[],
             programs=[],
+            needs=definition.Facilities(0),
             more=[],
         )
 

@@ -84,6 +84,7 @@ pub mod worker_permits;
 
 #[cfg(target_os = "linux")]
 pub use {
+    archives::unpack_layer,
     context::{HostContext, HostView},
     interrupt::Interrupt,
     known_secrets::KnownSecrets,

@@ -13,8 +13,6 @@ use host_access::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-pub use crate::archives::unpack_layer;
-
 /// Path of the settings in the machine.
 pub const SETTINGS_PATH: &str = "/run/machine/rehearsal.json";
 
@@ -36,7 +34,7 @@ pub struct RehearsalSettings {
     pub is_network_open: bool,
     /// Addresses of resources that need not run, since they have their state on the node.
     pub settled: BTreeSet<String>,
-    /// Addresses of resources that cannot run in the machine, with the reason.
+    /// Addresses of resources whose files the machine lacks, with the reason.
     pub impossible: BTreeMap<String, String>,
     /// Kernel parameters that the manifest names and the node has.
     pub parameters: BTreeSet<String>,

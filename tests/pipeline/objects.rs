@@ -85,32 +85,6 @@ fn replaced_attribute_names_its_reason() {
 }
 
 #[test]
-fn unrehearsed_change_is_refused() {
-    let node = node();
-    let attributes = "size = 5\n  meta { removed = \"delete\" }";
-    let _ = apply_all(&node, &["a", "b", "c", "d"].map(|name| volume(name, attributes)));
-    let volumes = [
-        volume("a", "size = 6"),
-        volume("b", "size = 4"),
-        volume("c", "ensure = \"absent\""),
-        volume("e", "size = 1"),
-    ];
-    node.compile("site", &site(&volumes, "server = \"/srv/one\""));
-    let mut request = node.request("site", RunMode::Apply);
-    (request.allow_removals, request.rehearsed_changes) = (true, Some(Default::default()));
-    let before = node.exact();
-    let report = testkit::in_process_node::apply(&request, &Recorder::default()).unwrap();
-    assert_eq!((report.summary().refused, node.exact()), (5, before), "{report:#?}");
-
-    request.rehearsed_changes = None;
-    let report = testkit::in_process_node::apply(&request, &Recorder::default()).unwrap();
-    assert_eq!(
-        ["a", "b", "c", "d", "e"].map(|name| of(&report, &format!("volume.{name}")).action),
-        [Action::Update, Action::Replace, Action::Delete, Action::Delete, Action::Create]
-    );
-}
-
-#[test]
 fn growing_updates_and_shrinking_replaces() {
     let node = node();
     let _ = apply(&node, "size = 5");

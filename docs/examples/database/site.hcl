@@ -49,10 +49,7 @@ resource "exec" "role" {
   user    = "postgres"
   unless  = ["/usr/bin/psql", "--command", "select 1 / count(*) from pg_roles where rolname = '${var.application}'"]
   sockets = ["/run/postgresql"]
-  meta {
-    require         = [service.postgresql]
-    trust_rehearsal = true # The guard reads only stored data, which a copy of the node has too.
-  }
+  meta { require = [service.postgresql] }
 }
 
 resource "exec" "database" {
@@ -60,10 +57,7 @@ resource "exec" "database" {
   user    = "postgres"
   unless  = ["/usr/bin/psql", "--dbname", var.application, "--command", "select 1"]
   sockets = ["/run/postgresql"]
-  meta {
-    require         = [exec.role]
-    trust_rehearsal = true
-  }
+  meta { require = [exec.role] }
 }
 
 resource "file" "backups" {

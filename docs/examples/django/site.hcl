@@ -80,10 +80,7 @@ resource "exec" "migrate" {
   directory = git.code.path
   user      = user.notes.name
   sockets   = ["/run/postgresql"]
-  meta {
-    require         = [pip.packages, postgres_database.notes]
-    trust_rehearsal = true # The guard reads only stored data, which a copy of the node has too.
-  }
+  meta { require = [pip.packages, postgres_database.notes] }
 }
 
 resource "file" "environment" {

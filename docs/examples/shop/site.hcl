@@ -207,10 +207,7 @@ resource "exec" "database_role" {
   user    = "postgres"
   unless  = ["/usr/bin/psql", "--command", "select 1 / count(*) from pg_roles where rolname = 'shop'"]
   sockets = ["/run/postgresql"]
-  meta {
-    require         = [service.postgresql]
-    trust_rehearsal = true # The guard reads only stored data, which a copy of the node has too.
-  }
+  meta { require = [service.postgresql] }
 }
 
 resource "exec" "database" {
@@ -218,10 +215,7 @@ resource "exec" "database" {
   user    = "postgres"
   unless  = ["/usr/bin/psql", "--dbname", "shop", "--command", "select 1"]
   sockets = ["/run/postgresql"]
-  meta {
-    require         = [exec.database_role]
-    trust_rehearsal = true
-  }
+  meta { require = [exec.database_role] }
 }
 
 resource "exec" "migrate" {
@@ -229,10 +223,7 @@ resource "exec" "migrate" {
   user    = user.shop.name
   unless  = ["/usr/bin/psql", "--command", "select from product"]
   sockets = ["/run/postgresql"]
-  meta {
-    require         = [exec.database]
-    trust_rehearsal = true
-  }
+  meta { require = [exec.database] }
 }
 
 # The cache.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use runtime_sdk::Output;
 use runtime_sdk::processes::{Server, Status, server_of_url};
 use runtime_sdk::simple::*;
+use runtime_sdk::{Facilities, Output};
 
 /// No hook runs, nothing asks, and nothing goes on in the background.
 const GIT: Tool = Tool::new(&[
@@ -153,6 +153,10 @@ impl Simple for Checkout {
         Need::secret_files("/home/*/.ssh/*"),
     ];
     const TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+    fn facilities(&self) -> Facilities {
+        if server_of_url(&self.url).is_some() { Facilities::NETWORK } else { Facilities::empty() }
+    }
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_local = self.url.starts_with('/') || self.url.starts_with("file:///");

@@ -1,5 +1,6 @@
 //! Resource type `kernel_module`: a module of the kernel, now and after a reboot.
 
+use runtime_sdk::Facilities;
 use runtime_sdk::simple::*;
 
 const LOAD_FILE: &str = "/etc/modules-load.d/runtime-*.conf";
@@ -121,6 +122,10 @@ impl Simple for KernelModule {
         LOAD.need(),
         UNLOAD.need(),
     ];
+
+    fn facilities(&self) -> Facilities {
+        if self.live { Facilities::KERNEL } else { Facilities::empty() }
+    }
 
     fn normalize(attribute: &str, value: Value) -> Value {
         match (attribute, value) {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use runtime_sdk::processes::Command;
 use runtime_sdk::{
-    DefinitionResult, Diagnostic, Effect, Footprint, Presence, Program, Semantics, TestedState,
-    TextFile, path,
+    DefinitionResult, Diagnostic, Effect, Facilities, Footprint, Presence, Program, Semantics,
+    TestedState, TextFile, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +59,10 @@ pub struct Entry {
 }
 
 impl Entry {
+    fn is_bind(&self) -> bool {
+        self.options.iter().any(|option| matches!(option.as_str(), "bind" | "rbind"))
+    }
+
     fn check(&self) -> Result<(), Diagnostic> {
         let is_word = |text: &str| {
             !text.is_empty()
@@ -103,8 +107,7 @@ impl Entry {
         let layers = options
             .filter(|(name, _)| name.trim_end_matches('+').ends_with("dir"))
             .flat_map(|(_, paths)| paths.split(':'));
-        let is_bind = self.options.iter().any(|option| matches!(option.as_str(), "bind" | "rbind"));
-        let reads_device = DISK_TYPES.contains(&self.fstype.as_str()) && !is_bind;
+        let reads_device = DISK_TYPES.contains(&self.fstype.as_str()) && !self.is_bind();
         let names_device = self.device.starts_with("/dev/") || self.device.contains('=');
         layers.chain((names_device && !reads_device).then_some("tmpfs"))
     }
@@ -349,10 +352,19 @@ impl Desired {
             }
             None => vec![unmount(&self.path)],
         };
-        let semantics = semantics.capability("processes.run");
+        let semantics =
+            Semantics { needs: self.facilities(), ..semantics.capability("processes.run") };
         Ok(commands
             .iter()
             .fold(semantics, |semantics, command| semantics.program(Program::new(true, command))))
+    }
+
+    fn facilities(&self) -> Facilities {
+        match &self.entry {
+            _ if !self.live => Facilities::empty(),
+            Some(entry) if entry.fstype != "tmpfs" && !entry.is_bind() => Facilities::DEVICE,
+            _ => Facilities::MOUNTS,
+        }
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use runtime_sdk::Facilities;
 use runtime_sdk::processes::{Server, Status, server_of_url};
 use runtime_sdk::simple::*;
 
@@ -105,6 +106,10 @@ impl Simple for Environment {
     const NEEDS: &[Need] =
         &[VENV.need(), PIP.need(), PYTHON.need(), Need::directory("/**", "path"), Need::OWNERS];
     const TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+    fn facilities(&self) -> Facilities {
+        Facilities::NETWORK
+    }
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_requirement = |it: &String| {

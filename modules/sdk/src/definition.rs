@@ -381,6 +381,7 @@ impl Semantics {
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             prerequisites: Vec::new(),
             programs: Vec::new(),
+            needs: crate::Facilities::empty(),
             more: Vec::new(),
         }
     }

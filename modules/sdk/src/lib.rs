@@ -127,7 +127,7 @@ pub use attribute::{Attribute, Type};
 pub use attribute_type::AttributeType;
 pub use attributes::Attributes;
 pub use bindings::exports::runtime::module::definition::{
-    AssetRequest, AssetSource, Capability, DefinitionError, EnsureVocabulary, Program,
+    AssetRequest, AssetSource, Capability, DefinitionError, EnsureVocabulary, Facilities, Program,
     RecordSelectors, Semantics,
 };
 pub use bindings::exports::runtime::module::lifecycle::{

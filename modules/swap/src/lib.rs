@@ -9,9 +9,9 @@ use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
-    Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, InterruptedOperation,
-    NodeResult, Outcome, Parameters, Presence, Program, Progress, ResourceId, Semantics, StateType,
-    TestedState, TextFile, kernel, owned_files, path,
+    Diagnostic, Edge, Effect, Facilities, Footprint, HostCall as _, HostError,
+    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Program, Progress, ResourceId,
+    Semantics, StateType, TestedState, TextFile, kernel, owned_files, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -210,8 +210,9 @@ impl Definition for Swap {
             [allocate, format, on].into_iter().filter(|_| desired.size.is_some()).chain([off]);
         let programs =
             changes.map(|command| Program::new(true, &command)).chain([Program::new(false, &list)]);
-        let semantics =
+        let mut semantics =
             programs.fold(Semantics::new(footprint(&desired.path), TIMEOUT), Semantics::program);
+        semantics.needs = Facilities::DEVICE;
         Ok(["files.read", "files.write", "processes.query", "processes.run"]
             .into_iter()
             .fold(semantics, Semantics::capability))

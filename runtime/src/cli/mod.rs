@@ -1,42 +1,28 @@
 //! Command line interface: parses arguments, runs commands and writes their output.
 //!
 //! [`args`] defines the arguments, and [`context`] combines them with the environment. A file in
-//! `commands/` then calls the crates that do the work. [`output`] writes the answer, and [`exit`]
-//! defines the exit codes. Nothing else in the library prints, exits or reads the environment.
+//! `commands/` then calls the crates that do the work. `runtime-command` writes the answer, and defines
+//! the exit codes.
 
 pub mod args;
-
-pub mod context;
-
 pub mod commands;
-
-pub mod error;
-
-pub mod exit;
-
-pub mod output;
-
-pub mod reference;
-
-mod interrupts;
+pub mod context;
 #[cfg(target_os = "linux")]
 mod node;
-mod observe;
-mod printer;
-mod program;
-mod question;
+pub mod reference;
 mod render;
 mod scaffold;
 mod stdin;
 mod trace;
+mod usage;
 
 use std::ffi::OsString;
 
 use args::{CommandLine, GlobalOptions};
 use clap::{ColorChoice, FromArgMatches as _};
-use context::{Environment, OutputOptions};
-use exit::Exit;
-use output::CommandOutput;
+use runtime_command::environment::Environment;
+pub use runtime_command::exit::Exit;
+use runtime_command::output::CommandOutput;
 
 /// Runs the command line `arguments`, which start with the program's name. Returns the exit code.
 pub fn main(arguments: &[OsString]) -> Exit {
@@ -50,14 +36,12 @@ pub fn main(arguments: &[OsString]) -> Exit {
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
     match parsed {
         Ok(parsed) => run(&parsed, &environment),
-        Err(message) => {
-            output::usage(&message, OutputOptions::new(&global_options_of(arguments), &environment))
-        }
+        Err(message) => usage::write(&message, global_options_of(arguments).output(&environment)),
     }
 }
 
 fn run(arguments: &CommandLine, environment: &Environment) -> Exit {
-    let options = OutputOptions::new(&arguments.everywhere, environment);
+    let options = arguments.everywhere.output(environment);
     let output = CommandOutput::of_process(options);
     let result = trace::start(options, environment)
         .and_then(|()| commands::run(&arguments.command, environment, &output));

@@ -4,9 +4,9 @@
 use std::fmt::Write as _;
 
 use clap::CommandFactory as _;
+use runtime_command::exit::Exit;
 
 use super::args::CommandLine;
-use super::exit::Exit;
 
 /// Width of the help texts, in characters.
 const HELP_WIDTH_CHARS: usize = 100;

@@ -6,7 +6,7 @@ use std::io::{self, Read as _, Seek as _};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use super::error::CliError;
+use runtime_command::error::CommandError;
 
 /// Name of a manifest from standard input. Its paths start at the working directory.
 pub(super) const MANIFEST_NAME: &str = "stdin.hcl";
@@ -19,12 +19,12 @@ pub(super) enum PipedSubject {
     Bundle(Arc<File>),
 }
 
-fn failed(source: io::Error) -> CliError {
-    CliError::Read { path: "standard input".into(), source }
+fn failed(source: io::Error) -> CommandError {
+    CommandError::Read { path: "standard input".into(), source }
 }
 
 /// Returns the content of standard input if `subject` is `-`. It is read once.
-pub(super) fn subject(subject: &Path) -> Result<Option<PipedSubject>, CliError> {
+pub(super) fn subject(subject: &Path) -> Result<Option<PipedSubject>, CommandError> {
     static SUBJECT: OnceLock<Result<PipedSubject, String>> = OnceLock::new();
     let read = || SUBJECT.get_or_init(|| read_subject().map_err(|error| error.to_string())).clone();
     (subject == Path::new("-")).then(read).transpose().map_err(|it| failed(io::Error::other(it)))
@@ -54,7 +54,7 @@ fn read_subject() -> io::Result<PipedSubject> {
 }
 
 /// Returns all of standard input.
-pub(super) fn text() -> Result<String, CliError> {
+pub(super) fn text() -> Result<String, CommandError> {
     read_text(io::stdin()).map_err(failed)
 }
 

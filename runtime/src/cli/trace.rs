@@ -1,13 +1,13 @@
 //! Log on stderr, enabled by `-v` or `RUNTIME_LOG`.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::OutputOptions;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::time::uptime;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
-
-use super::context::{Environment, OutputOptions};
-use super::error::CliError;
 
 /// Variable that enables the audit trail, and names its format.
 pub(super) const LOG_VARIABLE: &str = "RUNTIME_LOG";
@@ -20,13 +20,16 @@ const LOG_TARGETS: [&str; 5] =
 ///
 /// # Errors
 /// If `RUNTIME_LOG` names no format.
-pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result<(), CliError> {
+pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result<(), CommandError> {
     let format = environment.variable(&[LOG_VARIABLE]).filter(|format| !format.is_empty());
     let level = match (format.as_deref(), options.verbosity) {
         (Some("text" | "json"), _) => LevelFilter::TRACE,
         (Some(_), _) => {
             let message = format!("`{LOG_VARIABLE}` names no format");
-            return Err(CliError::Usage { message, hint: "set it to `text` or `json`".to_owned() });
+            return Err(CommandError::Usage {
+                message,
+                hint: "set it to `text` or `json`".to_owned(),
+            });
         }
         (None, 0) => return Ok(()),
         (None, 1) => LevelFilter::INFO,

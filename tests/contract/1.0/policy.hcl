@@ -1,16 +1,16 @@
   module "gadget" {
-    digest = "sha256:2af70f34ada1c44c7ae6e1350370d38890277e530c19f5324d9f2973b5db4f28"
+    digest = "sha256:dc7a5601da2e55fff2b3fcf1b183648e17d51bae4217630b026129cd40abbb91"
     files { read = ["/srv/*"] }
     files { write = ["/srv/*"] }
   }
   module "gadget_shelf" {
-    digest = "sha256:ee904b0577364fb699e198bf1f81d35dcaf31e30ab26879a1479331684224c36"
+    digest = "sha256:2b6a9dbfdf0501db357883f4420591beba5fc1fc9337a987d064b61c143452d7"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
   }
   module "hostile" {
-    digest = "sha256:78e4e5c3c7d9a722dc2ef50b3d738cae69f600fce343cbff959b8a42725977c5"
+    digest = "sha256:3ae8c545032280a33174a46b56beda161ca2490a58051bbf421cf9ec80b96c4f"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
@@ -37,7 +37,7 @@
     }
   }
   module "errand" {
-    digest = "sha256:231ccbe6f0a893c1ff4b10cc0ef56aab7ce186fb160b3b9fa4115f537eb26f6a"
+    digest = "sha256:ebc89726335478c015d545e4fa71a665729a2d4eed347c5f8ec94b9019e47f37"
     files { read = ["/srv/**"] }
     files { write = ["/srv/**"] }
     http { read = ["GET http://127.0.0.1:8080/api/**", "GET http://api.example.org:8080/api/**"] }

@@ -41,7 +41,7 @@ fn waiting() -> Catalog {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
-            trusts_rehearsal: false,
+            needs: Default::default(),
             state,
             providers: None,
             removed: Default::default(),

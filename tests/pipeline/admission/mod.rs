@@ -74,7 +74,7 @@ fn directory(name: &str, path: &str) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        trusts_rehearsal: false,
+        needs: Default::default(),
         state: CatalogState::Compiled {
             desired: CanonicalJson::new(&desired).unwrap(),
             semantics: validated.semantics,

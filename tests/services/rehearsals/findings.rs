@@ -113,7 +113,7 @@ fn rehearsal_finds_what_only_the_node_has() {
         ),
         (once("test -s /var/log/large && exit 1"), 1, "exec.a failed"),
         (resource("mount", "a", bind), 1, "mount.a failed"),
-        (once("echo Network is unreachable >&2; echo syntax error >&2; exit 2"), 3, "syntax error"),
+        (once("echo Network is unreachable >&2; echo syntax error >&2; exit 2"), 1, "syntax error"),
         (once("rm /usr/bin/systemctl"), 1, "cannot list the accounts and units"),
         (once("rm /etc/group; mkfifo /etc/group"), 0, "group root is removed"),
         (once(moved), 1, "port 7002/tcp is opened by `other.service`, but `third.service` has it"),
@@ -169,6 +169,7 @@ fn rehearsal_names_what_a_package_adds() {
         file /etc/default/memcached is added
         file /etc/memcached.conf is added
 
+    a copy is not the node: guards, commands, package scripts and services can act differently there
     rehearsal: 1 created
     "#);
     assert_contains(&rehearse(&node, &manifest, &["--files"]), "file /usr/bin/memcached is added");
@@ -226,7 +227,11 @@ fn impossible_resources_are_not_rehearsed() {
         resource("mount", "data", "path = \"/data\"; device = \"/dev/sdz\"; fstype = \"ext4\""),
         resource("mount", "cache", "path = \"/srv/cache\"; device = \"tmpfs\"; fstype = \"tmpfs\""),
         resource("file", "shared", "path = \"/mnt/share/a\"; content = \"\""),
-        shell_command("fetch", "bash -c ': > /dev/tcp/192.0.2.1/80'", "creates = \"/srv/b\""),
+        shell_command(
+            "fetch",
+            "bash -c ': > /dev/tcp/192.0.2.1/80'",
+            "creates = \"/srv/b\"\n  meta { needs = [\"network\"] }",
+        ),
         resource(
             "file",
             "after_fetch",
@@ -244,14 +249,13 @@ fn impossible_resources_are_not_rehearsed() {
       ? sysctl.vm is not rehearsed: it changes the kernel, which the copy shares with the node
           values               = (changed) (`/etc/sysctl.d/60-vm.conf` does not exist)
           values.vm.swappiness = OLD -> NEW (the running kernel has another value)
+          log: in the copy: cannot set the parameter `vm.swappiness`: the operating system refused: the parameter `vm.swappiness`: Permission denied
 
       + sysctl.net created
           values                         = (as declared)
           values.net.ipv4.ip_default_ttl = "77"
 
-      + file.after_vm created
-          ensure = "file"
-
+      ? file.after_vm is not rehearsed: requires `sysctl.vm` (not rehearsed)
       ? swap.main is not rehearsed: it needs a block device
       ? mount.data is not rehearsed: it needs a block device
 
@@ -261,12 +265,16 @@ fn impossible_resources_are_not_rehearsed() {
 
       ? file.shared is not rehearsed: the copy lacks `/mnt/share`
 
-      ? exec.fetch is not rehearsed: it needs the network (the command printed: bash: connect: Network is unreachable; bash: line 1: /dev/tcp/192.0.2.1/80: Network is unreachable)
+      ? exec.fetch is not rehearsed: it needs the network
           command = "/bin/sh -c 'bash -c '\\'': > /dev/tcp/192.0.2.1/80'\\'''" (`/srv/b` does not exist)
+          log: in the copy: the command failed: exited with code 1, expected 0
+          log: in the copy: the command printed: bash: connect: Network is unreachable
+          log: bash: line 1: /dev/tcp/192.0.2.1/80: Network is unreachable
 
       ? file.after_fetch is not rehearsed: requires `exec.fetch` (not rehearsed)
 
-    rehearsal: 3 created, 6 not rehearsed
+    a copy is not the node: guards, commands, package scripts and services can act differently there
+    rehearsal: 2 created, 7 not rehearsed
     "#);
     let reboot = rehearse(&node, &shell_command("a", "systemctl reboot -ff", "always = true"), &[]);
     assert!(reboot.exits_with(3).stderr.contains("the copy has shut down"));
@@ -315,6 +323,7 @@ fn run_with_a_secret_withholds_new_names() {
         file /etc/apt/(withheld) is added
         file /etc/motd is changed
 
+    a copy is not the node: guards, commands, package scripts and services can act differently there
     rehearsal: 1 updated; 1 problem
     "#);
     // A command without the secret makes these names.
@@ -385,16 +394,16 @@ fn shared_and_running_files_are_named() {
 }
 
 #[test]
-fn other_error_after_a_warning_stops_the_apply() {
+fn only_a_stated_need_lets_the_apply_go_on() {
     let node = node();
-    for (last_line, is_applied) in [("syntax error", false), ("Network is unreachable", true)] {
-        let script = format!(
-            "touch /srv/ran; echo W: Network is unreachable >&2; echo {last_line} >&2; exit 2"
-        );
-        node.machine
-            .write("/root/site/site.hcl", shell_command("a", &script, "creates = \"/srv/a\""));
+    for (meta, result, is_applied) in
+        [("", "failed", false), ("meta { needs = [\"network\"] }", "is not rehearsed", true)]
+    {
+        let script = "touch /srv/ran; echo Network is unreachable >&2; exit 2";
+        let manifest = shell_command("a", script, &format!("creates = \"/srv/a\"\n  {meta}"));
+        node.machine.write("/root/site/site.hcl", manifest);
         let output = node.run(&["apply", "/root/site/site.hcl", "--rehearse"]);
-        assert_contains(&output, "exec.a is not rehearsed");
+        assert_contains(&output, &format!("exec.a {result}"));
         assert_eq!(node.machine.has("/srv/ran"), is_applied, "{output}");
     }
 }

@@ -140,37 +140,6 @@ fn hosts_rehearse_before_any_applies() {
         (hosts.typed("apply site.hcl --on web --rehearse").0, is_applied()),
         (Some(0), vec![true, true])
     );
-
-    // Against the promise of its author, this command does more on `web1` than in a copy.
-    hosts.machines[0].1.shell("ip link add near type veth peer name far");
-    let script = "! grep -q near /proc/net/dev || echo other > /srv/ready; touch /srv/b";
-    let manifest =
-        shell_command("b", script, "creates = \"/srv/b\"\n  meta { trust_rehearsal = true }")
-            + &resource(
-                "file",
-                "ready",
-                "path = \"/srv/ready\"; content = \"\"; meta { require = [exec.b] }",
-            );
-    hosts.write("site.hcl", manifest);
-    let (code, text) = hosts.typed("apply site.hcl --on web --rehearse");
-    assert!(code == Some(1) && text.contains("the rehearsal has not shown"), "{text}");
-    assert_eq!(hosts.machines[0].1.read("/srv/ready"), "other\n");
-}
-
-#[test]
-fn host_without_rehearsal_refuses_changes() {
-    let hosts = Hosts::with(&["web1"], |setup| setup.without_overlay().enter());
-    let machine = &hosts.machines[0].1;
-    // The server answers only the guard of the plan.
-    machine.shell(
-        "perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(LocalPort => 7001, Listen => 1); fork or $s->accept' > /dev/null 2>&1",
-    );
-    let guard = r#"unless = ["/bin/bash", "-c", ": > /dev/tcp/127.0.0.1/7001"]
-        sockets = ["tcp:127.0.0.1:7001"]"#;
-    hosts.write("site.hcl", shell_command("a", "touch /srv/a", guard));
-    let (code, text) = hosts.typed("apply site.hcl --on web --rehearse");
-    assert!(code == Some(1) && text.contains("the rehearsal has not shown"), "{text}");
-    assert!(!machine.has("/srv/a"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use host_access::text::error_chain;
-use runtime::cli::exit::Exit;
+use runtime::cli::Exit;
 use runtime_controller::sources::NoProgress;
 use runtime_controller::{CompileRequest, CompileSummary, ControllerError, TargetFacts};
 use runtime_model::digest::ComponentDigest;
@@ -259,9 +259,7 @@ impl InProcessNode {
             full: false,
             save_plan: None,
             approved: None,
-            rehearsed_changes: None,
             keeps_undo_logs: false,
-            without_servers: false,
             again: false,
             undo_on_failure: false,
             confirm_within: None,

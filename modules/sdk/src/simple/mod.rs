@@ -137,6 +137,12 @@ pub trait Simple: Resource {
     /// True if the type implements [`refresh`](Self::refresh).
     const ACCEPTS_REFRESH: bool = false;
 
+    /// Returns what this declaration needs of a real machine, such as `Facilities::NETWORK`. A rehearsal then
+    /// reports it as not rehearsed, and not as failed.
+    fn facilities(&self) -> crate::Facilities {
+        crate::Facilities::empty()
+    }
+
     /// Returns the object as it is, or `None` if it does not exist. Must not change anything, and
     /// must fail if it cannot tell. The SDK compares each field that is not `None` in `self`, also
     /// after `set`.

@@ -117,6 +117,7 @@ impl<T: Simple> Definition for SimpleType<T> {
         let mut semantics = Semantics::new(with_parameters(desired, Self::footprint)?, T::TIMEOUT);
         let flags: BTreeSet<&str> = T::needs().iter().flat_map(Need::file_flags).copied().collect();
         semantics.accepts_refresh = T::ACCEPTS_REFRESH;
+        semantics.needs = with_parameters(desired, T::read)?.facilities();
         Ok(flags.into_iter().fold(semantics, Semantics::capability))
     }
 

@@ -49,6 +49,7 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
         assets,
         sensitive: false,
         accepts_refresh: false,
+        needs: Default::default(),
         timeout_ms: 60_000,
         prerequisites: Vec::new(),
         programs: Vec::new(),
@@ -64,7 +65,7 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        trusts_rehearsal: false,
+        needs: Default::default(),
         state: CatalogState::Compiled {
             desired: CanonicalJson::new(&json!({ "path": path, "mode": 420 }))
                 .expect("the desired state is JSON"),

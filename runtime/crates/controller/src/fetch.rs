@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use host_functions::subprocess::OwnedChild;
+use private_directory::Durability;
 use runtime_engine::on_large_stack;
 use runtime_language::diagnostic::Diagnostics;
 use runtime_model::digest::AssetDigest;
@@ -338,15 +339,6 @@ pub(crate) fn write_lock(directory: &Path, lock: &Lock) -> Result<(), String> {
     if fs::read_to_string(&path).is_ok_and(|old| old == text) {
         return Ok(());
     }
-    let io = |error: std::io::Error| format!("cannot write `{}`: {error}", path.display());
-    let mut staged =
-        tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory).map_err(io)?;
-    staged.write_all(text.as_bytes()).map_err(io)?;
-    #[cfg(unix)]
-    staged
-        .as_file()
-        .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))
-        .map_err(io)?;
-    staged.persist(&path).map_err(|error| io(error.error))?;
-    Ok(())
+    private_directory::replace(&path, text.as_bytes(), 0o644, Durability::Cached)
+        .map_err(|error| format!("cannot write `{}`: {error}", path.display()))
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use private_directory::Durability;
 use runtime_model::digest::AssetDigest;
 use serde_json::Value as Json;
 
@@ -99,7 +99,5 @@ fn save(path: &Path, facts: &Json) -> std::io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder.recursive(true).create(directory)?;
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(facts.to_string().as_bytes())?;
-    file.persist(path).map(drop).map_err(|error| error.error)
+    private_directory::replace(path, facts.to_string().as_bytes(), 0o600, Durability::Cached)
 }

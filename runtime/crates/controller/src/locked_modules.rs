@@ -1,10 +1,9 @@
 //! Copies modules from registries to the manifest's directory, and pins them in `runtime.lock`.
-#![expect(clippy::disallowed_methods, reason = "writes beside the manifest")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write as _;
 use std::path::Path;
 
+use private_directory::Durability;
 use runtime_distribution::{
     Address, Carrier, ClientSettings, DistributionError, Reference, SignedModule,
 };
@@ -263,11 +262,7 @@ fn write_copy(directory: &Path, name: &str, module: &[u8]) -> Result<(), Distrib
     let path = directory.join(name);
     let write = || {
         create_copies_directory(directory, MODULES_DIRECTORY)?;
-        let mut staged = tempfile::NamedTempFile::new_in(directory.join(MODULES_DIRECTORY))?;
-        staged.write_all(module)?;
-        #[cfg(unix)]
-        staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
-        Ok(staged.persist(&path).map(drop)?)
+        private_directory::replace(&path, module, 0o644, Durability::Cached)
     };
     write().map_err(|source| DistributionError::Io {
         action: format!("write `{}`", path.display()),

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek as _, Write};
 use std::path::{Path, PathBuf};
 
+use private_directory::Durability;
 use runtime_bundle::PartDigest;
 use sha2::{Digest as _, Sha256};
 use ureq::http::{Request, header};
@@ -238,7 +239,7 @@ fn open_regular(path: &Path) -> io::Result<File> {
 }
 
 /// Replaces a file with one rename. A web server can read it.
-fn write_public(path: &Path, mut content: impl Read) -> io::Result<()> {
+fn write_public(path: &Path, content: impl Read) -> io::Result<()> {
     let directory = path.parent().unwrap_or(path);
     #[cfg(unix)]
     let missing = Vec::from_iter(directory.ancestors().take_while(|it| !it.exists()));
@@ -248,13 +249,7 @@ fn write_public(path: &Path, mut content: impl Read) -> io::Result<()> {
     for created in missing.iter().filter(|it| it.exists()) {
         fs::set_permissions(created, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
     }
-    let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory)?;
-    io::copy(&mut content, &mut staged)?;
-    #[cfg(unix)]
-    staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
-    staged.as_file().sync_all()?;
-    staged.persist(path)?;
-    Ok(())
+    private_directory::replace(path, content, 0o644, Durability::Synced)
 }
 
 struct HashingSink(Sha256);

@@ -15,6 +15,7 @@ use runtime_model::description::{
 };
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::key::Key;
+use runtime_model::rehearsal::Facility;
 use serde_json::Value as Json;
 
 use super::bindings::exports::runtime::module::{definition as wit, orders, records, test_view};
@@ -252,9 +253,20 @@ pub(super) fn validated(
             timeout_ms: from.timeout_ms,
             prerequisites: sorted(from.prerequisites),
             programs: from.programs.into_iter().map(program).collect::<Result<_, _>>()?,
+            needs: facilities(from.needs),
         },
         only_refreshed: from.only_refreshed,
     })
+}
+
+fn facilities(from: wit::Facilities) -> std::collections::BTreeSet<Facility> {
+    let all = [
+        (wit::Facilities::DEVICE, Facility::Device),
+        (wit::Facilities::KERNEL, Facility::Kernel),
+        (wit::Facilities::MOUNTS, Facility::Mounts),
+        (wit::Facilities::NETWORK, Facility::Network),
+    ];
+    all.into_iter().filter(|(flag, _)| from.contains(*flag)).map(|(_, facility)| facility).collect()
 }
 
 fn program(from: wit::Program) -> Result<DeclaredProgram, String> {

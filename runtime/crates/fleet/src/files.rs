@@ -1,9 +1,10 @@
 //! Reads and writes the files of a fleet's directory, and those of a member.
 #![allow(clippy::disallowed_methods, reason = "the program's own files")]
 
-use std::io::{ErrorKind, Write as _};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use private_directory::Durability;
 use runtime_distribution::DistributionError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -35,20 +36,11 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
 }
 
 /// Replaces a file as a whole, and creates its directory. Both outlast a power cut.
-#[cfg_attr(not(unix), expect(unused_variables, unused_mut, reason = "only Unix has modes"))]
 pub(crate) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     let directory = path.parent().unwrap_or(path);
     let write = || {
         std::fs::create_dir_all(directory)?;
-        let mut builder = tempfile::Builder::new();
-        #[cfg(unix)]
-        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(mode));
-        let mut file = builder.tempfile_in(directory)?;
-        file.write_all(bytes).and_then(|()| file.as_file().sync_all())?;
-        file.persist(path)?;
-        #[cfg(unix)]
-        std::fs::File::open(directory)?.sync_all()?;
-        Ok(())
+        private_directory::replace(path, bytes, mode, Durability::Synced)
     };
     write().map_err(failed("write", path))
 }

@@ -3,12 +3,12 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitCode, ExitStatus};
 
 use nix::sched::CloneFlags;
 use rustix::fs::{FileType, Gid, Mode, Uid, fchown, fstat};
-use rustix::process::{DumpableBehavior, Pid, PidfdFlags, Signal, pidfd_open};
+use rustix::process::{DumpableBehavior, Pid, PidfdFlags, pidfd_open};
 use serde::{Deserialize, Serialize};
 
 use crate::control_groups::{self, GroupPaths};
@@ -33,8 +33,6 @@ pub(crate) enum Entry {
     Streams,
     /// The command gets a terminal of the machine, which is relayed to that of this process.
     Terminal,
-    /// The command is this executable. It stays on this computer, and only joins the control groups of the machine.
-    LimitsOnly,
 }
 
 pub(crate) fn run(target: &OsStr, command: &[OsString]) -> ExitCode {
@@ -68,12 +66,6 @@ fn enter_and_wait(target: &OsStr, command: &[OsString]) -> Result<ExitStatus, Ma
     let membership = target.groups.open_for_command();
     membership.and_then(|it| control_groups::join(&it)).step("join the control groups")?;
     let (program, arguments) = command.split_first().ok_or_else(ended)?;
-    if target.entry == Entry::LimitsOnly {
-        rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-            .step("tie this process to its caller")?;
-        let error = Command::new("/proc/self/exe").arg0(program).args(arguments).exec();
-        return Err(error).step("start this program again");
-    }
     let has_terminal = target.entry == Entry::Terminal;
     let mut namespaces = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWPID

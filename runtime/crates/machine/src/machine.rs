@@ -135,12 +135,6 @@ impl Machine {
         self.entering(command, Entry::Streams)
     }
 
-    /// Returns a command that starts this executable on this computer, with a clean environment. It shares the
-    /// limits of the machine, and ends with it.
-    pub fn limited_self(&self) -> Command {
-        self.entering(&["runtime"], Entry::LimitsOnly)
-    }
-
     /// Runs an interactive command to its end, on the terminal of this process.
     ///
     /// # Errors

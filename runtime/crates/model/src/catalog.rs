@@ -19,6 +19,7 @@ use super::ids::{OwnerName, ProviderName, ResourceId, SecretName, SecretSlot, Ty
 use super::key::Key;
 use super::kind::RedactedJson;
 use super::provider::module_name;
+use super::rehearsal::Facility;
 
 /// The only catalog version that this program writes and reads.
 pub const CATALOG_VERSION: u32 = 1;
@@ -156,9 +157,9 @@ pub struct Resource {
     /// True if a change takes effect only after a reboot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_reboot: bool,
-    /// True if its check or command reads only what the copy of a rehearsal shares with the node.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub trusts_rehearsal: bool,
+    /// What it needs of a real machine, besides [`Semantics::needs`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub needs: BTreeSet<Facility>,
     /// Names for `--only` and `--skip`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub tags: BTreeSet<String>,
@@ -475,6 +476,9 @@ pub struct Semantics {
     /// Programs that the resource may run, as far as the state names them.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "exact")]
     pub programs: Vec<DeclaredProgram>,
+    /// What the resource needs of a real machine.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub needs: BTreeSet<Facility>,
 }
 
 /// Program that a resource may run.
@@ -796,6 +800,7 @@ mod tests {
             assets: vec![],
             sensitive: false,
             accepts_refresh: false,
+            needs: Default::default(),
             timeout_ms: 1,
             prerequisites: vec![],
             programs: Vec::new(),

@@ -1,6 +1,16 @@
-//! The findings of a rehearsal, besides the outcomes of its first apply.
+//! What the copy of a rehearsal lacks, and the findings of a rehearsal besides the outcomes of its first apply.
 
 use serde::{Deserialize, Serialize};
+
+/// Something that a resource needs of a real machine. `facilities` in `wit/definition.wit` explains each case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Facility {
+    Device,
+    Kernel,
+    Mounts,
+    Network,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

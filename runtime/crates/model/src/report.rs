@@ -16,15 +16,6 @@ use super::selection::Selection;
 /// The only report version that this program writes and reads.
 pub const REPORT_VERSION: u32 = 2;
 
-/// Start of the note about [`Report::needs_reboot`].
-pub const REBOOT_NOTE: &str = "the node needs a reboot";
-
-/// Start of the note in which an undo names its run, before `ID of TIME`.
-pub const UNDO_NOTE: &str = "takes back run ";
-
-/// Start of the note of an apply that `--undo-on-failure` has taken back.
-pub const UNDONE_NOTE: &str = "the run has failed, so its changes are taken back";
-
 /// Mode of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -80,8 +71,6 @@ pub struct Report {
     pub resources: Vec<ResourceReport>,
 }
 
-const CONFIRMATION_NOTE: &str = "the node takes this run back unless it is confirmed within";
-
 impl Report {
     /// Puts the resources in the order of the catalog. Records come in the order in which they have ended.
     pub fn sort_like(&mut self, catalog: &super::catalog::Catalog) {
@@ -95,8 +84,11 @@ impl Report {
     pub fn await_confirmation(&mut self, seconds: u64) {
         self.awaits_confirmation = true;
         self.notes.push(Note {
+            kind: Some(NoteKind::Confirmation),
             severity: Severity::Info,
-            message: format!("{CONFIRMATION_NOTE} {seconds} s"),
+            message: format!(
+                "the node takes this run back unless it is confirmed within {seconds} s"
+            ),
             hint: self
                 .run
                 .as_ref()
@@ -107,7 +99,7 @@ impl Report {
     /// Takes [`Self::await_confirmation`] back.
     pub fn mark_confirmed(&mut self) {
         self.awaits_confirmation = false;
-        self.notes.retain(|note| !note.message.starts_with(CONFIRMATION_NOTE));
+        self.notes.retain(|note| note.kind != Some(NoteKind::Confirmation));
     }
 
     /// Returns the number of findings because of which a rehearsal fails.
@@ -117,22 +109,10 @@ impl Report {
 
     /// Returns true for a rehearsal that has found nothing wrong in what it could try.
     pub fn is_good_rehearsal(&self) -> bool {
-        let is_good = |it: &ResourceReport| {
-            // A resource keeps its failure if the copy may not be the only cause.
-            it.outcome.meets_requirement()
-                || (it.outcome == Outcome::NotRehearsed && it.failure.is_none())
+        let is_good = |resource: &ResourceReport| {
+            resource.outcome.meets_requirement() || resource.outcome == Outcome::NotRehearsed
         };
         self.rehearsal.is_some() && self.problem_count() == 0 && self.resources.iter().all(is_good)
-    }
-
-    /// Returns the resources that an apply after this rehearsal may change.
-    pub fn rehearsed_changes(&self) -> BTreeSet<ResourceId> {
-        let may_change = |it: &&ResourceReport| {
-            matches!(it.outcome, Outcome::Changed | Outcome::NotRehearsed)
-                || it.ran_without_change
-                || it.is_failed_deletion()
-        };
-        self.resources.iter().filter(may_change).map(|it| it.id.clone()).collect()
     }
 
     /// Counts the resources by outcome.
@@ -141,7 +121,6 @@ impl Report {
         for resource in &self.resources {
             *summary.counter(resource.outcome) += 1;
             summary.drifted += usize::from(resource.drift);
-            summary.idle_in_copy += usize::from(resource.is_idle_in_copy());
         }
         summary
     }
@@ -150,10 +129,28 @@ impl Report {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Note {
+    /// Set for the notes that a program acts on, so that none reads the message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<NoteKind>,
     pub severity: Severity,
     pub message: String,
     /// Suggested fix.
     pub hint: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "name", rename_all = "kebab-case")]
+pub enum NoteKind {
+    /// The run awaits its confirmation.
+    Confirmation,
+    /// The node needs a reboot.
+    Reboot,
+    /// `--undo-on-failure` has taken this apply back.
+    Undone,
+    /// This undo takes back the run that began at this time.
+    Undoes { run: RunId, began: String },
+    /// The bundle does not use this row of the policy.
+    UnusedRow { row: String },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -197,9 +194,6 @@ pub struct ResourceReport {
     /// Attributes that wait for another resource, if the plan has compared all others.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pending: BTreeSet<String>,
-    /// True if its change or refresh has run in a rehearsal, and has reported no change.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub ran_without_change: bool,
     /// Shared actions that ran before it, or would run.
     pub prerequisites: Vec<String>,
     /// Refresh that was due, with its result.
@@ -265,12 +259,6 @@ impl ResourceReport {
         self.outcome == Outcome::WouldChange || self.is_failed_deletion()
     }
 
-    /// Returns true if a rehearsal has left the resource alone, but another change may affect it on the node.
-    pub fn is_idle_in_copy(&self) -> bool {
-        matches!(self.outcome, Outcome::Unchanged | Outcome::Skipped)
-            && self.incomplete_preview.is_some()
-    }
-
     pub fn is_failed_deletion(&self) -> bool {
         (self.outcome, self.action) == (Outcome::Kept, Action::Delete)
     }
@@ -308,7 +296,6 @@ impl ResourceReport {
             incomplete_preview: None,
             irreversible: None,
             may_replace: BTreeSet::new(),
-            ran_without_change: false,
             pending: BTreeSet::new(),
             prerequisites: Vec::new(),
             refresh: None,
@@ -565,9 +552,6 @@ pub struct Summary {
     pub not_rehearsed: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
-    /// Number of unchanged and skipped resources whose outcome holds only for the copy of a rehearsal.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub idle_in_copy: usize,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

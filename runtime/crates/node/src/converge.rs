@@ -13,7 +13,7 @@ use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
-    Action, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity, UNDONE_NOTE,
+    Action, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
 };
 use runtime_model::saved_plan::Premises;
 use runtime_model::selection::selectors;
@@ -271,7 +271,8 @@ impl Work for Convergence<'_> {
                 session,
                 &undo::UndoRequest { run: Some(id.to_string()), packages: false },
             )?;
-            report.notes.push(undo_note(UNDONE_NOTE, &undo));
+            let note = undo_note("the run has failed, so its changes are taken back", &undo);
+            report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
         }
         // After a version that has failed, the earlier one must still be allowed.
         if !has_failed {
@@ -298,6 +299,7 @@ fn undo_note(message: &str, undo: &Report) -> Note {
         undo.run.iter().map(|run| format!("`runtime show {run}` lists the changes of the undo"));
     let message = format!("{message} ({})", runtime_report::summary(undo));
     Note {
+        kind: None,
         severity: Severity::Warning,
         message,
         hint: Some(left.take(20).chain(details).collect::<Vec<_>>().join("\n")),
@@ -372,7 +374,7 @@ impl<'r> Convergence<'r> {
         self.request.require_policy(view)?;
         if is_copied {
             self.admitted.notes.push(Note {
-                severity: Severity::Warning,
+                kind: None, severity: Severity::Warning,
                 message: "the state was copied from another machine".into(),
                 hint: Some(format!(
                     "this is right for a copy of the whole machine; otherwise, delete `{}` and apply again",
@@ -386,7 +388,7 @@ impl<'r> Convergence<'r> {
             && view.runs(None, 1)?.is_empty()
         {
             self.admitted.notes.push(Note {
-                severity: Severity::Info,
+                kind: None, severity: Severity::Info,
                 message: "this node has no policy: manifests may change anything with the built-in resource types".into(),
                 hint: Some("`runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs".into()),
             });
@@ -585,12 +587,7 @@ impl<'r> Convergence<'r> {
         let confirmation = Arc::clone(&self.confirmation);
         let (request, catalog, runtime) =
             (self.request, &self.admitted.catalog, context.runtime.handle());
-        let mut left_out = request.selection.left_out(catalog);
-        if request.without_servers {
-            let clients = catalog.resources.iter().filter(|it| it.servers().next().is_some());
-            left_out.extend(clients.map(|it| (&it.id, "it may ask a server")));
-        }
-        leave_out(&left_out, catalog, &mut resolved);
+        leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
         let mut run = WalkState {
             mode: request.mode,
             health_only: request.health_only,
@@ -623,7 +620,6 @@ impl<'r> Convergence<'r> {
                 .approved
                 .as_ref()
                 .map(|plan| PlanApproval::new(plan, catalog, &context.node)),
-            rehearsed_changes: request.rehearsed_changes.clone(),
             premises: request.save_plan.as_ref().map(|_| Mutex::default()),
             claims_of_others,
             await_confirmation: Box::new(move |within| {

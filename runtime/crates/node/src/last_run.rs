@@ -20,7 +20,7 @@ pub(crate) fn check(view: &StateView, request: &NodeRequest) -> Result<Option<No
         return Ok(None);
     }
     Ok(Some(Note {
-        severity: Severity::Warning,
+        kind: None, severity: Severity::Warning,
         message: format!("the state is older than the last run ({run}): somebody restored a backup"),
         hint: Some("refreshes of that run may happen again, and its claims are missing until each manifest is applied".into()),
     }))

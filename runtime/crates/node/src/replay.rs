@@ -71,7 +71,6 @@ impl<'r> Replay<'r> {
         let started = now();
         let uses_saved_plan = request.approved.is_some() || request.save_plan.is_some();
         if request.health_only
-            || request.without_servers
             || !request.selection.is_everything()
             || uses_saved_plan
             || confirm::refuse_pending(request).is_err()

@@ -1,6 +1,5 @@
 //! Request for a run on the node.
 
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -12,7 +11,7 @@ use runtime_bundle::{Bundle, BundleFile};
 use runtime_model::author::RunAuthor;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::ComponentDigest;
-use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::ids::TypeName;
 use runtime_model::report::RunMode;
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
@@ -69,8 +68,6 @@ pub struct NodeRequest {
     pub fail_fast: bool,
     /// True to run health checks only. Allowed only with [`RunMode::Noop`].
     pub health_only: bool,
-    /// True to leave out the resources that may ask a server. Those that require them are still processed.
-    pub without_servers: bool,
     /// True to accept an older release than the newest one that the node has accepted.
     pub allow_older: bool,
     /// True to read all files, also those that have not changed since the last run.
@@ -81,8 +78,6 @@ pub struct NodeRequest {
     pub save_plan: Option<PathBuf>,
     /// Saved plan that limits the run to its changes.
     pub approved: Option<Arc<SavedPlan>>,
-    /// The only resources that may change, if the run follows a rehearsal.
-    pub rehearsed_changes: Option<Arc<BTreeSet<ResourceId>>>,
     /// True to apply a release that an undo has taken back.
     pub again: bool,
     /// True to keep all undo logs, beyond the limits of the policy. The caller may take several runs back.

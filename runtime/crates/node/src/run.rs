@@ -1,7 +1,7 @@
 //! The steps of a run. A plan, an apply, an undo and a run with nothing to do all take them.
 
 use runtime_model::ids::{OwnerName, RunId};
-use runtime_model::report::{Note, REBOOT_NOTE, Report, Severity};
+use runtime_model::report::{Note, NoteKind, Report, Severity};
 use runtime_state::journal::random_run_id;
 use runtime_state::{RunEnding, RunKind, RunStart};
 
@@ -97,8 +97,9 @@ fn note_reboot(request: &NodeRequest, report: &mut Report) {
     if let Some(reason) = of_system.or_else(|| report.needs_reboot.then(of_run)) {
         report.needs_reboot = true;
         report.notes.push(Note {
+            kind: Some(NoteKind::Reboot),
             severity: Severity::Info,
-            message: format!("{REBOOT_NOTE}: {reason}"),
+            message: format!("the node needs a reboot: {reason}"),
             hint: None,
         });
     }

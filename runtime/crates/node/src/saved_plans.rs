@@ -6,6 +6,7 @@ use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use private_directory::Durability;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::Report;
 use runtime_model::saved_plan::{PLAN_VERSION, Premises, SavedPlan};
@@ -52,13 +53,7 @@ pub(crate) fn write(
     let text = serde_json::to_string_pretty(&plan).expect("a plan is plain data") + "\n";
     // A new file takes the name, since another user may have put a link or a file of their own
     // there.
-    let replace = || {
-        let mut staged = tempfile::Builder::new()
-            .prefix(".runtime-")
-            .tempfile_in(path.parent().unwrap_or(path))?;
-        staged.write_all(text.as_bytes())?;
-        staged.persist(path).map(drop).map_err(|error| error.error)
-    };
+    let replace = || private_directory::replace(path, text.as_bytes(), 0o600, Durability::Cached);
     let written = match path.parent() == Some(Path::new("/dev")) || path.starts_with("/dev/fd") {
         true => OpenOptions::new()
             .write(true)

@@ -284,7 +284,7 @@ mod tests {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
-            trusts_rehearsal: false,
+            needs: Default::default(),
             state: CatalogState::Skipped,
             providers: None,
             removed: Removed::Keep,

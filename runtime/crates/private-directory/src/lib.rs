@@ -1,15 +1,17 @@
-//! Directories that no other user can change.
+//! Directories that no other user can change, and files that are replaced as a whole.
 
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
 )]
 
+mod replace;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
 mod windows;
 
+pub use replace::{Durability, replace};
 #[cfg(unix)]
 pub use unix::*;
 #[cfg(windows)]

@@ -49,7 +49,6 @@ pub fn resource(id: &str, outcome: Outcome, action: Action) -> ResourceReport {
         reason: None,
         incomplete_preview: None,
         may_replace: Default::default(),
-        ran_without_change: false,
         pending: Default::default(),
         prerequisites: Vec::new(),
         refresh: None,

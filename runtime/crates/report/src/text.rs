@@ -11,6 +11,8 @@ use runtime_model::selection::NOT_SELECTED;
 use super::palette::{Palette, paint};
 use super::resource;
 
+const COPY_IS_NOT_NODE: &str = "a copy is not the node: guards, commands, package scripts and services can act differently there";
+
 /// Display options of a report.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReportStyle {
@@ -39,6 +41,9 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
         lines.extend(block);
     }
     lines.push(String::new());
+    if report.rehearsal.is_some() {
+        lines.push(paint(view.palette.dim, COPY_IS_NOT_NODE));
+    }
     lines.push(paint(view.palette.strong, &summary(report)));
     lines.join("\n") + "\n"
 }
@@ -76,7 +81,6 @@ fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
 fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {
     let is_visible = |resource: &&ResourceReport| match resource.outcome {
         _ if view.details => true,
-        _ if resource.is_idle_in_copy() => true,
         Outcome::Unchanged => resource.drift || resource.has_warning(),
         Outcome::Skipped if !with_gated => {
             !resource.reason.as_ref().is_some_and(|it| it.starts_with("`control"))
@@ -90,9 +94,6 @@ fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec
     let shared_reason = |resource: &ResourceReport| match resource.outcome {
         _ if view.details || resource.refresh.is_some() => None,
         Outcome::Skipped | Outcome::LeftOut => resource.reason.clone(),
-        Outcome::Unchanged if !resource.drift && !resource.has_warning() => {
-            resource.incomplete_preview.clone()
-        }
         _ => None,
     };
     let visible = report.resources.iter().filter(is_visible);
@@ -181,10 +182,6 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
     if parts.is_empty() && counts.failed + counts.not_rehearsed == 0 {
         parts.push("no changes".to_owned());
     }
-    let (skipped, unchanged) = match counts.idle_in_copy {
-        0 => ("skipped", "unchanged"),
-        _ => ("skipped in the copy", "unchanged in the copy"),
-    };
     let others = [
         (counts.failed, "failed"),
         (counts.refused, "refused"),
@@ -196,8 +193,8 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
         (counts.not_rehearsed, "not rehearsed"),
         (counts.kept, "kept"),
         (counts.left_out, "left out"),
-        (counts.skipped, skipped),
-        (counts.unchanged, unchanged),
+        (counts.skipped, "skipped"),
+        (counts.unchanged, "unchanged"),
     ];
     parts.extend(
         others

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use runtime_agent::AgentSettings;
 use runtime_signing::PublicKey;
 use serde::{Deserialize, Serialize};
 
@@ -94,40 +95,6 @@ pub struct AgentListenArgs {
     pub secrets_dir: Option<PathBuf>,
     #[command(flatten)]
     pub node: NodeOptions,
-}
-
-/// The options that /etc/runtime/agent.hcl keeps.
-#[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct AgentSettings {
-    /// `oci://REGISTRY/REPOSITORY:TAG`, `https://HOST/DIRECTORY`, `/DIRECTORY`, or
-    /// `git+ssh://HOST/REPOSITORY#BRANCH:MANIFEST`
-    #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
-    pub from: String,
-    /// Label of this machine, which selects bundles; can be repeated
-    #[arg(long = "label", value_name = "LABEL", value_delimiter = ',')]
-    pub labels: Vec<String>,
-    /// Name that a release must be signed for [default: REPOSITORY:TAG, or the name of the directory]
-    #[arg(long, value_name = "NAME")]
-    pub channel: Option<String>,
-    /// Only plan, and change nothing
-    #[arg(long)]
-    pub report_only: bool,
-    /// Stay with a new release that fails, instead of going back to the last good one
-    #[arg(long)]
-    pub no_undo: bool,
-    /// Write metrics to this file, for the node exporter of Prometheus
-    #[arg(long, value_name = "FILE.prom")]
-    pub metrics: Option<PathBuf>,
-    /// Trust the certificates in this file, in addition to those of the system
-    #[arg(long, value_name = "FILE.pem")]
-    pub ca_file: Option<PathBuf>,
-    /// With git: the entry of this machine in the repository's `hosts.hcl` [default: its hostname]
-    #[arg(long, value_name = "NAME")]
-    pub host: Option<String>,
-    /// With git: allow downloads from this `https` URL and everything below it; can be repeated
-    #[arg(long = "allow-url", value_name = "PREFIX")]
-    pub allow_urls: Vec<String>,
 }
 
 /// Fetch the newest release and apply it, once

@@ -6,8 +6,7 @@
 use std::path::PathBuf;
 
 pub use agent::{
-    AgentCommand, AgentEnableArgs, AgentListenArgs, AgentRunArgs, AgentSettings, AgentStatusArgs,
-    JoinRequest,
+    AgentCommand, AgentEnableArgs, AgentListenArgs, AgentRunArgs, AgentStatusArgs, JoinRequest,
 };
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
@@ -34,8 +33,8 @@ pub use publish::{
     KeyShowArgs, ModulePushArgs, ModuleSignArgs, SigningOptions,
 };
 pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
-
-use super::exit::Exit;
+use runtime_command::exit::Exit;
+use runtime_command::set_flags;
 
 mod agent;
 mod fleet;
@@ -199,11 +198,6 @@ pub enum NodeCommand {
     /// The agent is no daemon: a systemd timer starts one pass at a time.
     #[command(subcommand)]
     Agent(AgentCommand),
-}
-
-/// Returns the flags that are set.
-pub fn set_flags<const N: usize>(flags: [(&str, bool); N]) -> impl Iterator<Item = String> {
-    flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned())
 }
 
 impl NodeCommand {

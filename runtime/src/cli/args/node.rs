@@ -1,8 +1,6 @@
 //! Arguments of the commands that inspect or change a node.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -34,9 +32,6 @@ pub struct PlanArgs {
     /// Print the plan as Markdown, for a pull request
     #[arg(long, help_heading = "Run", conflicts_with = "json")]
     pub markdown: bool,
-    /// Leave out the resources that may ask a server, for a rehearsal
-    #[arg(long, hide = true, conflicts_with_all = ["on", "out"])]
-    pub without_servers: bool,
 }
 
 /// Apply a manifest or a bundle to this node
@@ -104,14 +99,10 @@ pub struct ApplyArgs {
     pub yes: bool,
     /// Rehearse first, and apply only if that finds nothing wrong
     ///
-    /// What cannot be rehearsed is shown, and then applied. A resource that the rehearsal has left
-    /// alone is refused if it needs a change. With `--on`, all hosts that would change rehearse
-    /// before the first one applies.
+    /// What cannot be rehearsed is shown, and then applied. With `--on`, all hosts that would change
+    /// rehearse before the first one applies.
     #[arg(long, help_heading = "Rehearsal", conflicts_with_all = ["noop", "health_only", "root"])]
     pub rehearse: bool,
-    /// Change only the resources in this JSON list, from a rehearsal with `--on`
-    #[arg(long, hide = true, value_name = "FILE", value_parser = parse::resource_ids_file, conflicts_with_all = ["on", "rehearse"])]
-    pub rehearsed_changes: Option<Arc<BTreeSet<ResourceId>>>,
     #[command(flatten)]
     pub rehearsal: RehearsalOptions,
 }
@@ -183,7 +174,7 @@ pub struct RehearsalOptions {
 impl MachineOptions {
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> Vec<String> {
-        let flags = super::set_flags([("--network", self.network)]);
+        let flags = runtime_command::set_flags([("--network", self.network)]);
         let memory = self.memory.map(|bytes| format!("--memory={}KiB", bytes >> 10));
         self.start.iter().map(|unit| format!("--start={unit}")).chain(flags).chain(memory).collect()
     }
@@ -192,7 +183,7 @@ impl MachineOptions {
 impl RehearsalOptions {
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> Vec<String> {
-        let flags = super::set_flags([("--files", self.files)]);
+        let flags = runtime_command::set_flags([("--files", self.files)]);
         self.machine.arguments().into_iter().chain(flags).collect()
     }
 }

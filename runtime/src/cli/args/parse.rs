@@ -1,21 +1,17 @@
 //! Parsers for the values of arguments.
 
 use std::collections::BTreeSet;
-use std::io::Read as _;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use runtime_language::suggest;
 use runtime_model::author::RunAuthor;
 use runtime_model::catalog::ClaimedObject;
-use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_model::units;
 use runtime_module_check::ContractRule;
-
-const MAX_RESOURCE_IDS_BYTES: u64 = 64 << 20;
 
 /// Parses `KEY=VALUE`. The value can be empty or contain another `=`.
 pub(super) fn variable(text: &str) -> Result<(String, String), String> {
@@ -33,14 +29,6 @@ pub(super) fn module(text: &str) -> Result<(String, PathBuf), String> {
         return Err("the path is empty".to_owned());
     }
     Ok((name.to_owned(), PathBuf::from(path)))
-}
-
-/// Reads a JSON list of resources from the file at `path`.
-#[allow(clippy::disallowed_methods, reason = "reads the file that its caller names")]
-pub(super) fn resource_ids_file(path: &str) -> Result<Arc<BTreeSet<ResourceId>>, String> {
-    let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
-    let ids = serde_json::from_reader(std::io::BufReader::new(file.take(MAX_RESOURCE_IDS_BYTES)));
-    ids.map(Arc::new).map_err(|error| error.to_string())
 }
 
 /// Parses the name of a rule of `module check`.

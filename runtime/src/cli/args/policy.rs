@@ -39,6 +39,6 @@ Example:
   runtime policy check policy.hcl")]
 pub struct PolicyCheckArgs {
     /// Policy to check
-    #[arg(value_name = "FILE", default_value = crate::cli::context::POLICY_PATH)]
+    #[arg(value_name = "FILE", default_value = runtime_command::environment::POLICY_PATH)]
     pub policy: PathBuf,
 }

@@ -1,14 +1,14 @@
 //! `runtime bundle`: pushes, renews and pulls releases.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_distribution::{AssignedBundle, Assignment, Carrier, DistributionError, PushOptions};
 use runtime_signing::SecretKey;
 use serde_json::json;
 
 use super::key;
 use crate::cli::args::{BundlePullArgs, BundlePushArgs, BundleRenewArgs, SigningOptions};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 use crate::cli::render::table;
 
 fn push_options<'k>(options: &'k SigningOptions, key: &'k SecretKey) -> PushOptions<'k> {
@@ -25,7 +25,7 @@ fn push_options<'k>(options: &'k SigningOptions, key: &'k SecretKey) -> PushOpti
 pub(super) fn push(
     args: &BundlePushArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.signing.key.key, environment)?;
     let carrier = Carrier::new(
         args.address.clone(),
@@ -52,7 +52,7 @@ pub(super) fn dropped_warnings(dropped: &[AssignedBundle]) -> String {
 pub(super) fn renew(
     args: &BundleRenewArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.signing.key.key, environment)?;
     let carrier = Carrier::new(
         args.address.clone(),
@@ -65,7 +65,7 @@ pub(super) fn renew(
 pub(super) fn pull(
     args: &BundlePullArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let carrier =
         Carrier::new(args.address.clone(), &environment.client(args.carrier.ca_file.as_deref()));
     let (_, assignment) = carrier.assignment(None)?.expect("no assignment is known");
@@ -108,7 +108,7 @@ pub(super) fn pull(
                 selected.len(),
                 bundle_lines(&assignment).trim_end()
             );
-            return Err(CliError::Usage {
+            return Err(CommandError::Usage {
                 message,
                 hint: "select one with `--owner` or `--digest`".to_owned(),
             });

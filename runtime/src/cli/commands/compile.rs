@@ -3,24 +3,24 @@
 use std::sync::Arc;
 
 use host_access::terminal::line;
+use runtime_command::count;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::observe::DownloadBar;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::warning_note;
 use runtime_controller::CompileSummary;
-use runtime_language::diagnostic::Diagnostic;
-use runtime_model::report::{Note, Severity};
 use runtime_report::size;
 use serde_json::{Value as Json, json};
 
 use crate::cli::args::CompileArgs;
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::observe::DownloadBar;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::count;
+use crate::cli::context;
 
 pub(super) fn run(
     args: &CompileArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     super::key::refuse_as_output(&args.output)?;
     let request = context::compile_request(args, environment)?;
     let summary =
@@ -65,15 +65,6 @@ pub(super) fn warnings(summary: &CompileSummary) -> String {
         )
     });
     lines.chain(empty).map(|line| line + "\n").collect()
-}
-
-pub(super) fn warning_note(warning: &Diagnostic) -> Note {
-    let position = warning.span.as_ref().map(|span| format!(" ({span})")).unwrap_or_default();
-    Note {
-        severity: Severity::Warning,
-        message: format!("{}{position}", warning.summary),
-        hint: warning.hint.clone(),
-    }
 }
 
 /// Returns the summary as JSON.

@@ -1,10 +1,10 @@
 //! `runtime completions`.
 
 use clap_complete::generate;
+use runtime_command::output::CommandResult;
 use serde_json::json;
 
 use crate::cli::args::{CommandLine, CompletionsArgs};
-use crate::cli::output::CommandResult;
 
 pub(super) fn run(args: &CompletionsArgs) -> CommandResult {
     let mut script = Vec::new();

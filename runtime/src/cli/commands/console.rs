@@ -3,21 +3,22 @@
 use std::io::IsTerminal as _;
 
 use host_access::terminal::{block, line};
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::printer;
 use runtime_controller::Preparation;
 use serde_json::json;
 
 use crate::cli::args::ConsoleArgs;
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::printer;
+use crate::cli::context;
 
 pub(super) fn run(
     args: &ConsoleArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let mut request = context::validate_request(&args.manifest, &args.options, environment)?;
     // An expression may read `hosts`, although the manifest does not.
     request.hosts = request.hosts_file().existing_path().or(request.hosts);
@@ -29,7 +30,7 @@ pub(super) fn run(
         let lines = block(&format!("{:#}", explained.value)).into_iter().chain(origins);
         output.text(&String::from_iter(lines.map(|line| line + "\n")));
         values.push(json!({ "expression": expression, "value": explained.value, "origins": explained.origins }));
-        Ok::<_, CliError>(())
+        Ok::<_, CommandError>(())
     };
     args.expressions.iter().try_for_each(|expression| evaluate(expression))?;
     let (is_interactive, mut exit) = (std::io::stdin().is_terminal(), Exit::Done);

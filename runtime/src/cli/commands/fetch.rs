@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use host_access::terminal::line;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::observe::DownloadBar;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::{FetchedModule, ModuleFetchOptions};
 use runtime_distribution::DistributionError;
 use serde_json::json;
 
 use crate::cli::args::FetchArgs;
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::observe::DownloadBar;
-use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::context;
 
 /// Maximum number of files that are listed for a repository.
 const MAX_LISTED_FILES: usize = 10;
@@ -20,7 +21,7 @@ pub(super) fn run(
     args: &FetchArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(&args.manifest, &args.options, environment)?;
     let fetched = runtime_controller::fetch(&request, args.update)?;
     let (mut text, mut roles) = (String::new(), Vec::new());

@@ -6,6 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host_access::terminal::line;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::files;
+use runtime_command::output::CommandResult;
 use runtime_controller::ControllerError;
 use runtime_language::diagnostic::Diagnostics;
 use runtime_language::format::format;
@@ -14,11 +18,7 @@ use runtime_language::source::{SourceText, SourceTexts};
 use serde_json::json;
 use similar::TextDiff;
 
-use super::files;
 use crate::cli::args::FormatArgs;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::CommandResult;
 
 /// Path that stands for standard input.
 const STANDARD_INPUT: &str = "-";
@@ -26,10 +26,10 @@ const STANDARD_INPUT: &str = "-";
 /// Maximum depth of directories.
 const MAX_DIRECTORY_DEPTH: usize = 32;
 
-pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CliError> {
+pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CommandError> {
     if args.paths.len() > 1 && args.paths.iter().any(|path| is_standard_input(path)) {
         let hint = "format the standard input alone: `runtime fmt -`".to_owned();
-        return Err(CliError::Usage {
+        return Err(CommandError::Usage {
             message: "`-` cannot be combined with files".to_owned(),
             hint,
         });
@@ -84,19 +84,23 @@ fn is_standard_input(path: &Path) -> bool {
     path.as_os_str() == STANDARD_INPUT
 }
 
-fn read(path: &Path) -> Result<String, CliError> {
+fn read(path: &Path) -> Result<String, CommandError> {
     if !is_standard_input(path) {
         return files::read_manifest(path);
     }
     let mut text = String::new();
     let read = std::io::stdin().read_to_string(&mut text);
-    read.map_err(|source| CliError::Read { path: path.to_owned(), source })?;
+    read.map_err(|source| CommandError::Read { path: path.to_owned(), source })?;
     Ok(text)
 }
 
 /// Adds a file, or the manifests in a directory and its subdirectories. Leaves out hidden ones and
 /// links.
-fn collect_manifests(path: &Path, depth: usize, into: &mut Vec<PathBuf>) -> Result<(), CliError> {
+fn collect_manifests(
+    path: &Path,
+    depth: usize,
+    into: &mut Vec<PathBuf>,
+) -> Result<(), CommandError> {
     if !path.is_dir() {
         into.push(path.to_owned());
         return Ok(());

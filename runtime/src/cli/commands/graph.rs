@@ -1,29 +1,29 @@
 //! `runtime graph`.
 
 use clap::ValueEnum as _;
+use runtime_command::count;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_language::suggest;
 use serde_json::json;
 
 use crate::cli::args::{GraphArgs, GraphFormat};
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
-use crate::cli::render::count;
 use crate::cli::render::graph::Graph;
 
-pub(super) fn run(args: &GraphArgs) -> Result<CommandResult, CliError> {
+pub(super) fn run(args: &GraphArgs) -> Result<CommandResult, CommandError> {
     let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle)
-        .map_err(CliError::with_bundle(&args.bundle))?;
+        .map_err(CommandError::with_bundle(&args.bundle))?;
     let graph = Graph::of(&catalog, args.around.as_ref()).ok_or_else(|| {
         let address = args.around.as_ref().map(ToString::to_string).unwrap_or_default();
         let known: Vec<String> =
             catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
         let hint = suggest::one_of_addresses(&address, '.', known.iter().map(String::as_str))
             .unwrap_or_else(|| "the bundle has no resources".to_owned());
-        CliError::Usage { message: format!("the bundle has no resource `{address}`"), hint }
+        CommandError::Usage { message: format!("the bundle has no resource `{address}`"), hint }
     })?;
     let text = graph.render(args.format).ok_or_else(|| {
         let (resources, arrows) = graph.counts();
-        CliError::Usage {
+        CommandError::Usage {
             message: format!(
                 "the graph is too large for `svg`: {} and {}",
                 count(resources, "resource"),

@@ -5,18 +5,21 @@ use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_signing::{KeyError, PublicKey, SecretKey};
 use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::cli::args::{KeyNewArgs, KeyShowArgs};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 
 const MAX_KEY_FILE_BYTES: u64 = 4096;
 
-pub(super) fn new(args: &KeyNewArgs, environment: &Environment) -> Result<CommandResult, CliError> {
+pub(super) fn new(
+    args: &KeyNewArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CommandError> {
     let name = args.name.display().to_string();
     let name = name.strip_suffix(".key").unwrap_or(&name);
     let [secret_path, public_path] =
@@ -25,11 +28,11 @@ pub(super) fn new(args: &KeyNewArgs, environment: &Environment) -> Result<Comman
         [&secret_path, &public_path].into_iter().find(|it| it.symlink_metadata().is_ok())
     {
         let message = format!("`{}` exists already", path.display());
-        return Err(CliError::Usage { message, hint: "choose another name".to_owned() });
+        return Err(CommandError::Usage { message, hint: "choose another name".to_owned() });
     }
     let password = args.password.then(|| new_password(environment)).transpose()?;
     let (secret, public) = SecretKey::generate(password)
-        .map_err(|source| CliError::Key { path: secret_path.clone(), source })?;
+        .map_err(|source| CommandError::Key { path: secret_path.clone(), source })?;
     create(&secret_path, &secret, 0o600)?;
     create(&public_path, &public.to_file(), 0o644)?;
     let remark = format!(
@@ -41,7 +44,7 @@ pub(super) fn new(args: &KeyNewArgs, environment: &Environment) -> Result<Comman
 pub(super) fn show(
     args: &KeyShowArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let text = read_file(&args.file)?;
     match text.lines().nth(1).and_then(|line| line.trim().parse().ok()) {
         Some(public) => Ok(answer(&public)),
@@ -54,10 +57,10 @@ fn answer(key: &PublicKey) -> CommandResult {
 }
 
 /// Fails if an output would replace a key.
-pub(super) fn refuse_as_output(path: &Path) -> Result<(), CliError> {
+pub(super) fn refuse_as_output(path: &Path) -> Result<(), CommandError> {
     if path.is_file() && read_file(path).is_ok_and(|it| it.starts_with("untrusted comment:")) {
         let message = format!("`{}` is a key", path.display());
-        return Err(CliError::Usage {
+        return Err(CommandError::Usage {
             message,
             hint: "name another file for the output".to_owned(),
         });
@@ -66,49 +69,49 @@ pub(super) fn refuse_as_output(path: &Path) -> Result<(), CliError> {
 }
 
 /// Reads a secret key, and asks for its password if it has one.
-pub(super) fn read(path: &Path, environment: &Environment) -> Result<SecretKey, CliError> {
+pub(super) fn read(path: &Path, environment: &Environment) -> Result<SecretKey, CommandError> {
     parse(&read_file(path)?, path, environment)
 }
 
-fn parse(text: &str, path: &Path, environment: &Environment) -> Result<SecretKey, CliError> {
+fn parse(text: &str, path: &Path, environment: &Environment) -> Result<SecretKey, CommandError> {
     let prompt = format!("Password of `{}`: ", path.display());
     SecretKey::parse(text, || password(&prompt, environment).ok()).map_err(|source| match source {
-        KeyError::NoPassword => CliError::Usage {
+        KeyError::NoPassword => CommandError::Usage {
             message: format!("the key `{}` has a password", path.display()),
             hint: "run the command in a terminal, or set $RUNTIME_KEY_PASSWORD".to_owned(),
         },
-        source => CliError::Key { path: path.to_owned(), source },
+        source => CommandError::Key { path: path.to_owned(), source },
     })
 }
 
-fn password(prompt: &str, environment: &Environment) -> Result<String, CliError> {
-    let asked = || rpassword::prompt_password(prompt).map_err(CliError::Password);
+fn password(prompt: &str, environment: &Environment) -> Result<String, CommandError> {
+    let asked = || rpassword::prompt_password(prompt).map_err(CommandError::Password);
     environment.variable(&["runtime_key_password"]).map_or_else(asked, Ok)
 }
 
-fn new_password(environment: &Environment) -> Result<String, CliError> {
+fn new_password(environment: &Environment) -> Result<String, CommandError> {
     let first = password("Password: ", environment)?;
     if first.is_empty() || first != password("Password again: ", environment)? {
         let message = "the passwords are empty or differ".to_owned();
-        return Err(CliError::Usage { message, hint: "run the command again".to_owned() });
+        return Err(CommandError::Usage { message, hint: "run the command again".to_owned() });
     }
     Ok(first)
 }
 
-fn read_file(path: &Path) -> Result<Zeroizing<String>, CliError> {
+fn read_file(path: &Path) -> Result<Zeroizing<String>, CommandError> {
     let mut text = Zeroizing::new(String::new());
     let read =
         File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_string(&mut text));
-    read.map(|_| text).map_err(|source| CliError::Read { path: path.to_owned(), source })
+    read.map(|_| text).map_err(|source| CommandError::Read { path: path.to_owned(), source })
 }
 
 #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix has modes"))]
-fn create(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
+fn create(path: &Path, text: &str, mode: u32) -> Result<(), CommandError> {
     let mut options = File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
     let file = options.write(true).create_new(true).open(path);
     let written =
         file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-    written.map_err(|source| CliError::Write { path: path.to_owned(), source })
+    written.map_err(|source| CommandError::Write { path: path.to_owned(), source })
 }

@@ -3,19 +3,20 @@
 use std::path::Path;
 
 use lsp_server::Connection;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_controller::DraftChecker;
 use serde_json::Value as Json;
 
 use crate::cli::args::{CompileOptions, LanguageServerArgs};
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
+use crate::cli::context;
 use crate::language_server::serve;
 
 pub(super) fn run(
     args: &LanguageServerArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
     let drafts =
         DraftChecker::new(context::validate_request(Path::new(""), &options, environment)?)?;
@@ -23,10 +24,12 @@ pub(super) fn run(
     let served = serve(&connection, drafts);
     // The threads end once the connection is closed.
     drop(connection);
-    served.map_err(|error| CliError::Usage {
+    served.map_err(|error| CommandError::Usage {
         message: error.to_string(),
         hint: "an editor starts this command".to_owned(),
     })?;
-    threads.join().map_err(|source| CliError::Read { path: "standard input".into(), source })?;
+    threads
+        .join()
+        .map_err(|source| CommandError::Read { path: "standard input".into(), source })?;
     Ok(CommandResult::data(String::new(), Json::Null))
 }

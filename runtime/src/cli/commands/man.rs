@@ -1,17 +1,17 @@
 //! `runtime man`.
 
 use host_access::terminal::line;
+use runtime_command::error::CommandError;
+use runtime_command::files;
+use runtime_command::output::CommandResult;
 use serde_json::json;
 
-use super::files;
 use crate::cli::args::{CommandLine, ManArgs};
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &ManArgs) -> Result<CommandResult, CliError> {
+pub(super) fn run(args: &ManArgs) -> Result<CommandResult, CommandError> {
     files::make_directory(&args.directory)?;
     clap_mangen::generate_to(CommandLine::described(), &args.directory)
-        .map_err(|source| CliError::Write { path: args.directory.clone(), source })?;
+        .map_err(|source| CommandError::Write { path: args.directory.clone(), source })?;
     let directory = line(&args.directory.display().to_string());
     Ok(CommandResult::remark(
         format!("wrote the man pages to `{directory}`\n"),

@@ -1,21 +1,21 @@
 //! The commands. Each has a file that turns its arguments into an answer.
 
-use self::hosts::RunPurpose;
-use self::hosts::saved_plans::HostPlans;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_rollout::RunPurpose;
+use runtime_rollout::saved_plans::HostPlans;
+
 use super::args::{
     ApplyArgs, BundleCommand, CliCommand, HostOptions, KeyCommand, ModuleCommand, NodeCommand,
     PlanArgs, RehearseArgs,
 };
-use super::context::Environment;
-use super::error::CliError;
-use super::output::{CommandOutput, CommandResult};
 
 mod bundle;
 mod compile;
 mod completions;
 mod console;
 mod fetch;
-pub(super) mod files;
 mod fleet;
 mod format;
 mod graph;
@@ -33,7 +33,7 @@ pub fn run(
     command: &CliCommand,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     match command {
         CliCommand::Compile(args) => compile::run(args, environment, output),
         CliCommand::Validate(args) if !args.on.is_empty() => {
@@ -79,7 +79,7 @@ fn run_on_node(
     command: &NodeCommand,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     if let Some((hosts, arguments)) = command.query() {
         return hosts::query::run(command, hosts, &arguments, environment, output);
     }
@@ -89,16 +89,19 @@ fn run_on_node(
         _ => None,
     };
     let usage = |message: &str, hint: &str| {
-        Err(CliError::Usage { message: message.to_owned(), hint: hint.to_owned() })
+        Err(CommandError::Usage { message: message.to_owned(), hint: hint.to_owned() })
     };
     match (command, plan_file.map(HostPlans::read).transpose()?.flatten()) {
         (NodeCommand::Show(args), Some(plans)) => Ok(plans.show(args.markdown, output)),
         (NodeCommand::Apply(args), _) if !args.rehearse && args.rehearsal != Default::default() => {
             usage("an option for rehearsals has no effect on this apply", "add `--rehearse`")
         }
-        (NodeCommand::Rehearse(args), _) if !args.run.hosts.on.is_empty() => {
-            hosts::run(&args.run, &RunPurpose::Rehearse(&args.options), environment, output)
-        }
+        (NodeCommand::Rehearse(args), _) if !args.run.hosts.on.is_empty() => hosts::run(
+            &args.run,
+            &RunPurpose::Rehearse(args.options.arguments()),
+            environment,
+            output,
+        ),
         (NodeCommand::Plan(args), _) if !args.run.hosts.on.is_empty() => {
             let purpose = RunPurpose::Plan { out: args.out.as_deref(), as_markdown: args.markdown };
             hosts::run(&args.run, &purpose, environment, output)
@@ -117,7 +120,7 @@ fn run_on_node(
             let purpose = match args {
                 _ if args.noop => RunPurpose::Plan { out: None, as_markdown: false },
                 _ if args.health_only => RunPurpose::Health,
-                args => RunPurpose::Apply { args, approved },
+                args => RunPurpose::Apply(hosts::apply_options(args, approved)),
             };
             hosts::run(&args.run, &purpose, environment, output)
         }
@@ -132,7 +135,7 @@ fn run_on_node(
         #[cfg(target_os = "linux")]
         _ => super::node::run(command, environment, output),
         #[cfg(not(target_os = "linux"))]
-        _ => Err(CliError::Usage {
+        _ => Err(CommandError::Usage {
             message: format!("`{}` only works on Linux", command.name()),
             hint: "run it on the machine itself, or add `--on HOST` if the command has that option"
                 .to_owned(),

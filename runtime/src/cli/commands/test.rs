@@ -5,21 +5,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host_access::terminal::line;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::observe::DownloadBar;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::{count, files};
 use runtime_controller::manifest_tests::TestRun;
 use runtime_controller::sources::DownloadProgress;
 use runtime_controller::{TestFile, TestResult};
+#[cfg(target_os = "linux")]
+use runtime_rehearsal::role_test::run as run_on_machine;
 use serde_json::json;
 
-use super::files;
 use crate::cli::args::{CompileOptions, TestArgs};
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-#[cfg(target_os = "linux")]
-use crate::cli::node::rehearsal::role_test::run as run_on_machine;
-use crate::cli::observe::DownloadBar;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::count;
+use crate::cli::context;
 
 /// End of the names of test files.
 const TEST_FILE_SUFFIX: &str = ".test.hcl";
@@ -28,7 +28,7 @@ pub(super) fn run(
     args: &TestArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let progress: Arc<dyn DownloadProgress> = Arc::new(DownloadBar::new(output.options()));
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
@@ -50,13 +50,14 @@ pub(super) fn run(
                 run_on_machine(
                     (&tests_of_file, run, machine),
                     args.image.as_ref().unwrap_or(&named),
-                    args,
+                    args.reveal,
                     environment,
                     output,
                 )
             }
         };
-        let results = tests_of_file.runs.iter().map(run).collect::<Result<Vec<_>, CliError>>()?;
+        let results =
+            tests_of_file.runs.iter().map(run).collect::<Result<Vec<_>, CommandError>>()?;
         for result in &results {
             failed += usize::from(!result.failures.is_empty());
             text += &render_result(result);
@@ -69,7 +70,7 @@ pub(super) fn run(
         }
     }
     if tests.is_empty() {
-        return Err(CliError::Usage {
+        return Err(CommandError::Usage {
             message: "no test has this name".to_owned(),
             hint: "remove `--filter`, or use a part of the name of a `run` block".to_owned(),
         });
@@ -87,11 +88,11 @@ pub(super) fn run(
 fn run_on_machine<T>(
     _: T,
     _: &Path,
-    _: &TestArgs,
+    _: bool,
     _: &Environment,
     _: &CommandOutput,
-) -> Result<TestResult, CliError> {
-    Err(CliError::Usage {
+) -> Result<TestResult, CommandError> {
+    Err(CommandError::Usage {
         message: "a test with an `image` needs Linux".to_owned(),
         hint: "select other tests with `--filter`".to_owned(),
     })
@@ -113,7 +114,7 @@ fn manifest_of(directory: &Path, file: &str) -> Option<PathBuf> {
 
 /// Returns each test file with the manifest that it tests. `site.test.hcl` tests `site.hcl`. If
 /// there is no such file, it tests the directory.
-fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CliError> {
+fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CommandError> {
     let found: Vec<(PathBuf, PathBuf)> = if subject.is_dir() {
         let files = files::names(subject)?
             .into_iter()
@@ -133,7 +134,7 @@ fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CliError> {
     };
     if found.is_empty() {
         let display_path = line(&subject.display().to_string());
-        return Err(CliError::Usage {
+        return Err(CommandError::Usage {
             message: format!("there are no tests for `{display_path}`"),
             hint: "write them in a file whose name ends in `.test.hcl`, beside the manifest: `site.test.hcl` for `site.hcl`"
                 .to_owned(),

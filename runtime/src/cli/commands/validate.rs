@@ -4,21 +4,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use host_access::terminal::line;
+use runtime_command::count;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::observe::DownloadBar;
+use runtime_command::output::{CommandOutput, CommandResult};
 use serde_json::json;
 
 use super::compile;
 use crate::cli::args::{CompileOptions, ValidateArgs};
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::observe::DownloadBar;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::count;
+use crate::cli::context;
 
 pub(super) fn run(
     args: &ValidateArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     if context::is_manifest(&args.subject) {
         validate_manifest(&args.subject, &args.options, environment, output)
     } else {
@@ -31,7 +32,7 @@ fn validate_manifest(
     options: &CompileOptions,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(path, options, environment)?;
     let summary =
         runtime_controller::validate(&request, Arc::new(DownloadBar::new(output.options())))?;
@@ -43,12 +44,12 @@ fn validate_manifest(
     Ok(CommandResult::remark(text, json!({ "manifest": compile::fields(&summary) })))
 }
 
-fn validate_bundle(path: &Path, options: &CompileOptions) -> Result<CommandResult, CliError> {
+fn validate_bundle(path: &Path, options: &CompileOptions) -> Result<CommandResult, CommandError> {
     if options.inputs.has_any() || options.target.is_some() {
         return Err(context::unused_inputs(path));
     }
     let (digest, catalog) =
-        runtime_controller::inspect_bundle(path).map_err(CliError::with_bundle(path))?;
+        runtime_controller::inspect_bundle(path).map_err(CommandError::with_bundle(path))?;
     let contents =
         format!("owner `{}`, {}", catalog.owner, count(catalog.resources.len(), "resource"));
     let text = format!("`{}` is a valid bundle: {contents}\n", line(&path.display().to_string()));
@@ -59,7 +60,7 @@ fn validate_bundle(path: &Path, options: &CompileOptions) -> Result<CommandResul
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::context::OutputOptions;
+    use runtime_command::output::OutputOptions;
 
     #[test]
     fn bundle_with_variables_is_rejected() {

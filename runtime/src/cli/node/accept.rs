@@ -3,6 +3,10 @@
 use std::path::Path;
 
 use host_access::terminal::line;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::files;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_language::edit::{EditError, set_attribute};
 use runtime_model::report::{Action, Outcome, RunMode};
 use runtime_node::ObservedResource;
@@ -11,16 +15,12 @@ use similar::TextDiff;
 
 use super::apply;
 use crate::cli::args::{AcceptArgs, RunArgs};
-use crate::cli::commands::files;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::{CommandOutput, CommandResult};
 
 pub(super) fn run(
     args: &AcceptArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let AcceptArgs { manifest, resource, write, inputs, node } = args;
     let run = RunArgs {
         subject: manifest.clone(),
@@ -59,7 +59,7 @@ fn edited_manifest(
     args: &AcceptArgs,
     text: &str,
     observed: &ObservedResource,
-) -> Result<String, CliError> {
+) -> Result<String, CommandError> {
     let AcceptArgs { manifest, resource, .. } = args;
     if observed.outcome != Outcome::WouldChange {
         return Err(usage_error(
@@ -93,6 +93,6 @@ fn hint(manifest: &Path, error: &EditError) -> String {
     }
 }
 
-fn usage_error(message: String, hint: &str) -> CliError {
-    CliError::Usage { message, hint: hint.to_owned() }
+fn usage_error(message: String, hint: &str) -> CommandError {
+    CommandError::Usage { message, hint: hint.to_owned() }
 }

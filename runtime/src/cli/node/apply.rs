@@ -3,24 +3,23 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::manifest::LocalManifest;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::progress::RunProgress;
+use runtime_command::signals::Interruptions;
+use runtime_command::{files, markdown, question};
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;
 
-use super::manifest::LocalManifest;
-use super::progress::RunProgress;
-use super::signals::Interruptions;
-use super::{context, rehearsal};
+use super::{context, rehearse};
 use crate::cli::args::{ApplyArgs, RunArgs};
-use crate::cli::commands::files;
 use crate::cli::commands::module::build;
-use crate::cli::context::{Environment, is_manifest, unused_inputs};
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::question;
-use crate::cli::render::markdown;
+use crate::cli::context::{is_manifest, unused_inputs};
 
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -28,7 +27,7 @@ pub(super) fn run(
     args: &ApplyArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let mode = if args.noop || args.health_only { RunMode::Noop } else { RunMode::Apply };
     let mut request = request(&args.run, mode, environment, output)?;
     request.fail_fast = args.fail_fast;
@@ -38,10 +37,9 @@ pub(super) fn run(
         request.selection = plan.report.selection.clone();
     }
     (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
-    request.rehearsed_changes.clone_from(&args.rehearsed_changes);
     if args.rehearse {
-        let failed = rehearsal::before_apply(&mut request, &args.rehearsal, environment, output);
-        if let Some(answer) = failed.map_err(CliError::with_bundle(&args.run.subject))? {
+        let failed = rehearse::before_apply(&request, &args.rehearsal, environment, output);
+        if let Some(answer) = failed.map_err(CommandError::with_bundle(&args.run.subject))? {
             return Ok(answer);
         }
     }
@@ -76,7 +74,7 @@ pub(super) fn request(
     mode: RunMode,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<NodeRequest, CliError> {
+) -> Result<NodeRequest, CommandError> {
     let mut request = context::run_request(args, mode, environment)?;
     if is_manifest(&args.subject) {
         let mut manifest = context::compile_here_request(args, environment)?;
@@ -107,7 +105,7 @@ pub(super) fn report(
     command: &str,
     as_markdown: bool,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let signals = match request.mode {
         RunMode::Apply => {
             Some(Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?)
@@ -125,7 +123,7 @@ pub(super) fn report(
             {
                 std::thread::sleep(LOCK_RETRY_INTERVAL)
             }
-            result => break result.map_err(CliError::with_bundle(&args.subject))?,
+            result => break result.map_err(CommandError::with_bundle(&args.subject))?,
         }
     };
     if let Some(revealed) = &request.revealed {

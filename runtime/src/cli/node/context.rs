@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
 use runtime_controller::{CompileRequest, TargetFacts};
 use runtime_model::report::RunMode;
 use runtime_node::{NodeRequest, StateRequest};
 
 use crate::cli::args::{NodeOptions, RunArgs, StateOptions};
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
+use crate::cli::context;
 
 /// Directory of this machine's secrets.
 pub const SECRETS_PATH: &str = "/etc/runtime/secrets";
@@ -25,7 +26,7 @@ const DEFAULT_PARALLELISM: usize = 16;
 pub fn compile_here_request(
     run: &RunArgs,
     environment: &Environment,
-) -> Result<CompileRequest, CliError> {
+) -> Result<CompileRequest, CommandError> {
     let facts = TargetFacts::Own(root(run.node.state.root.as_deref()));
     Ok(CompileRequest { facts, ..context::run_inputs_request(run, environment)? })
 }
@@ -38,7 +39,7 @@ pub fn run_request(
     run: &RunArgs,
     mode: RunMode,
     environment: &Environment,
-) -> Result<NodeRequest, CliError> {
+) -> Result<NodeRequest, CommandError> {
     let request = node_request(Some(&run.subject), &run.node, mode, environment)?;
     Ok(NodeRequest {
         parallelism: run.parallelism.map_or(request.parallelism, usize::from),
@@ -66,7 +67,7 @@ pub fn node_request(
     node: &NodeOptions,
     mode: RunMode,
     environment: &Environment,
-) -> Result<NodeRequest, CliError> {
+) -> Result<NodeRequest, CommandError> {
     Ok(NodeRequest {
         builtins: crate::builtins::ALL,
         manifest: None,
@@ -96,10 +97,8 @@ pub fn node_request(
         full: false,
         save_plan: None,
         approved: None,
-        rehearsed_changes: None,
         again: false,
         keeps_undo_logs: false,
-        without_servers: false,
         undo_on_failure: false,
         confirm_within: None,
         selection: Default::default(),
@@ -107,17 +106,6 @@ pub fn node_request(
         run_id: None,
         interrupt: Arc::default(),
     })
-}
-
-impl Environment {
-    fn state_dir(&self) -> Option<PathBuf> {
-        if self.is_root {
-            return Some(PathBuf::from("/var/lib/runtime"));
-        }
-        let base =
-            self.state_home.clone().or_else(|| Some(self.home.as_ref()?.join(".local/state")));
-        base.map(|base| base.join("runtime"))
-    }
 }
 
 /// Returns the directory that is the node's `/`.
@@ -132,7 +120,7 @@ pub fn root(explicit: Option<&Path>) -> PathBuf {
 pub fn state_request(
     state: &StateOptions,
     environment: &Environment,
-) -> Result<StateRequest, CliError> {
+) -> Result<StateRequest, CommandError> {
     Ok(StateRequest {
         root: root(state.root.as_deref()),
         state_dir: state_dir(state, environment)?,
@@ -140,10 +128,10 @@ pub fn state_request(
     })
 }
 
-fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf, CliError> {
+fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf, CommandError> {
     let beneath_root = || state.root.as_ref().map(|root| root.join("var/lib/runtime"));
     let chosen = state.state_dir.clone().or_else(beneath_root).or_else(|| environment.state_dir());
-    chosen.ok_or_else(|| CliError::Usage {
+    chosen.ok_or_else(|| CommandError::Usage {
         message: "no state directory: neither `XDG_STATE_HOME` nor `HOME` is an absolute path"
             .to_owned(),
         hint: "set `--state-dir`".to_owned(),
@@ -153,7 +141,7 @@ fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf,
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::context::POLICY_PATH;
+    use runtime_command::environment::POLICY_PATH;
 
     fn user() -> Environment {
         Environment { home: Some("/home/ann".into()), ..Environment::default() }

@@ -1,18 +1,21 @@
 //! `runtime export`.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_model::report::RunMode;
 use runtime_node::{ExportRequest, ExportedObject};
 use serde_json::json;
 
 use super::context;
 use crate::cli::args::ExportArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &ExportArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CommandError> {
     let hint = "run `runtime export --help` for examples";
-    let usage = |message: String| CliError::Usage { message, hint: hint.to_owned() };
+    let usage = |message: String| CommandError::Usage { message, hint: hint.to_owned() };
     let objects = args.objects.iter().map(|text| {
         text.parse::<ExportedObject>()
             .map_err(|why| usage(format!("invalid object `{text}`: {why}")))

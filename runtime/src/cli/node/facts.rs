@@ -2,15 +2,15 @@
 
 use host_access::terminal::line;
 use host_functions::facts::Facts;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_language::suggest;
 use serde_json::{Value as Json, json};
 
 use super::context;
 use crate::cli::args::FactsArgs;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &FactsArgs) -> Result<CommandResult, CliError> {
+pub(super) fn run(args: &FactsArgs) -> Result<CommandResult, CommandError> {
     let facts = runtime_node::facts(&context::root(args.root.as_deref()))?;
     match &args.query {
         None => {
@@ -31,7 +31,7 @@ fn queried_group(facts: &Facts, query: &str) -> Json {
     }
 }
 
-fn query_result(facts: &Json, query: &str) -> Result<CommandResult, CliError> {
+fn query_result(facts: &Json, query: &str) -> Result<CommandResult, CommandError> {
     let value = lookup(facts, query)?;
     let text = match value {
         Json::String(text) => line(text),
@@ -40,7 +40,7 @@ fn query_result(facts: &Json, query: &str) -> Result<CommandResult, CliError> {
     Ok(CommandResult::data(format!("{text}\n"), json!({ "query": query, "value": value })))
 }
 
-fn lookup<'a>(facts: &'a Json, query: &str) -> Result<&'a Json, CliError> {
+fn lookup<'a>(facts: &'a Json, query: &str) -> Result<&'a Json, CommandError> {
     let mut found = facts;
     for name in query.split('.') {
         found = member(found, name).ok_or_else(|| unknown_fact_error(query, found, name))?;
@@ -55,11 +55,11 @@ fn member<'a>(value: &'a Json, name: &str) -> Option<&'a Json> {
     }
 }
 
-fn unknown_fact_error(query: &str, within: &Json, name: &str) -> CliError {
+fn unknown_fact_error(query: &str, within: &Json, name: &str) -> CommandError {
     let names = within.as_object().into_iter().flatten().map(|(known, _)| known.as_str());
     let hint = suggest::one_of(name, names)
         .unwrap_or_else(|| "run `runtime facts` to list all facts".to_owned());
-    CliError::UnknownFact { query: query.to_owned(), hint }
+    CommandError::UnknownFact { query: query.to_owned(), hint }
 }
 
 #[cfg(test)]

@@ -1,19 +1,19 @@
 //! `runtime history`.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::{CommandOutput, CommandResult};
 use serde_json::json;
 
 use super::context;
 use crate::cli::args::HistoryArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::history;
 
 pub(super) fn run(
     args: &HistoryArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let request = context::state_request(&args.state, environment)?;
     let found = runtime_node::history(&request, args.owner.as_ref(), args.limit)?;
     for record in &found.runs {

@@ -1,9 +1,10 @@
 //! Commands that need the node itself, which runs Linux.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::{CommandOutput, CommandResult};
+
 use super::args::{NodeCommand, PolicyCommand};
-use super::context::Environment;
-use super::error::CliError;
-use super::output::{CommandOutput, CommandResult};
 
 mod accept;
 mod agent;
@@ -12,17 +13,15 @@ mod context;
 mod export;
 mod facts;
 mod history;
-mod manifest;
+pub(super) mod module_try;
 mod plan;
 mod policy;
-mod progress;
 mod recover;
-pub(super) mod rehearsal;
+mod rehearse;
 mod release;
 mod run;
 mod serve;
 mod show;
-mod signals;
 mod undo;
 mod why;
 
@@ -31,11 +30,11 @@ pub(super) fn run(
     command: &NodeCommand,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     match command {
         NodeCommand::Plan(args) => plan::run(args, environment, output),
         NodeCommand::Apply(args) => apply::run(args, environment, output),
-        NodeCommand::Rehearse(args) => rehearsal::run(args, environment, output),
+        NodeCommand::Rehearse(args) => rehearse::run(args, environment, output),
         NodeCommand::Undo(args) => undo::run(args, environment, output),
         NodeCommand::Confirm(args) => undo::confirm(args, environment),
         NodeCommand::Accept(args) => accept::run(args, environment, output),

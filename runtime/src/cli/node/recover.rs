@@ -1,26 +1,26 @@
 //! `runtime recover`.
 
 use host_access::terminal::{line, paragraph};
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::CommandResult;
 use runtime_model::report::RunMode;
 use runtime_node::{Recovery, UnresolvedIntent};
 use serde_json::{Value as Json, json};
 
 use super::context;
 use crate::cli::args::RecoverArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::CommandResult;
 
 pub(super) fn run(
     args: &RecoverArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let request =
         context::node_request(args.bundle.as_deref(), &args.node, RunMode::Apply, environment)?;
     let recovery = runtime_node::recover(&request, &args.accept);
     let recovery = match &args.bundle {
-        Some(bundle) => recovery.map_err(CliError::with_bundle(bundle))?,
+        Some(bundle) => recovery.map_err(CommandError::with_bundle(bundle))?,
         None => recovery?,
     };
     Ok(command_result(&recovery))

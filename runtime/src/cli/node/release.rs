@@ -1,6 +1,10 @@
 //! `runtime release`.
 
 use host_access::terminal::line;
+use runtime_command::count;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_model::catalog::ClaimedObject;
 use runtime_node::{ReleaseRequest, ReleaseSummary};
 use runtime_state::ClaimHolding;
@@ -9,15 +13,12 @@ use serde_json::{Value as Json, json};
 
 use super::context;
 use crate::cli::args::ReleaseArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
-use crate::cli::render::{count, run as render};
+use crate::cli::render::run as render;
 
 pub(super) fn run(
     args: &ReleaseArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let request = ReleaseRequest {
         state: context::state_request(&args.state, environment)?,
         owner: args.owner.clone(),

@@ -6,21 +6,22 @@ use std::process::Command;
 use std::sync::Arc;
 
 use host_access::terminal::{block, paragraph};
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::interrupts::Interrupts;
+use runtime_command::manifest::LocalManifest;
+use runtime_command::output::{CommandOutput, CommandResult, OutputOptions};
+use runtime_command::program::{self, ProgramEnd};
+use runtime_command::progress::RunProgress;
+use runtime_command::signals::Interruptions;
 use runtime_model::report::RunMode;
 use runtime_node::NodeError;
 use serde_json::json;
 
 use super::context;
-use super::manifest::LocalManifest;
-use super::progress::RunProgress;
-use super::signals::Interruptions;
 use crate::cli::args::{CommandArgs, RunArgs};
-use crate::cli::context::{Environment, OutputOptions, author};
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::interrupts::Interrupts;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::program::{self, ProgramEnd};
+use crate::cli::context::author;
 use crate::cli::stdin;
 
 const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -46,7 +47,7 @@ resource "exec" "command" {
 pub(super) fn run(
     args: &CommandArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let input = args.stdin.then(stdin::text).transpose()?;
     let command = [&[find_program(&args.command[0])?], &args.command[1..]].concat();
     let has_policy = args.node.policy.is_some() || environment.policy.is_some();
@@ -70,14 +71,14 @@ pub(super) fn run(
     })
 }
 
-fn find_program(name: &str) -> Result<String, CliError> {
+fn find_program(name: &str) -> Result<String, CommandError> {
     let mut paths = SEARCH_PATH.split(':').map(|directory| Path::new(directory).join(name));
     let found = if name.starts_with('/') {
         Some(PathBuf::from(name))
     } else {
         paths.find(|it| it.is_file())
     };
-    found.map(|path| path.to_string_lossy().into_owned()).ok_or_else(|| CliError::Usage {
+    found.map(|path| path.to_string_lossy().into_owned()).ok_or_else(|| CommandError::Usage {
         message: format!("there is no program `{name}`"),
         hint: "name it by its absolute path; for pipes and variables, write `-- sh -c '…'`"
             .to_owned(),
@@ -89,7 +90,7 @@ fn run_as_resource(
     command: &[String],
     input: Option<String>,
     environment: &Environment,
-) -> Result<ProgramEnd, CliError> {
+) -> Result<ProgramEnd, CommandError> {
     let subject = PathBuf::from("/runtime-run.hcl");
     let mut run =
         RunArgs { subject: subject.clone(), node: args.node.clone(), ..RunArgs::default() };

@@ -15,6 +15,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::thread::{self, Scope};
 
+use private_directory::Durability;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_controller::remote::protocol::{
     BootPhase, CommandInput, HostStatus, Invocation, PLAN_PREFIX, Reply, Request, STDOUT_PREFIX,
     Safeguards,
@@ -25,8 +28,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value as Json;
 
 use self::parts::ReceivedBundle;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 
 /// Directory with a file for each manifest whose `after` steps are open. It outlasts a reboot.
 const OPEN_STEPS_DIRECTORY: &str = "/var/lib/runtime-steps";
@@ -42,7 +43,7 @@ const MAX_STDERR_BYTES: u64 = 64 << 10;
 /// The command that runs, until it is reaped.
 type RunningCommand = Mutex<Option<Pid>>;
 
-pub(super) fn run() -> Result<CommandResult, CliError> {
+pub(super) fn run() -> Result<CommandResult, CommandError> {
     let (mut stdin, mut bundle, running) = (io::stdin().lock(), None, RunningCommand::default());
     send(&Reply::Done);
     thread::scope(|scope| {
@@ -152,10 +153,6 @@ fn start(
         io::Result::Ok(file)
     };
     let _approved = invocation.approved_plan.map(|plan| inherited("--plan", &plan)).transpose()?;
-    let _rehearsed = invocation
-        .rehearsed_changes
-        .map(|ids| inherited("--rehearsed-changes", &ids))
-        .transpose()?;
     let saved_plan = invocation.saves_plan.then(|| inherited("--out", "")).transpose()?;
     Ok((command.spawn()?, saved_plan))
 }
@@ -202,10 +199,12 @@ fn record_safeguards(owner: OwnerName, safeguards: Safeguards) -> io::Result<()>
         return Ok(());
     }
     std::fs::create_dir_all(OPEN_STEPS_DIRECTORY)?;
-    let mut file = tempfile::NamedTempFile::new_in(OPEN_STEPS_DIRECTORY)?;
-    serde_json::to_writer(&mut file, &all)?;
-    file.as_file().sync_all()?;
-    Ok(file.persist(SAFEGUARDS_FILE).map(drop)?)
+    private_directory::replace(
+        SAFEGUARDS_FILE.as_ref(),
+        &serde_json::to_vec(&all)?[..],
+        0o600,
+        Durability::Synced,
+    )
 }
 
 fn lock_rollout(holder: &str) -> io::Result<Reply> {

@@ -2,6 +2,10 @@
 
 use std::io::ErrorKind;
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::markdown;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_model::report::Report;
 use runtime_node::NodeError;
 use runtime_report::ReportStyle;
@@ -9,16 +13,13 @@ use serde_json::json;
 
 use super::context;
 use crate::cli::args::ShowArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::{markdown, run as render};
+use crate::cli::render::run as render;
 
 pub(super) fn run(
     args: &ShowArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let report_style = ReportStyle { palette: output.palette(), details: true };
     let record_resources = |report: &Report| {
         report.resources.iter().for_each(|resource| {
@@ -28,7 +29,7 @@ pub(super) fn run(
     if let Some(path) = args.plan() {
         let plan = runtime_node::read_plan(path).map_err(|error| match error {
             NodeError::ReadPlan { source, .. } if source.kind() == ErrorKind::NotFound => {
-                CliError::Usage {
+                CommandError::Usage {
                     message: format!("`{}` is neither the id of a run nor a file", path.display()),
                     hint: "`runtime history` lists the ids".to_owned(),
                 }

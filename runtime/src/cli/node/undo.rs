@@ -2,25 +2,25 @@
 
 use std::sync::Arc;
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::question;
+use runtime_command::signals::Interruptions;
 use runtime_model::report::{Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
 use runtime_report::ReportStyle;
 use serde_json::json;
 
 use super::context;
-use super::signals::Interruptions;
 use crate::cli::args::{ConfirmArgs, UndoArgs};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::question;
 
 pub(super) fn run(
     args: &UndoArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let mode = if args.noop { RunMode::Noop } else { RunMode::Apply };
     let request = context::node_request(None, &args.node, mode, environment)?;
     if args.forget {
@@ -65,7 +65,7 @@ pub(super) fn run(
 pub(super) fn confirm(
     args: &ConfirmArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let confirmed = runtime_node::confirm_run(
         &context::node_request(None, &args.node, RunMode::Apply, environment)?,
         &args.run,

@@ -1,21 +1,21 @@
 //! `runtime why`.
 
 use host_access::terminal::line;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_node::ManagedObject;
 use runtime_report::ReportStyle;
 use serde_json::{Value as Json, json};
 
 use super::context;
 use crate::cli::args::WhyArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::{CommandOutput, CommandResult};
 
 pub(super) fn run(
     args: &WhyArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let found =
         runtime_node::why(&context::state_request(&args.state, environment)?, &args.object)?;
     let data = json!({ "managed": found.iter().map(fields).collect::<Vec<_>>() });

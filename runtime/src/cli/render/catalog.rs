@@ -1,6 +1,7 @@
 //! Formats the contents of a bundle, for `inspect`.
 
 use host_access::terminal::line;
+use runtime_command::count;
 use runtime_model::catalog::{
     Catalog, CatalogModule, CatalogState, Claim, Control, DeferredPart, Edge, Effect,
     ProviderCandidates, ProviderOptions, Resource,
@@ -10,7 +11,7 @@ use runtime_model::health::Health;
 use runtime_model::ids::ProviderName;
 use runtime_report::{size, value};
 
-use super::{count, reason, table};
+use super::{reason, table};
 
 /// Returns the catalog of `bundle` as text.
 pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String {

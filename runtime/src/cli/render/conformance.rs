@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use host_access::terminal::{line, shortened};
+use runtime_command::count;
 use runtime_module_check::{CheckReport, Finding, FindingSeverity, RuleReport, RuleVerdict};
 use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
-use super::{count, table};
+use super::table;
 
 /// Maximum length of a shown input, in characters.
 const MAX_INPUT_CHARS: usize = 300;

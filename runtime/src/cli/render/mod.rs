@@ -10,7 +10,6 @@ pub(super) mod description;
 pub(super) mod graph;
 #[cfg(target_os = "linux")]
 pub(super) mod history;
-pub(super) mod markdown;
 pub(super) mod provider;
 #[cfg(target_os = "linux")]
 pub(super) mod run;
@@ -52,13 +51,10 @@ pub(super) fn table(rows: &[Vec<String>], indent: &str) -> Vec<String> {
     rows.iter().map(padded).collect()
 }
 
-/// Returns the number and its noun, in the plural unless the number is 1.
-pub(super) fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
 #[cfg(test)]
 mod tests {
+    use runtime_command::count;
+
     use super::*;
 
     #[test]

@@ -1,14 +1,15 @@
 //! Formats a recorded run: the cause if it did not succeed, then everything that it found and did.
 
 use host_access::terminal::{block, line, paragraph, shortened};
+use runtime_command::count;
 use runtime_node::RunOnRecord;
 use runtime_report::{Palette, ReportStyle, duration};
 use runtime_state::journal::{JournalEntry, JournalEvent};
 use runtime_state::{HeldClaim, RunEnding};
 use serde_json::{Value as Json, json};
 
+use super::history;
 use super::history::{outcome, run_duration, start_time_text};
-use super::{count, history};
 
 /// Maximum length of the cause at the top, in characters. Its resource shows the full text.
 const MAX_CAUSE_CHARS: usize = 400;

@@ -5,9 +5,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use include_dir::{Dir, File};
+use runtime_command::error::{CommandError, OtherError};
+use runtime_command::exit::Exit;
 use runtime_model::ids::TypeName;
-
-use super::exit::Exit;
 
 mod embedded;
 
@@ -30,16 +30,21 @@ pub enum ScaffoldError {
     },
 }
 
-impl ScaffoldError {
-    pub fn exit(&self) -> Exit {
+impl From<ScaffoldError> for CommandError {
+    fn from(error: ScaffoldError) -> Self {
+        Self::Other(Box::new(error))
+    }
+}
+
+impl OtherError for ScaffoldError {
+    fn exit(&self) -> Exit {
         match self {
             Self::NotEmpty { .. } => Exit::Usage,
             Self::Io { .. } => Exit::Io,
         }
     }
 
-    /// Returns advice on how to fix the problem.
-    pub fn hint(&self) -> Option<String> {
+    fn hint(&self) -> Option<String> {
         match self {
             Self::NotEmpty { .. } => {
                 Some("choose another directory: `runtime module new NAME DIR`".to_owned())

@@ -168,7 +168,7 @@ impl Compiler {
             },
             forbids_replacement: declaration.meta.replace == Some(false),
             adopts: declaration.meta.adopt == Some(true),
-            trusts_rehearsal: declaration.meta.trust_rehearsal == Some(true),
+            needs: declaration.meta.needs.clone(),
             state,
             providers: None,
             removed: declaration.meta.removed.unwrap_or(self.manifest().removed),

@@ -320,8 +320,8 @@ pub struct MetaBlock {
     pub adopt: Option<bool>,
     /// True if a change takes effect only after a reboot.
     pub reboot: Option<bool>,
-    /// True if the check of the resource reads only what the copy of a rehearsal shares with the node.
-    pub trust_rehearsal: Option<bool>,
+    /// What the resource needs of a real machine.
+    pub needs: BTreeSet<runtime_model::rehearsal::Facility>,
     pub tags: BTreeSet<String>,
     /// Fate of the object once the resource is no longer declared. `None` uses the value of the
     /// manifest.

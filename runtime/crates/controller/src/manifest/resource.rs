@@ -35,7 +35,7 @@ pub(super) const META_NAMES: AllowedNames = AllowedNames {
         "replace",
         "adopt",
         "reboot",
-        "trust_rehearsal",
+        "needs",
         "tags",
     ],
     blocks: &["control", "precondition", "health"],
@@ -235,7 +235,7 @@ impl ManifestReader<'_> {
             replace: self.flag(&found, "replace"),
             adopt: self.flag(&found, "adopt"),
             reboot: self.flag(&found, "reboot"),
-            trust_rehearsal: self.flag(&found, "trust_rehearsal"),
+            needs: self.needs(&found),
             tags: self.tags(&found),
             removed: self.removed(&found),
             ..MetaBlock::default()
@@ -279,6 +279,13 @@ impl ManifestReader<'_> {
         let parse = |json: &Json| Removed::parse(json.as_str()?);
         self.constant_as(found, "removed", "`\"keep\"` or `\"delete\"`", parse)
             .map(|(removed, _)| removed)
+    }
+
+    fn needs(&mut self, found: &BlockContent<'_>) -> BTreeSet<runtime_model::rehearsal::Facility> {
+        let expected = "a list with `\"device\"`, `\"kernel\"` or `\"network\"`";
+        self.constant_as(found, "needs", expected, |json| serde_json::from_value(json.clone()).ok())
+            .map(|(needs, _)| needs)
+            .unwrap_or_default()
     }
 
     fn tags(&mut self, found: &BlockContent<'_>) -> BTreeSet<String> {

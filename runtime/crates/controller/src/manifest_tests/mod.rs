@@ -240,6 +240,7 @@ mod tests {
             assets: vec![name.clone()],
             sensitive: false,
             accepts_refresh: false,
+            needs: Default::default(),
             timeout_ms: 1,
             prerequisites: vec![],
             programs: Vec::new(),

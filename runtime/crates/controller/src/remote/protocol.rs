@@ -55,8 +55,6 @@ pub struct Invocation {
     pub stdin: CommandInput,
     /// Text of the file for `--plan`.
     pub approved_plan: Option<String>,
-    /// Text of the file for `--rehearsed-changes`.
-    pub rehearsed_changes: Option<String>,
     /// True to add `--out`, and to return that file.
     pub saves_plan: bool,
 }

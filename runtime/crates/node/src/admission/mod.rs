@@ -29,7 +29,7 @@ use runtime_engine::declaration::providers::ProviderPreference;
 use runtime_engine::{Engine, Module, Provider};
 use runtime_model::catalog::Catalog;
 use runtime_model::ids::{ProviderName, TypeName};
-use runtime_model::report::{Note, Severity};
+use runtime_model::report::{Note, NoteKind, Severity};
 use runtime_policy::{Policy, SecretReaders};
 pub use signed::SignedModules;
 
@@ -137,20 +137,15 @@ pub fn admit(
     })
 }
 
-/// Returns the start of the note about a row that the bundle does not use.
-pub(crate) fn unused_row_message(row: &str) -> String {
-    format!("the policy row `{row}`")
-}
-
 fn unused_rows(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
     let components: Vec<_> =
         catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
     let note = |unused: runtime_policy::UnusedRow| Note {
+        kind: Some(NoteKind::UnusedRow { row: unused.row.clone() }),
         severity: Severity::Info,
         message: format!(
-            "{} (line {}) does not apply to this bundle",
-            unused_row_message(&unused.row),
-            unused.line
+            "the policy row `{}` (line {}) does not apply to this bundle",
+            unused.row, unused.line
         ),
         hint: None,
     };

@@ -77,6 +77,7 @@ pub(super) fn decide(
                     refusals.push(refusal)
                 }
                 Decision::Refused(refusal) => decisions.notes.push(Note {
+                    kind: None,
                     severity: Severity::Info,
                     message: format!(
                         "the provider `{name}` of `{type_name}` is not used on this node: {refusal}"

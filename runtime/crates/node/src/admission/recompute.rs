@@ -73,6 +73,7 @@ fn first_differing_part(
         timeout_ms,
         prerequisites,
         programs,
+        needs,
     } = &validated.semantics;
     let footprint = &validated.footprint;
     let same = [
@@ -86,6 +87,7 @@ fn first_differing_part(
         ("timeout", *timeout_ms == semantics.timeout_ms),
         ("prerequisites", *prerequisites == semantics.prerequisites),
         ("programs", *programs == semantics.programs),
+        ("needs", *needs == semantics.needs),
     ];
     same.into_iter().find(|(_, same)| !same).map(|(what, _)| what)
 }

@@ -1,94 +1,100 @@
-//! Marks a resource as not rehearsed if a copy of the node cannot run it.
+//! Marks a resource as not rehearsed if it needs something that the copy of a node lacks.
 
 use host_access::Domain;
 use host_functions::kernel::ParameterName;
-use host_functions::rehearsal::settings;
-use runtime_model::catalog::Resource;
+use host_functions::rehearsal::{RehearsalSettings, settings};
+use runtime_model::catalog::Effect;
+use runtime_model::rehearsal::Facility;
 use runtime_model::report::{Action, Outcome, ResourceReport};
 
-const KERNEL: &str = "it changes the kernel, which the copy shares with the node";
-const DEVICE: &str = "it needs a block device";
-const NETWORK: &str = "it needs the network";
+use crate::resolve::ResolvedResource;
 
-/// Words with which programs fail because of the walls of the copy, in lower case. A failure without such words
-/// counts as a failure.
-const SYMPTOMS: [(&str, &[&str]); 16] = [
-    (KERNEL, &["modprobe", "operation not permitted"]),
-    (KERNEL, &["sysctl: permission denied"]),
-    (DEVICE, &["failed to setup loop device"]),
-    (DEVICE, &["special device /dev/", "does not exist"]),
-    (DEVICE, &["swapon failed"]),
-    (NETWORK, &["could not resolve host"]),
-    (NETWORK, &["could not translate host name"]),
-    (NETWORK, &["host not found in"]),
-    (NETWORK, &["name or service not known"]),
-    (NETWORK, &["network is unreachable"]),
-    (NETWORK, &["network unreachable"]),
-    (NETWORK, &["no network in a rehearsal"]),
-    (NETWORK, &["temporary failure in name resolution"]),
-    (NETWORK, &["temporary failure resolving"]),
-    (NETWORK, &["failed to lookup address"]),
-    (NETWORK, &["unable to resolve host address"]),
-];
+/// Starts of the servers that lie on the machine itself, after their scheme.
+const LOCAL_HOSTS: [&str; 3] = ["127.", "[::1]", "localhost"];
 
 /// Returns the report of a resource that must not run in this copy.
-pub(super) fn decided_report(resource: &Resource) -> Option<ResourceReport> {
-    let (settings, address) = (settings()?, resource.id.to_string());
-    let untouched = ResourceReport::untouched(resource.id.clone());
-    match settings.impossible.get(&address) {
-        Some(reason) => Some(not_rehearsed(untouched, reason.clone())),
-        None if settings.settled.contains(&address) => {
-            Some(ResourceReport { outcome: Outcome::Unchanged, ..untouched })
-        }
-        None => None,
+pub(super) fn decided_report(resolved: &ResolvedResource) -> Option<ResourceReport> {
+    let (settings, address) = (settings()?, resolved.id().to_string());
+    let mut report = ResourceReport::untouched(resolved.id().clone());
+    if settings.settled.contains(&address) {
+        report.outcome = Outcome::Unchanged;
+    } else if has_need(resolved, Facility::Device) {
+        mark_not_rehearsed(&mut report, "it needs a block device");
+    } else {
+        mark_not_rehearsed(&mut report, settings.impossible.get(&address)?);
     }
+    Some(report)
 }
 
-/// Marks a failure that the copy has caused. Returns true if other resources can do without this one.
-pub(super) fn excuse(resource: &Resource, report: &mut ResourceReport) -> bool {
-    let Some(settings) =
-        settings().filter(|_| matches!(report.outcome, Outcome::Failed | Outcome::CannotPlan))
+/// Marks a resource that has failed in this copy as not rehearsed, if it needs the kernel or the network.
+pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceReport) {
+    let (Some(settings), Outcome::Failed | Outcome::CannotPlan) = (settings(), report.outcome)
     else {
-        return false;
+        return;
     };
-    let failure = report.failure.iter().flat_map(|it| std::iter::once(&it.message).chain(&it.hint));
-    let health = report.health.iter().filter_map(|it| it.message.as_ref());
-    let texts = failure.chain(health).chain(&report.reason).chain(&report.log);
-    let text = Vec::from_iter(texts.map(String::as_str)).join("\n");
-    let parameters = resource.effects.iter().filter(|it| it.domain == Domain::Parameter.as_str());
-    let is_parameter = parameters.map(|it| it.key.display()).any(|name| {
-        text.contains(&name)
-            && settings.parameters.contains(&name)
-            && ParameterName::parse(&name).is_ok_and(|it| !it.is_writable())
-    });
-    let has_words =
-        |line: &str, words: &[&str]| words.iter().all(|it| line.to_lowercase().contains(it));
-    let line_with = |words: &[&str]| text.lines().find(|line| has_words(line, words));
-    let mut other_failure = None;
-    let reason = match SYMPTOMS.iter().find_map(|(reason, words)| Some((reason, line_with(words)?)))
+    let resource = resolved.resource();
+    let reason = if has_need(resolved, Facility::Kernel)
+        || resource.effects.iter().any(|effect| is_shared_parameter(effect, settings))
     {
-        _ if is_parameter => KERNEL.to_owned(),
-        Some((reason, line)) => {
-            // The symptom may be a mere warning, so the operator also gets the last line.
-            let message = report.failure.as_ref().map(|it| it.message.as_str());
-            let others = text.lines().filter(|it| *it != line && Some(*it) != message);
-            let last = others.map(str::trim).rfind(|it| !it.is_empty());
-            if last.is_some_and(|last| !SYMPTOMS.iter().any(|(_, words)| has_words(last, words))) {
-                other_failure.clone_from(&report.failure);
-            }
-            format!(
-                "{reason} ({}{})",
-                line.trim(),
-                last.map(|it| format!("; {it}")).unwrap_or_default()
-            )
-        }
-        None => return false,
+        "it changes the kernel, which the copy shares with the node"
+    } else if has_need(resolved, Facility::Network)
+        || resource.servers().any(|server| is_remote(&server.display()))
+    {
+        "it needs the network"
+    } else {
+        return;
     };
-    *report = ResourceReport { failure: other_failure, ..not_rehearsed(report.clone(), reason) };
-    is_parameter
+    // The failure may have another cause, so the operator still sees it.
+    let failure =
+        report.failure.take().into_iter().flat_map(|failure| [Some(failure.message), failure.hint]);
+    let texts = Vec::from_iter(failure.flatten().chain(report.reason.take()));
+    report.log.extend(texts.into_iter().map(|text| format!("in the copy: {text}")));
+    mark_not_rehearsed(report, reason);
 }
 
-fn not_rehearsed(report: ResourceReport, reason: String) -> ResourceReport {
-    let (outcome, action, reason) = (Outcome::NotRehearsed, Action::Skip, Some(reason));
-    ResourceReport { outcome, action, reason, failure: None, health: None, ..report }
+fn has_need(resolved: &ResolvedResource, facility: Facility) -> bool {
+    resolved.resource().needs.contains(&facility) || resolved.semantics().needs.contains(&facility)
+}
+
+/// Returns true for a parameter that the node has, and that only the node can set.
+fn is_shared_parameter(effect: &Effect, settings: &RehearsalSettings) -> bool {
+    let name = effect.key.display();
+    effect.domain == Domain::Parameter.as_str()
+        && settings.parameters.contains(&name)
+        && ParameterName::parse(&name).is_ok_and(|name| !name.is_writable())
+}
+
+/// Returns true for a TCP server or an HTTP origin on another machine.
+fn is_remote(server: &str) -> bool {
+    let host =
+        ["tcp:", "http://", "https://"].iter().find_map(|scheme| server.strip_prefix(scheme));
+    host.is_some_and(|host| {
+        !host.contains('*') && !LOCAL_HOSTS.iter().any(|local| host.starts_with(local))
+    })
+}
+
+fn mark_not_rehearsed(report: &mut ResourceReport, reason: &str) {
+    (report.outcome, report.action) = (Outcome::NotRehearsed, Action::Skip);
+    (report.reason, report.health) = (Some(reason.to_owned()), None);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_named_servers_elsewhere_are_remote() {
+        for server in ["tcp:db.example.org:5432", "https://192.0.2.1"] {
+            assert!(is_remote(server), "{server}");
+        }
+        for server in [
+            "/run/postgresql",
+            "unix:/run/a.sock",
+            "tcp:*",
+            "tcp:localhost:80",
+            "http://127.0.0.1:3000",
+        ] {
+            assert!(!is_remote(server), "{server}");
+        }
+    }
 }

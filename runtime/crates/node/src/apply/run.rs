@@ -76,8 +76,6 @@ pub struct WalkState {
     pub shared_actions: SharedActions,
     /// Saved plan that limits the run to its changes.
     pub approval: Option<PlanApproval>,
-    /// The only resources that may change, if the run follows a rehearsal.
-    pub rehearsed_changes: Option<Arc<BTreeSet<ResourceId>>>,
     /// Premises of the changes so far. `None` unless the plan is saved.
     pub premises: Option<Mutex<BTreeMap<ResourceId, Premises>>>,
     /// Claims of other manifests. Empty unless a type of the run replaces objects by rules.

@@ -150,6 +150,7 @@ mod tests {
             assets: vec![],
             sensitive: false,
             accepts_refresh: false,
+            needs: Default::default(),
             timeout_ms: 1,
             prerequisites: vec![],
             programs: Vec::new(),
@@ -165,7 +166,7 @@ mod tests {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
-            trusts_rehearsal: false,
+            needs: Default::default(),
             state: CatalogState::Compiled {
                 desired: CanonicalJson::new(&serde_json::Value::Null).unwrap(),
                 semantics: semantics.clone(),

@@ -23,7 +23,7 @@ use tokio::runtime::Handle;
 use super::resource::TurnResult;
 use super::run::WalkState;
 use super::schedule::{Schedule, UnmetResource};
-use super::{RunObserver, rehearsal, resource};
+use super::{RunObserver, resource};
 use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Settings of a walk.
@@ -325,11 +325,7 @@ impl Walk<'_> {
                     && (self.active_count == 0 || !self.exclusive.contains(&index))
             };
             let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
-            let planned = match self.planned[index].take().expect("each resource starts once") {
-                ended @ NodeResource::Ended(_) => ended,
-                planned => rehearsal::decided_report(&catalog.resources[index])
-                    .map_or(planned, |report| NodeResource::Ended(report.into())),
-            };
+            let planned = self.planned[index].take().expect("each resource starts once");
             let input = match planned {
                 NodeResource::Ended(mut report) => {
                     if report.outcome == Outcome::LeftOut {
@@ -449,8 +445,6 @@ impl Walk<'_> {
                     self.mark_outdated_query(index, &mut ended);
                     self.check_directory(index, &mut ended.report);
                 }
-                let is_dispensable =
-                    rehearsal::excuse(&self.catalog.resources[index], &mut ended.report);
                 let report = self.run.note_outputs(ended);
                 let outcome = report.outcome;
                 self.changed_count += usize::from(outcome == Outcome::Changed);
@@ -461,10 +455,7 @@ impl Walk<'_> {
                     self.stop();
                 }
                 self.store_report(index, report);
-                for unmet in self
-                    .schedule
-                    .end(index, if is_dispensable { Outcome::Skipped } else { outcome })
-                {
+                for unmet in self.schedule.end(index, outcome) {
                     self.report_unmet(&unmet, outcome);
                 }
             }

@@ -26,7 +26,7 @@ use runtime_model::conventions::{declared_lines, is_sudo_rule};
 use runtime_model::description::is_within;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
 use runtime_model::properties::Properties;
-use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
+use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
 use runtime_state::journal::ResourceRecord;
 use runtime_state::{
     ClaimHolding, DroppedPart, MAX_STORED_RUNS, OldObjects, RunKind, StateView, Store,
@@ -39,7 +39,6 @@ use self::doubts::{
 pub(crate) use self::gated_access::GatedAccess;
 use crate::admission::{
     AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules,
-    unused_row_message,
 };
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
@@ -504,6 +503,7 @@ fn separate_old_objects(
 
 fn kept_note(id: &ResourceId, why: &str) -> Note {
     Note {
+        kind: None,
         severity: Severity::Warning,
         message: format!("no longer declared: {id}, kept because {why}"),
         hint: None,
@@ -742,8 +742,8 @@ fn extend_catalog(
             component: module.module.digest(),
             schema_version: module.module.description().schema_version,
         };
-        let unused = unused_row_message(&format!("module \"{}\"", resource.id.type_name));
-        admitted.notes.retain(|note| !note.message.starts_with(&unused));
+        let unused = NoteKind::UnusedRow { row: format!("module \"{}\"", resource.id.type_name) };
+        admitted.notes.retain(|note| note.kind.as_ref() != Some(&unused));
         catalog.modules.entry(resource.id.type_name.clone()).or_insert(named);
         admitted.modules.entry(resource.id.type_name.clone()).or_insert(module);
         if !providers.is_empty() {
@@ -867,7 +867,7 @@ pub(crate) fn forget(
         if !removed.is_ok_and(|is_gone| is_gone) && !is_named() {
             let message =
                 format!("a run has created `{path}` for {id}; it is kept, because it is not empty");
-            notes.push(Note { severity: Severity::Info, message, hint: None });
+            notes.push(Note { kind: None, severity: Severity::Info, message, hint: None });
         }
     }
     notes.truncate(MAX_NOTES);

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 
+use private_directory::Durability;
 use runtime_model::builtins::Builtins;
 use runtime_model::catalog::Removed;
 use runtime_model::digest::ComponentDigest;
@@ -74,11 +74,7 @@ pub(crate) fn write_file(directory: &Path, name: &str, bytes: &[u8]) -> Result<(
     let path = directory.join(name);
     let write = || {
         private_directory::create_private(directory).map_err(std::io::Error::other)?;
-        let mut staged = tempfile::NamedTempFile::new_in(directory)?;
-        staged.write_all(bytes)?;
-        staged.as_file().sync_all()?;
-        staged.persist(&path)?;
-        fs::File::open(directory)?.sync_all()
+        private_directory::replace(&path, bytes, 0o600, Durability::Synced)
     };
     Ok(write().map_err(failed("write", &path))?)
 }

@@ -224,6 +224,7 @@ fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
         .take(MAX_INDIVIDUAL_NOTES)
         .chain((more > 0).then(|| format!("{more} more")));
     let note = |object| Note {
+        kind: None,
         severity: Severity::Info,
         message: format!("no longer declared: {object}, kept"),
         hint: None,

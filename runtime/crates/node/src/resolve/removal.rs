@@ -80,7 +80,7 @@ pub fn removal(
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        trusts_rehearsal: false,
+        needs: Default::default(),
         state: CatalogState::Compiled {
             desired: canonical_json(&desired)?,
             semantics: validated.semantics,

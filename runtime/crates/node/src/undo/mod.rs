@@ -14,8 +14,8 @@ use host_functions::undo::{LogSettings, StepEffect, Undo, UndoStep};
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
-    Action, Change, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
-    UNDO_NOTE,
+    Action, Change, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode,
+    Severity,
 };
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
@@ -434,8 +434,9 @@ impl<'l> Selection<'l> {
             .into_iter()
             .filter_map(|id| Some(resource_report(id.parse().ok()?, &by_resource[id], mode)));
         let note = Note {
+            kind: Some(NoteKind::Undoes { run: target.clone(), began: began.clone() }),
             severity: Severity::Info,
-            message: format!("{UNDO_NOTE}{target} of {began}"),
+            message: format!("takes back run {target} of {began}"),
             hint: None,
         };
         Report {

@@ -144,8 +144,9 @@ fn notes_are_shown_without_changes() {
     let hint = Some("remove the row".to_owned());
     let message = "the policy row `nginx` is not used".to_owned();
     let notes = vec![
-        Note { severity: Severity::Info, message, hint },
+        Note { kind: None, severity: Severity::Info, message, hint },
         Note {
+            kind: None,
             severity: Severity::Warning,
             message: "the cache is not used".to_owned(),
             hint: None,
@@ -249,6 +250,7 @@ fn hostile(evil: &str) -> Report {
     change.before = Some(evil.into());
     change.reason = evil.to_owned();
     change.diff = text();
-    let notes = vec![Note { severity: Severity::Info, message: evil.to_owned(), hint: text() }];
+    let notes =
+        vec![Note { kind: None, severity: Severity::Info, message: evil.to_owned(), hint: text() }];
     Report { notes, ..samples::report(vec![failed, changed]) }
 }

@@ -7,35 +7,35 @@ use std::io::{IsTerminal as _, Read as _};
 use std::net::TcpListener;
 use std::path::Path;
 
+use runtime_command::count;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::manifest::{Host, Inventory};
 use runtime_distribution::{Address, DistributionError};
 use runtime_fleet::{Enrolment, FleetDirectory, FleetSettings, FleetView, SecretUpdate, block_on};
+use runtime_rollout::overview::host_list;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::hosts::overview::host_list;
 use super::{hosts, key};
 use crate::cli::args::{
     FleetArgs, FleetCommand, FleetInitArgs, FleetPageArgs, FleetSecretArgs, FleetSecretCommand,
 };
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::count;
 
 /// The limit of a secret on a node, in bytes.
 const MAX_SECRET_BYTES: usize = 64 << 10;
 
-fn usage(message: impl Into<String>, hint: &str) -> CliError {
-    CliError::Usage { message: message.into(), hint: hint.to_owned() }
+fn usage(message: impl Into<String>, hint: &str) -> CommandError {
+    CommandError::Usage { message: message.into(), hint: hint.to_owned() }
 }
 
 pub(super) fn run(
     args: &FleetArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let fleet = || FleetDirectory::open(&args.directory);
     match &args.command {
         FleetCommand::Init(init_args) => init(init_args, &args.directory),
@@ -56,7 +56,7 @@ pub(super) fn run(
     }
 }
 
-fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, CliError> {
+fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, CommandError> {
     match &args.from {
         Address::Registry(_) => {}
         Address::Directory(path) if path.is_absolute() => {}
@@ -83,14 +83,14 @@ fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, CliErro
     Ok(CommandResult::remark(remark, json!({ "servers": servers })))
 }
 
-fn member(fleet: &FleetDirectory, name: &str) -> Result<Enrolment, CliError> {
+fn member(fleet: &FleetDirectory, name: &str) -> Result<Enrolment, CommandError> {
     let unknown = || {
         usage(format!("the fleet has no node `{name}`"), "`runtime fleet status WORD` finds nodes")
     };
     fleet.node(name)?.ok_or_else(unknown)
 }
 
-fn remove(names: &[String], fleet: &FleetDirectory) -> Result<CommandResult, CliError> {
+fn remove(names: &[String], fleet: &FleetDirectory) -> Result<CommandResult, CommandError> {
     let nodes = names.iter().map(|it| member(fleet, it)).collect::<Result<Vec<_>, _>>()?;
     block_on(async {
         let broker = fleet.connect().await?;
@@ -107,16 +107,16 @@ fn remove(names: &[String], fleet: &FleetDirectory) -> Result<CommandResult, Cli
     Ok(CommandResult::remark(remark, json!({ "removed": names })))
 }
 
-fn read_secret() -> Result<Zeroizing<Vec<u8>>, CliError> {
+fn read_secret() -> Result<Zeroizing<Vec<u8>>, CommandError> {
     let mut value = Zeroizing::new(Vec::with_capacity(MAX_SECRET_BYTES + 1));
     if std::io::stdin().is_terminal() {
         value.extend(
-            Zeroizing::new(rpassword::prompt_password("Secret: ").map_err(CliError::Password)?)
+            Zeroizing::new(rpassword::prompt_password("Secret: ").map_err(CommandError::Password)?)
                 .bytes(),
         );
     } else {
         let read = std::io::stdin().take(MAX_SECRET_BYTES as u64 + 1).read_to_end(&mut value);
-        read.map_err(|source| CliError::Read { path: "-".into(), source })?;
+        read.map_err(|source| CommandError::Read { path: "-".into(), source })?;
     }
     let is_valid = value.len() <= MAX_SECRET_BYTES
         && str::from_utf8(&value).is_ok_and(|it| !it.trim().is_empty());
@@ -130,7 +130,7 @@ fn set_secret(
     has_value: bool,
     fleet: &FleetDirectory,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.key.key, environment)?;
     fleet.check_signer(&key.public_key())?;
     let all = fleet.nodes()?;
@@ -215,7 +215,7 @@ fn page(
     args: &FleetPageArgs,
     fleet: FleetDirectory,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let bound = TcpListener::bind(args.listen).and_then(|it| Ok((it.local_addr()?, it)));
     let (address, listener) =
         bound.map_err(DistributionError::io(format!("listen on {}", args.listen)))?;

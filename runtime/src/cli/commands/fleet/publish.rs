@@ -2,6 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use runtime_command::count;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_distribution::{Carrier, DistributionError, PushOptions};
 use runtime_fleet::rollout::{self, Rollout, RolloutEnd, RolloutEvent, WaveProgress};
 use runtime_fleet::{FleetDirectory, FleetView, Gate, Hold, RolloutSettings, block_on};
@@ -11,11 +16,6 @@ use serde_json::json;
 use super::usage;
 use crate::cli::args::{FleetPublishArgs, FleetResumeArgs, RolloutOptions};
 use crate::cli::commands::{bundle, key};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::count;
 
 /// Least time between two lines about the same wave.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -34,7 +34,7 @@ impl<'a> Publisher<'a> {
         fleet: &'a FleetDirectory,
         environment: &Environment,
         output: &'a CommandOutput,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, CommandError> {
         let key = key::read(&options.key.key, environment)?;
         fleet.check_signer(&key.public_key())?;
         let carrier = Carrier::new(
@@ -118,7 +118,7 @@ pub(super) fn publish(
     fleet: &FleetDirectory,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     if args.waves.contains(&0) || !args.waves.is_sorted_by(|earlier, later| earlier < later) {
         return Err(usage("the waves must rise from at least 1", "write `--waves 1,10,50`"));
     }
@@ -166,7 +166,7 @@ pub(super) fn resume(
     fleet: &FleetDirectory,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let publisher = Publisher::new(&args.rollout, fleet, environment, output)?;
     Ok(block_on(async {
         let broker = fleet.connect().await?;
@@ -193,7 +193,7 @@ pub(super) fn resume(
     })?)
 }
 
-pub(super) fn hold(reason: &str, fleet: &FleetDirectory) -> Result<CommandResult, CliError> {
+pub(super) fn hold(reason: &str, fleet: &FleetDirectory) -> Result<CommandResult, CommandError> {
     let gate = block_on(async {
         let broker = fleet.connect().await?;
         let (gate, _) = open_gate(&FleetView::load(fleet.clone(), &broker).await?)?;

@@ -1,5 +1,10 @@
 //! `runtime fleet status` and `show`.
 
+use runtime_command::count;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::CommandResult;
 use runtime_distribution::Carrier;
 use runtime_fleet::rollout::WaveProgress;
 use runtime_fleet::{
@@ -8,11 +13,7 @@ use runtime_fleet::{
 use serde_json::json;
 
 use super::host_list;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::CommandResult;
-use crate::cli::render::{count, table};
+use crate::cli::render::table;
 
 pub(super) const INVALID_GATE: &str =
     "the broker has a gate that no signer of the fleet has signed";
@@ -32,7 +33,7 @@ pub(super) fn status(
     words: &[String],
     fleet: &FleetDirectory,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|it| it.as_str() != *status);
     if let Some(status) = words.iter().filter_map(|it| it.strip_prefix("status=")).find(is_unknown)
     {
@@ -116,7 +117,10 @@ fn overview(view: &FleetView) -> Vec<String> {
     lines
 }
 
-pub(super) fn show(node: &Enrolment, fleet: &FleetDirectory) -> Result<CommandResult, CliError> {
+pub(super) fn show(
+    node: &Enrolment,
+    fleet: &FleetDirectory,
+) -> Result<CommandResult, CommandError> {
     let reports = block_on(async { fleet.connect().await?.timeline(node).await })?;
     let about = reports.first().map_or("has never reported".to_owned(), |it| {
         format!("{}, runtime {}", it.state.system, it.state.version)

@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::HostsFile;
 use runtime_controller::manifest::Host;
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
 use runtime_controller::remote::{Login, RemoteError, Session};
 use runtime_fleet::{Enrolment, FleetDirectory, NodeId, NodeKeys};
+use runtime_rollout::estate::{Estate, PARALLEL_HOSTS, QUERY_TIMEOUT, invocation, map_parallel};
+use runtime_rollout::overview::{conclusion, group_by, host_list, message, safe_text};
 use serde_json::json;
 
-use super::estate::{Estate, PARALLEL_HOSTS, QUERY_TIMEOUT, invocation, map_parallel};
-use super::overview::{conclusion, group_by, host_list, message, safe_text};
 use crate::cli::args::{FleetEnrolArgs, JoinRequest};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
 
 struct Enrolling<'a> {
     args: &'a FleetEnrolArgs,
@@ -31,19 +31,19 @@ pub(in crate::cli::commands) fn run(
     fleet: &FleetDirectory,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let inventory = HostsFile::find(args.hosts.as_deref(), None).read(&[], None)?;
     let hosts = inventory.select(&args.selectors)?;
     if args.interval.is_some_and(|it| 2 * it.as_secs() > fleet.settings.silent_after) {
         let message = "with this `--interval`, the nodes would count as silent".to_owned();
         let hint =
             "raise `silent_after` in `fleet.json` to more than twice as many seconds".to_owned();
-        return Err(CliError::Usage { message, hint });
+        return Err(CommandError::Usage { message, hint });
     }
     let policy = args.policy.as_deref().map(runtime_controller::read_text).transpose()?;
     if let Some((path, text)) = args.policy.as_ref().zip(policy.as_ref()) {
         runtime_policy::parse(text, crate::builtins::ALL).map_err(|problems| {
-            CliError::InvalidFile {
+            CommandError::InvalidFile {
                 path: path.clone(),
                 reason: format!("line {}: {}", problems[0].line, problems[0].message),
             }
@@ -53,7 +53,7 @@ pub(in crate::cli::commands) fn run(
     runtime_fleet::block_on(fleet.connect())?;
     let members = Mutex::new(fleet.nodes()?.into_iter().map(|it| (it.keys.id, it.name)).collect());
     let enrolling = Enrolling { args, fleet, policy, members };
-    let estate = Estate::open(inventory, &args.connection, environment, output)?;
+    let estate = Estate::open(inventory, &(&args.connection).into(), environment, output)?;
     let enrol = |host: &Host| {
         let enrolled =
             estate.progress.track(&host.name, "connects", || match estate.is_interrupted() {
@@ -92,7 +92,7 @@ fn ask(
 }
 
 impl Enrolling<'_> {
-    fn enrol(&self, host: &Host, session: &mut Session) -> Result<String, CliError> {
+    fn enrol(&self, host: &Host, session: &mut Session) -> Result<String, CommandError> {
         let is_unlisted = host.name == host.address;
         let name = if is_unlisted { host.network_address() } else { &host.name }.to_owned();
         let labels = host.labels.iter().chain(&self.args.labels).filter(|it| *it != "all").cloned();
@@ -123,7 +123,7 @@ impl Enrolling<'_> {
         Ok(Vec::from_iter([outcome.as_str()].into_iter().chain(warnings)).join("\n"))
     }
 
-    fn check(&self, node: &Enrolment, earlier: Option<&Enrolment>) -> Result<(), CliError> {
+    fn check(&self, node: &Enrolment, earlier: Option<&Enrolment>) -> Result<(), CommandError> {
         let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
         let twin = members.iter().find(|(id, name)| id == node.id() && *name != node.name);
         let earlier = earlier.filter(|_| !self.args.replace);
@@ -143,6 +143,6 @@ impl Enrolling<'_> {
             members.push((node.id().clone(), node.name.clone()));
             return Ok(());
         };
-        Err(CliError::Refused(reason))
+        Err(CommandError::Refused(reason))
     }
 }

@@ -1,20 +1,20 @@
 //! `runtime hosts`.
 
 use host_access::terminal::line;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_controller::HostsFile;
 use runtime_controller::manifest::{Host, VariableLayer};
+use runtime_rollout::estate::select_decrypted;
 use serde_json::{Value as Json, json};
 
-use super::estate::select_decrypted;
 use crate::cli::args::HostsArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 
 pub(in crate::cli::commands) fn run(
     args: &HostsArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let file = HostsFile::find(args.hosts.as_deref(), None);
     let hosts = match args.variables {
         true => select_decrypted(&file, &args.selectors, environment.age_identity().as_deref())?.1,

@@ -1,134 +1,47 @@
-//! Commands on other machines: `--on web1`.
-//!
-//! A run has three phases. All hosts are connected and asked for their facts. Then each gets its
-//! bundle and plans. Only then does [`rollout`] let them apply.
+//! Commands on other machines: `--on web1`. `runtime-rollout` does the work of `plan`, `rehearse` and `apply`.
 
 pub(super) mod enrol;
-mod estate;
-mod host;
 pub(super) mod list;
 pub(super) mod module_try;
-pub(super) mod overview;
-mod peers;
-mod progress;
 pub(super) mod query;
-mod rollout;
-pub(super) mod saved_plans;
-mod steps;
 pub(super) mod validate;
 
-use std::collections::BTreeSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
-use runtime_controller::manifest::Host;
-use runtime_controller::remote::{Login, RemoteError, Session};
-use runtime_controller::{
-    ControllerError, HostBundle, HostsFile, KnownFacts, Preparation, manifest_directory,
-};
-use runtime_language::evaluate::may_drop_secret;
-use runtime_language::suggest;
-use runtime_model::catalog::{CatalogState, Resource};
-use runtime_model::ids::SecretSlot;
-use runtime_model::report::{Note, Outcome, Report, Severity};
-use runtime_model::selection::{Selection, selectors};
-use runtime_report::ReportStyle;
-use serde_json::Value as Json;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::set_flags;
+use runtime_controller::remote::Login;
+use runtime_controller::{HostsFile, KnownFacts, Preparation, manifest_directory};
+use runtime_rollout::estate::{Estate, LoginOptions, gather_facts, select_decrypted};
+use runtime_rollout::overview::message;
+use runtime_rollout::saved_plans::HostPlans;
+use runtime_rollout::{ApplyOptions, HostPayload, RolloutOptions, RunPurpose};
 
-use self::estate::{Estate, PARALLEL_HOSTS, gather_facts, map_parallel, select_decrypted};
-use self::host::{HostRun, RunSettings};
-use self::overview::{HostOutcome, HostResult, INTERRUPTED, message};
-use self::rollout::{Rollout, Turn, TurnEnd};
-use self::saved_plans::{HostPlan, HostPlans, PlansVersion};
-use crate::cli::args::{ApplyArgs, InputOptions, RehearsalOptions, RunArgs};
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::observe::DownloadBar;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::question;
+use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, RunArgs};
+use crate::cli::context;
 
-/// Number of hosts that change at the same time, by default.
-const DEFAULT_BATCH: usize = 10;
-
-/// Number of hosts that keep their connection between the phases. The others log in again.
-const MAX_OPEN_SESSIONS: usize = 200;
-
-/// The command of a run on hosts, with its own options.
-pub(super) enum RunPurpose<'a> {
-    Plan { out: Option<&'a Path>, as_markdown: bool },
-    Health,
-    Rehearse(&'a RehearsalOptions),
-    Apply { args: &'a ApplyArgs, approved: Option<HostPlans> },
-}
-
-/// What the hosts get.
-enum HostPayload {
-    /// Each host gets a bundle of its own.
-    Manifest(Box<Preparation>),
-    /// All hosts get the same bundle.
-    Bundle(Arc<HostBundle>),
-}
-
-impl HostPayload {
-    /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
-    fn of_bundle(path: &Path) -> Result<Self, CliError> {
-        let bundle = context::bundle_file(path)?.open().map_err(ControllerError::from);
-        let bundle =
-            bundle.and_then(|it| HostBundle::open(&it)).map_err(CliError::with_bundle(path))?;
-        let catalog = &bundle.catalog;
-        let holders: BTreeSet<_> =
-            catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
-        let is_exposed = |resource: &&Resource| {
-            let is_sensitive = matches!(&resource.state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
-            let is_conditional =
-                resource.control.as_ref().is_some_and(|control| !control.is_constant());
-            let mut attributes = resource
-                .state
-                .deferred_parts()
-                .into_iter()
-                .flat_map(|(_, attributes)| attributes.values());
-            (is_conditional && (is_sensitive || holders.contains(&resource.id)))
-                || attributes.any(may_drop_secret)
-        };
-        // These facts were not tracked, so any secret may be one that they have selected.
-        let is_for_facts = !catalog.target_facts.is_empty() && catalog.host.is_none();
-        let is_exposed = |resource: &&Resource| {
-            is_exposed(resource) || (is_for_facts && holders.contains(&resource.id))
-        };
-        match catalog.resources.iter().find(is_exposed) {
-            Some(resource) => Err(RemoteError::SecretOfOthers(resource.id.clone()).into()),
-            None => Ok(Self::Bundle(Arc::new(bundle))),
-        }
-    }
-
-    fn check_audience(&self, host: &Host) -> Result<(), RemoteError> {
-        let (audience, only_host) = match self {
-            Self::Manifest(manifest) => (manifest.audience(), None),
-            Self::Bundle(bundle) => {
-                (bundle.catalog.audience.as_slice(), bundle.catalog.host.as_ref())
-            }
-        };
-        match only_host {
-            Some(other) if *other != host.name => Err(RemoteError::OtherHost(other.clone())),
-            _ if !host.is_in_audience(audience) => {
-                Err(RemoteError::OtherAudience { audience: audience.to_vec() })
-            }
-            _ => Ok(()),
+impl From<&ConnectionOptions> for LoginOptions {
+    fn from(options: &ConnectionOptions) -> Self {
+        Self {
+            programs: options.programs.clone(),
+            ask_sudo_password: options.ask_sudo_password,
+            timeout: options.login_timeout,
         }
     }
 }
 
-/// A host that goes on to the next phase with this value, or its result.
-type Phase<T> = Result<T, Box<HostResult>>;
-
-/// A host that has planned.
-struct PlannedHost<'a> {
-    /// `None` if the host has ended.
-    run: Option<HostRun<'a>>,
-    result: HostResult,
-    saved: Option<runtime_model::saved_plan::SavedPlan>,
+pub(super) fn apply_options(args: &ApplyArgs, approved: Option<HostPlans>) -> ApplyOptions {
+    ApplyOptions {
+        approved,
+        fail_fast: args.fail_fast,
+        undo_on_failure: args.undo_on_failure,
+        confirm: args.confirm,
+        yes: args.yes,
+        rehearsal: args.rehearse.then(|| args.rehearsal.arguments()),
+    }
 }
 
 /// Runs `plan` or `apply` on the hosts in `args`, or on those of a saved plan.
@@ -137,11 +50,8 @@ pub(super) fn run(
     purpose: &RunPurpose<'_>,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
-    let (apply, approved) = match purpose {
-        RunPurpose::Apply { args, approved } => (Some(*args), approved.as_ref()),
-        RunPurpose::Plan { .. } | RunPurpose::Health | RunPurpose::Rehearse(_) => (None, None),
-    };
+) -> Result<CommandResult, CommandError> {
+    let approved = purpose.approved();
     let file = HostsFile::find(args.inputs.hosts.as_deref(), Some(&args.subject));
     let selectors = match approved.filter(|_| args.hosts.on.is_empty()) {
         Some(plans) => plans.hosts.iter().map(|host| host.name.clone()).collect(),
@@ -152,13 +62,13 @@ pub(super) fn run(
         true => select_decrypted(&file, &selectors, environment.age_identity().as_deref())?,
         false => file
             .read(&[], None)
-            .map_err(CliError::from)
+            .map_err(CommandError::from)
             .and_then(|it| Ok((it.clone(), it.select(&selectors)?)))?,
     };
     let request =
         is_manifest.then(|| context::run_inputs_request(args, environment)).transpose()?;
     let preparation = request.as_ref().map(Preparation::new).transpose()?;
-    let estate = Estate::open(inventory, &args.hosts.connection, environment, output)?;
+    let estate = Estate::open(inventory, &(&args.hosts.connection).into(), environment, output)?;
     let facts = known_facts(
         &estate,
         &file,
@@ -171,73 +81,40 @@ pub(super) fn run(
         None if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() => {
             return Err(context::unused_inputs(&args.subject));
         }
-        None => HostPayload::of_bundle(&args.subject)?,
+        None => HostPayload::of_bundle(&context::bundle_file(&args.subject)?, &args.subject)?,
     };
-    if let HostPayload::Bundle(bundle) = &payload
-        && apply.is_some()
-        && (bundle.catalog.has_rollout || !estate.inventory.rollouts.is_empty())
-    {
-        return Err(CliError::Usage {
-            message:
-                "a bundle cannot run the `rollout` blocks of its manifest or of the file of hosts"
-                    .to_owned(),
-            hint: "pass the manifest instead".to_owned(),
-        });
-    }
-    refuse_shared_address(&hosts)?;
-    let author = context::author(&args.subject, environment);
-    let settings = RunSettings {
-        estate: &estate,
-        args,
-        apply,
-        lock_holder: format!("{author}, process {}", std::process::id()),
-        author,
-        run_id: runtime_controller::remote::random_run_id(),
+    let options = RolloutOptions {
+        arguments: host_arguments(args),
+        selection: approved.map_or_else(|| args.selection(), |plans| plans.selection.clone()),
+        may_reboot: approved.map_or(args.hosts.reboot, |plans| plans.reboot),
+        wait: args.wait,
+        host_timeout: args.hosts.host_timeout,
+        batch: args.hosts.batch,
+        max_failed: args.hosts.max_failed,
+        allow_older: args.allow_older,
+        reveal: args.reveal,
+        detailed_exitcode: args.detailed_exitcode,
+        author: context::author(&args.subject, environment),
+        is_manifest,
         checkout: context::checkout(&args.subject),
         directory: manifest_directory(&args.subject),
-        may_reboot: approved.map_or(args.hosts.reboot, |plans| plans.reboot),
     };
-    let selection = approved.map_or_else(|| args.selection(), |plans| plans.selection.clone());
-    let run = EstateRun { settings: &settings, hosts: &hosts, payload, purpose, selection, output };
-    let mut planned = run.plan_all(run.connect_all(&facts, approved), approved)?;
-    let mut as_markdown = false;
-    match purpose {
-        RunPurpose::Plan { out, as_markdown: wanted } => {
-            as_markdown = *wanted;
-            out.filter(|_| !estate.is_interrupted())
-                .map_or(Ok(()), |path| run.save(&mut planned, path))?;
-        }
-        RunPurpose::Health | RunPurpose::Rehearse(_) => {}
-        RunPurpose::Apply { args, .. } => {
-            if !args.yes && approved.is_none() && question::can_ask(environment, output) {
-                run.ask(&planned)?;
-            }
-            let peers = peers::lock_peers(&settings, &mut planned);
-            run.roll_out(&mut planned);
-            map_parallel(peers, PARALLEL_HOSTS, drop);
-        }
-    }
-    // Each connection waits a moment for its end.
-    let results = map_parallel(planned, PARALLEL_HOSTS, |host| host.result);
-    let answer = overview::answer(&results, as_markdown, output);
-    Ok(CommandResult {
-        exit: if estate.is_interrupted() { Exit::Interrupted } else { answer.exit },
-        ..answer
-    })
+    runtime_rollout::run((&estate, &hosts, &facts), payload, purpose, &options, environment, output)
 }
 
-fn refuse_shared_address(hosts: &[Host]) -> Result<(), CliError> {
-    let groups = overview::group_by(hosts.iter().map(|host| (&host.address, host)));
-    match groups.iter().find(|group| group.len() > 1).map(Vec::as_slice) {
-        Some([first, second, ..]) => Err(CliError::Usage {
-            message: format!(
-                "`{}` and `{}` have the same address, so each would undo the other",
-                first.name, second.name
-            ),
-            hint: "describe the machine once, with the labels of both".to_owned(),
-        }),
-        _ => Ok(()),
-    }
+/// Returns the options that the run on each host gets as they are.
+fn host_arguments(args: &RunArgs) -> Vec<String> {
+    let flags = set_flags([
+        ("--again", args.again),
+        ("--allow-older", args.allow_older),
+        ("--allow-removals", args.allow_removals),
+        ("--full", args.full),
+        ("--reveal", args.reveal),
+        ("--without-policy", args.node.without_policy),
+    ]);
+    let parallelism = args.parallelism.map(|count| format!("--parallelism={count}"));
+    let wait = args.wait.map(|time| format!("--wait={}ms", time.as_millis()));
+    flags.chain(parallelism).chain(wait).collect()
 }
 
 /// Returns the facts for `host_facts`. A host that the run has not selected is asked on demand.
@@ -249,373 +126,4 @@ fn known_facts(estate: &Arc<Estate>, file: &HostsFile, cache: Option<&Path>) -> 
         session.and_then(|mut session| gather_facts(&mut session)).map_err(|error| message(&error))
     }));
     Arc::new(facts)
-}
-
-/// One run on all selected hosts.
-struct EstateRun<'a> {
-    settings: &'a RunSettings<'a>,
-    hosts: &'a [Host],
-    payload: HostPayload,
-    purpose: &'a RunPurpose<'a>,
-    selection: Selection,
-    output: &'a CommandOutput,
-}
-
-/// A host that has answered.
-struct ReachedHost {
-    session: Option<Session>,
-    facts: Option<Json>,
-}
-
-fn saved_plan_of<'p>(plans: Option<&'p HostPlans>, host: &Host) -> Option<&'p HostPlan> {
-    plans?
-        .hosts
-        .iter()
-        .find(|it| it.name == host.name && it.address == host.address && it.plan.is_some())
-}
-
-impl<'a> EstateRun<'a> {
-    /// Runs one phase on all hosts at once. If an answer causes a panic, only its host fails.
-    fn for_each_host<T: Send, R: Send>(
-        &self,
-        name: &str,
-        inputs: Vec<Phase<T>>,
-        work: impl Fn(usize, &'a Host, T) -> Phase<R> + Sync,
-    ) -> Vec<Phase<R>> {
-        let estate = self.settings.estate;
-        let one = |(index, input): (usize, Phase<T>)| {
-            let host = &self.hosts[index];
-            estate.progress.track(&host.name, "starts", || match input? {
-                _ if estate.is_interrupted() => {
-                    Err(HostResult::not_run(&host.name, INTERRUPTED).into())
-                }
-                input => catch_panic(host, || work(index, host, input))?,
-            })
-        };
-        let inputs = inputs.into_iter().enumerate();
-        estate.progress.show((name, self.hosts.len()), self.output, || {
-            map_parallel(inputs, PARALLEL_HOSTS, one)
-        })
-    }
-
-    fn connect_all(
-        &self,
-        known: &KnownFacts,
-        approved: Option<&HostPlans>,
-    ) -> Vec<Phase<ReachedHost>> {
-        let estate = self.settings.estate;
-        let reads_facts = matches!(&self.payload, HostPayload::Manifest(it) if it.reads_facts());
-        self.for_each_host(
-            "connect",
-            self.hosts.iter().map(|_| Ok(())).collect(),
-            |index, host, ()| {
-                self.payload
-                    .check_audience(host)
-                    .map_err(|it| HostResult::of_error(&host.name, &it.into()))?;
-                if approved.is_some() && saved_plan_of(approved, host).is_none() {
-                    let result = HostResult::not_run(
-                        &host.name,
-                        "the saved plan has nothing for this name and address",
-                    );
-                    return Err(HostResult { exit: Some(Exit::NotConverged), ..result }.into());
-                }
-                estate.progress.update(&host.name, "connects");
-                let reached = estate.connect(host, Login::MayShare).and_then(|mut session| {
-                    let facts = reads_facts.then(|| gather_facts(&mut session)).transpose()?;
-                    Ok(ReachedHost {
-                        session: (index < MAX_OPEN_SESSIONS).then_some(session),
-                        facts,
-                    })
-                });
-                match &reached {
-                    Ok(ReachedHost { facts, .. }) => {
-                        facts.iter().for_each(|it| known.note(host, Ok(it.clone())))
-                    }
-                    Err(error) => known.note(host, Err(message(error))),
-                }
-                Ok(reached.map_err(|error| HostResult::unreachable(&host.name, &error.into()))?)
-            },
-        )
-    }
-
-    fn compile_all(
-        &self,
-        reached: Vec<Phase<ReachedHost>>,
-    ) -> Vec<Phase<(Option<Session>, Arc<HostBundle>)>> {
-        self.for_each_host("compile", reached, |_, host, ReachedHost { session, facts }| {
-            let bundle = match &self.payload {
-                HostPayload::Bundle(bundle) => Arc::clone(bundle),
-                HostPayload::Manifest(manifest) => {
-                    let downloads = Arc::new(DownloadBar::new(self.output.options()));
-                    let bundle = manifest.compile_for(host, facts.as_ref(), downloads);
-                    Arc::new(
-                        bundle.map_err(|error| HostResult::of_error(&host.name, &error.into()))?,
-                    )
-                }
-            };
-            Ok((session, bundle))
-        })
-    }
-
-    /// Fails if a selector names nothing on any host.
-    fn check_selection(&self, bundles: &[&HostBundle]) -> Result<(), CliError> {
-        let unmatched =
-            Vec::from_iter(bundles.iter().map(|it| self.selection.unmatched(&it.catalog)));
-        let first = unmatched.first().into_iter().flatten();
-        let Some(selector) =
-            first.copied().find(|it| unmatched.iter().all(|other| other.contains(it)))
-        else {
-            return Ok(());
-        };
-        let known = BTreeSet::from_iter(bundles.iter().flat_map(|it| selectors(&it.catalog)));
-        Err(CliError::Usage {
-            message: format!(
-                "`{selector}` is neither the address of a resource or role, nor a tag"
-            ),
-            hint: suggest::one_of(selector, known.iter().map(String::as_str))
-                .unwrap_or_else(|| "`runtime plan -v` lists all addresses".to_owned()),
-        })
-    }
-
-    fn plan_all(
-        &self,
-        reached: Vec<Phase<ReachedHost>>,
-        approved: Option<&'a HostPlans>,
-    ) -> Result<Vec<PlannedHost<'a>>, CliError> {
-        let compiled = self.compile_all(reached);
-        self.check_selection(&Vec::from_iter(
-            compiled.iter().flatten().map(|(_, bundle)| &**bundle),
-        ))?;
-        let planned = self.for_each_host("plan", compiled, |index, host, (session, bundle)| {
-            let mut planned =
-                self.plan_host(host, session, Arc::clone(&bundle), saved_plan_of(approved, host));
-            planned.result.notes.splice(..0, warnings(&bundle));
-            planned
-                .run
-                .iter_mut()
-                .filter(|_| index >= MAX_OPEN_SESSIONS)
-                .for_each(|it| it.session = None);
-            Ok(planned)
-        });
-        let ended =
-            |result: Box<HostResult>| PlannedHost { run: None, result: *result, saved: None };
-        Ok(planned.into_iter().map(|it| it.unwrap_or_else(ended)).collect())
-    }
-
-    fn plan_host(
-        &self,
-        host: &'a Host,
-        session: Option<Session>,
-        bundle: Arc<HostBundle>,
-        approved: Option<&'a HostPlan>,
-    ) -> PlannedHost<'a> {
-        let ended = |result| PlannedHost { run: None, result, saved: None };
-        let unmatched = self.selection.unmatched(&bundle.catalog);
-        let only = Vec::from_iter(
-            self.selection.only.iter().filter(|it| !unmatched.contains(it)).cloned(),
-        );
-        let for_this_host =
-            |it: &String| if unmatched.contains(&it) { String::new() } else { it.clone() };
-        let skip = self.selection.skip.iter().map(for_this_host).collect();
-        if only.is_empty() && !self.selection.only.is_empty() {
-            return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
-        }
-        let (change, open_steps, notes, is_settled, is_unhealthy, has_drift) = Default::default();
-        let (settings, selection) = (self.settings, Selection { only, skip });
-        let mut run = HostRun {
-            settings,
-            host,
-            bundle,
-            selection,
-            session: None,
-            approved,
-            // A host whose plan has no change makes no rehearsal, so its apply may change nothing.
-            rehearsed_changes: settings.apply.filter(|it| it.rehearse).map(|_| BTreeSet::new()),
-            change,
-            open_steps,
-            notes,
-            is_settled,
-            is_unhealthy,
-            has_drift,
-        };
-        if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
-            return ended(HostResult::unreachable(&host.name, &error.into()));
-        }
-        let (mut result, saved) = match self.purpose {
-            RunPurpose::Health => (run.report_health(), None),
-            RunPurpose::Rehearse(options) => (run.rehearse(options), None),
-            purpose => run.plan(matches!(purpose, RunPurpose::Plan { out: Some(_), .. })),
-        };
-        if run.session.is_none() && result.outcome == HostOutcome::Failed {
-            result.outcome = HostOutcome::Unreachable;
-        }
-        if let Some(apply) =
-            settings.apply.filter(|it| it.rehearse && !run.is_settled && run.session.is_some())
-        {
-            let rehearsal = run.rehearse(&apply.rehearsal);
-            let Some(report) = rehearsal.report.as_ref().filter(|_| rehearsal.has_succeeded())
-            else {
-                return ended(rehearsal);
-            };
-            run.notes.extend(not_rehearsed_notes(report));
-            run.rehearsed_changes = Some(report.rehearsed_changes());
-        }
-        let leaves_service = run.bundle.batch.is_some() && !run.change.is_empty();
-        if leaves_service
-            && settings.apply.is_some()
-            && self.hosts.len() > 1
-            && result.has_succeeded()
-        {
-            run.is_unhealthy = !run.check_health().has_succeeded();
-        }
-        let may_apply = result.report.is_some()
-            || (result.exit == Some(Exit::Unresolved) && approved.is_none());
-        PlannedHost { run: (may_apply && settings.apply.is_some()).then_some(run), result, saved }
-    }
-
-    fn save(&self, planned: &mut [PlannedHost<'_>], path: &Path) -> Result<(), CliError> {
-        let plan =
-            |(host, PlannedHost { result, saved, .. }): (&Host, &mut PlannedHost<'_>)| HostPlan {
-                name: host.name.clone(),
-                address: host.address.clone(),
-                // The file has the report that was shown, whatever else the host has sent.
-                plan: saved
-                    .take()
-                    .zip(result.report.clone())
-                    .map(|(plan, report)| runtime_model::saved_plan::SavedPlan { report, ..plan }),
-                error: result.error.clone(),
-                steps: result.steps.clone(),
-            };
-        let is_selected = |(_, it): &(&Host, &mut PlannedHost<'_>)| it.result.exit.is_some();
-        let plans = HostPlans {
-            hosts_plan_version: PlansVersion::First,
-            author: self.settings.author.clone(),
-            selection: self.selection.clone(),
-            reboot: self.settings.may_reboot,
-            hosts: self.hosts.iter().zip(planned).filter(is_selected).map(plan).collect(),
-        };
-        plans.write(path)
-    }
-
-    /// Asks once, if any plan deletes or replaces something.
-    fn ask(&self, planned: &[PlannedHost<'_>]) -> Result<(), CliError> {
-        let results = Vec::from_iter(planned.iter().map(|host| host.result.clone()));
-        let destroying =
-            results.iter().filter(|it| it.report.as_ref().is_some_and(question::destroys));
-        let hosts = overview::host_list(destroying.map(|it| it.host.as_str()));
-        if hosts.is_empty() || self.settings.estate.is_interrupted() {
-            return Ok(());
-        }
-        let plan = overview::render(
-            &results,
-            &ReportStyle { palette: self.output.palette(), details: false },
-        );
-        let question = format!("This deletes or replaces something on {hosts}. Apply it?");
-        self.settings.estate.interrupts.with_default_effect(|| question::ask(&plan, &question))
-    }
-
-    fn turn(&self, index: usize, run: &HostRun<'_>) -> Turn {
-        let (option, of_block) = (self.settings.args.hosts.batch, run.bundle.batch);
-        let batch = match option.into_iter().chain(of_block).min() {
-            _ if run.change.is_empty() => option.unwrap_or(PARALLEL_HOSTS),
-            Some(batch) => batch,
-            None if self.settings.may_reboot => 1,
-            None => DEFAULT_BATCH,
-        };
-        Turn { index, change: run.change.clone(), batch }
-    }
-
-    /// Applies on the hosts that have planned, and replaces their results.
-    fn roll_out(&self, planned: &mut [PlannedHost<'a>]) {
-        let estate = self.settings.estate;
-        let runs =
-            planned.iter().enumerate().filter_map(|(index, it)| Some((index, it.run.as_ref()?)));
-        let mut runs = Vec::from_iter(runs);
-        // A host that is out of service comes back before another one leaves. Those that stay in service
-        // pass their health checks before that, too.
-        runs.sort_by_key(|(_, run)| {
-            (run.open_steps.is_empty(), run.bundle.batch.is_none() || !run.change.is_empty())
-        });
-        put_weakest_first(&mut runs);
-        let turns = Vec::from_iter(runs.iter().map(|(index, run)| self.turn(*index, run)));
-        let failed = planned
-            .iter()
-            .filter(|it| it.run.is_none() && it.result.outcome == HostOutcome::Failed);
-        let total = turns.len();
-        let mut rollout = Rollout::new(turns, self.settings.args.hosts.max_failed, failed.count());
-        let (sender, ends) = mpsc::channel();
-        let work = || {
-            std::thread::scope(|scope| {
-                loop {
-                    while let Some(index) =
-                        (!estate.is_interrupted()).then(|| rollout.start()).flatten()
-                    {
-                        let (mut run, sender) =
-                            (planned[index].run.take().expect("it starts once"), sender.clone());
-                        scope.spawn(move || {
-                            let (host, notes) =
-                                (run.host, [warnings(&run.bundle), run.notes.clone()].concat());
-                            let result = estate
-                                .progress
-                                .track(&host.name, "starts", || catch_panic(host, || run.apply()));
-                            let result = HostResult { notes, ..result.unwrap_or_else(|it| *it) };
-                            sender.send((index, result)).expect("the receiver outlives the scope");
-                        });
-                    }
-                    let Some((index, result)) =
-                        rollout.is_running().then(|| ends.recv().ok()).flatten()
-                    else {
-                        return;
-                    };
-                    rollout.end(
-                        index,
-                        match result.outcome {
-                            HostOutcome::Unreachable => TurnEnd::Unreachable,
-                            _ if result.has_succeeded() => TurnEnd::Succeeded,
-                            _ => TurnEnd::Failed,
-                        },
-                    );
-                    planned[index].result = result;
-                }
-            })
-        };
-        estate.progress.show(("apply", total), self.output, work);
-        let reason = if estate.is_interrupted() { INTERRUPTED } else { "another host failed" };
-        for host in planned.iter_mut().filter(|host| host.run.is_some()) {
-            host.result = HostResult::not_run(&host.result.host, reason);
-        }
-    }
-}
-
-/// Lets the hosts of a rollout change places, so that those go first that may not be serving anyway.
-fn put_weakest_first(runs: &mut [(usize, &HostRun<'_>)]) {
-    let leaves_service = |run: &HostRun<'_>| {
-        run.bundle.batch.is_some() && !run.change.is_empty() && run.open_steps.is_empty()
-    };
-    let places = runs.iter().enumerate().filter(|(_, (_, run))| leaves_service(run));
-    for places in
-        overview::group_by(places.map(|(place, (_, run))| (run.bundle.rollouts.clone(), place)))
-    {
-        let mut pool = Vec::from_iter(places.iter().map(|place| runs[*place]));
-        pool.sort_by_key(|(_, run)| (!run.is_unhealthy, !run.has_drift));
-        places.into_iter().zip(pool).for_each(|(place, run)| runs[place] = run);
-    }
-}
-
-fn not_rehearsed_notes(report: &Report) -> impl Iterator<Item = Note> {
-    report.resources.iter().filter(|it| it.outcome == Outcome::NotRehearsed).map(|it| {
-        let message =
-            format!("`{}` was not rehearsed: {}", it.id, runtime_report::describe_failure(it));
-        Note { severity: Severity::Warning, message, hint: None }
-    })
-}
-
-fn catch_panic<T>(host: &Host, work: impl FnOnce() -> T) -> Phase<T> {
-    catch_unwind(AssertUnwindSafe(work))
-        .map_err(|_| HostResult::of_error(&host.name, &RemoteError::Invalid.into()).into())
-}
-
-/// Returns the warnings of a compilation.
-fn warnings(bundle: &HostBundle) -> Vec<Note> {
-    bundle.warnings.iter().map(super::compile::warning_note).collect()
 }

@@ -1,16 +1,16 @@
 //! `runtime module try --on HOST`: the host makes the throwaway machines.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandOutput;
 use runtime_controller::HostsFile;
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
 use runtime_controller::remote::{Login, RemoteError};
+use runtime_rollout::estate::{APPLY_TIMEOUT, Estate, invocation};
 use serde_json::json;
 
-use super::estate::{APPLY_TIMEOUT, Estate, invocation};
 use crate::cli::args::ModuleTryArgs;
 use crate::cli::commands::module::trial::{TrialInput, TrialReport};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandOutput;
 
 pub(in crate::cli::commands) fn run(
     selector: &str,
@@ -18,13 +18,13 @@ pub(in crate::cli::commands) fn run(
     args: &ModuleTryArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<TrialReport, CliError> {
+) -> Result<TrialReport, CommandError> {
     let inventory = HostsFile::find(None, None).read(&[], None)?;
     let [host] = &inventory.select(&[selector.to_owned()])?[..] else {
         let message = format!("`{selector}` names several hosts");
-        return Err(CliError::Usage { message, hint: "name one".to_owned() });
+        return Err(CommandError::Usage { message, hint: "name one".to_owned() });
     };
-    let estate = Estate::open(inventory, &args.connection, environment, output)?;
+    let estate = Estate::open(inventory, &(&args.connection).into(), environment, output)?;
     let image = args.image.iter().map(|it| format!("--image={}", it.display()));
     let words = ["module", "try", "--received"].map(str::to_owned).into_iter().chain(image);
     let stdin = CommandInput::Text(json!(input).to_string());

@@ -1,23 +1,23 @@
 //! Runs a command on hosts, and prints what it has printed there. Equal outputs are shown once.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::question;
 use runtime_controller::manifest::Host;
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
-use runtime_controller::remote::{Login, RemoteError};
+use runtime_controller::remote::{Login, RemoteError, RunRecords};
 use runtime_controller::{HostsFile, KnownFacts};
-use runtime_model::ids::RunId;
-use runtime_model::report::UNDO_NOTE;
-use serde_json::{Value as Json, json};
-
-use super::estate::{
+use runtime_model::report::NoteKind;
+use runtime_rollout::estate::{
     APPLY_TIMEOUT, Estate, PARALLEL_HOSTS, QUERY_TIMEOUT, invocation, map_parallel,
 };
-use super::overview::{conclusion, group_by, host_list, message, safe_text};
+use runtime_rollout::overview::{conclusion, group_by, host_list, message, safe_text};
+use serde_json::{Value as Json, json};
+
 use crate::cli::args::{NodeCommand, QueryOptions};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::{question, stdin};
+use crate::cli::stdin;
 
 struct Answer {
     code: u8,
@@ -31,7 +31,7 @@ pub(in crate::cli::commands) fn run(
     arguments: &[String],
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let file = HostsFile::find(options.hosts.as_deref(), None);
     let inventory = file.read(&[], None)?;
     let mut hosts = inventory.select(&options.on)?;
@@ -42,7 +42,7 @@ pub(in crate::cli::commands) fn run(
         NodeCommand::Undo(_) | NodeCommand::Recover(_) => (None, APPLY_TIMEOUT),
         _ => (None, QUERY_TIMEOUT),
     };
-    let estate = Estate::open(inventory, &options.connection, environment, output)?;
+    let estate = Estate::open(inventory, &(&options.connection).into(), environment, output)?;
     let ask_host = |host: &Host, arguments: &[String]| {
         if estate.is_interrupted() {
             return Err(RemoteError::Interrupted);
@@ -62,7 +62,7 @@ pub(in crate::cli::commands) fn run(
                 Answer { code: Exit::of_code(end.code).code(), stdout, stderr: end.stderr }
             }
             Err(error) => {
-                let error = CliError::from(error);
+                let error = CommandError::from(error);
                 let stderr = format!("error: {}", message(&error));
                 Answer { code: error.exit().code(), stdout: String::new(), stderr }
             }
@@ -82,7 +82,8 @@ pub(in crate::cli::commands) fn run(
             let plan = Vec::from_iter(
                 ["undo".to_owned()].into_iter().chain(noop).chain(arguments[1..].to_vec()),
             );
-            let mut plans = ask(&hosts, &plan, batch);
+            let json = (!output.options().json).then(|| "--json".to_owned());
+            let plans = ask(&hosts, &Vec::from_iter(json.into_iter().chain(plan.clone())), batch);
             if let Some(run) = common_run(&hosts, &plans)? {
                 let has_no_log = |plan: &Answer| plan.code == Exit::Usage.code();
                 let (others, changed): (Vec<_>, Vec<_>) =
@@ -91,11 +92,11 @@ pub(in crate::cli::commands) fn run(
                 if !others.is_empty() {
                     output.remark(&format!("{others}: no recorded changes of run {run}\n"));
                 }
-                (hosts, plans) = changed.into_iter().unzip();
+                hosts = changed.into_iter().map(|(host, _)| host).collect();
                 arguments.extend(["--".to_owned(), run].into_iter().filter(|_| args.run.is_none()));
             }
             if asks {
-                let (text, remark) = fold(&hosts, &plans);
+                let (text, remark) = fold(&hosts, &ask(&hosts, &plan, batch));
                 let question = || question::ask(&(text + &remark), "Take this run back?");
                 estate.interrupts.with_default_effect(question)?;
             }
@@ -144,11 +145,17 @@ pub(in crate::cli::commands) fn run(
 ///
 /// # Errors
 /// If the hosts would take back different runs, which have nothing to do with each other.
-fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, CliError> {
+fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, CommandError> {
     let target = |plan: &Answer| {
-        let (id, rest) = plan.stdout.split_once(UNDO_NOTE)?.1.split_once(" of ")?;
-        let time = String::from_iter(rest.chars().take("2025-01-01T00:00:00".len()));
-        Some((id.parse::<RunId>().ok()?.to_string(), time))
+        let mut records = RunRecords::default();
+        plan.stdout.lines().for_each(|line| records.add(line.as_bytes()));
+        records.result?.ok()?.notes.into_iter().find_map(|note| match note.kind? {
+            NoteKind::Undoes { run, began } => Some((
+                run.to_string(),
+                String::from_iter(began.chars().take("2025-01-01T00:00:00".len())),
+            )),
+            _ => None,
+        })
     };
     let targets = hosts.iter().zip(plans).filter_map(|(host, plan)| Some((host, target(plan)?)));
     let mut groups = group_by(targets.map(|(host, (id, time))| (id.clone(), (host, id, time))));
@@ -161,7 +168,7 @@ fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, CliErr
             (host_list(group.iter().map(|it| it.0.name.as_str())), &group[0]);
         format!("\n{} of {time} on {hosts}", &id[..8])
     };
-    Err(CliError::Usage {
+    Err(CommandError::Usage {
         message: format!(
             "the newest changes of these hosts are from different runs:{}",
             String::from_iter(groups.iter().map(line))

@@ -4,22 +4,23 @@ use std::path::Path;
 use std::sync::Arc;
 
 use host_access::terminal::paragraph;
+use runtime_command::count;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::observe::DownloadBar;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::git::ExportedTree;
 use runtime_controller::manifest::{COPIES_DIRECTORY, Host};
 use runtime_controller::{CompileRequest, HostBundle, KnownFacts, Preparation, manifest_directory};
 use runtime_model::catalog::CatalogState;
+use runtime_rollout::estate::select_decrypted;
+use runtime_rollout::overview::{group_by, host_list, message};
+use runtime_rollout::{steps, warnings};
 use serde_json::json;
 
-use super::estate::select_decrypted;
-use super::overview::{group_by, host_list, message};
-use super::{steps, warnings};
 use crate::cli::args::ValidateArgs;
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::observe::DownloadBar;
-use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::count;
+use crate::cli::context;
 
 /// A manifest with its hosts, in the working tree or in a revision.
 struct Version {
@@ -32,7 +33,7 @@ impl Version {
         request: &CompileRequest,
         selectors: &[String],
         facts: &Arc<KnownFacts>,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, CommandError> {
         let (inventory, hosts) =
             select_decrypted(&request.hosts_file(), selectors, request.age_identity.as_deref())?;
         Ok(Self {
@@ -47,7 +48,7 @@ pub(in crate::cli::commands) fn run(
     args: &ValidateArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(&args.subject, &args.options, environment)?;
     let file = request.hosts_file();
     let inventory = file.read(&[], None)?;
@@ -118,8 +119,8 @@ fn differences(bundle: &HostBundle, earlier: Option<&HostBundle>) -> Vec<String>
     resources.chain((steps != earlier_steps).then(|| "its steps".to_owned())).collect()
 }
 
-fn export(request: &CompileRequest, revision: &str) -> Result<ExportedTree, CliError> {
-    let failed = |reason: String| CliError::Usage {
+fn export(request: &CompileRequest, revision: &str) -> Result<ExportedTree, CommandError> {
+    let failed = |reason: String| CommandError::Usage {
         message: format!("cannot read the revision `{revision}`: {reason}"),
         hint: "name a commit, branch or tag of the git repository around the manifest".to_owned(),
     };

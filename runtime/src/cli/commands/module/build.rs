@@ -4,20 +4,21 @@ use std::path::{Path, PathBuf};
 
 use component_build::{Component, Target, Toolchain};
 use host_access::terminal::line;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::files;
+use runtime_command::output::CommandResult;
 use runtime_model::digest::ComponentDigest;
 use runtime_report::size;
 use serde_json::json;
 
 use crate::cli::args::ModuleBuildArgs;
-use crate::cli::commands::files;
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
+use crate::cli::context;
 
 pub(in crate::cli) fn run(
     args: &ModuleBuildArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let (component, _) = build(&args.directory, environment)?;
     let output =
         args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{}.wasm", component.name)));
@@ -34,14 +35,17 @@ pub(in crate::cli) fn run(
 pub(in crate::cli) fn into_target(
     directory: &Path,
     environment: &Environment,
-) -> Result<PathBuf, CliError> {
+) -> Result<PathBuf, CommandError> {
     let (component, target) = build(directory, environment)?;
     let path = target.join(format!("{}.wasm", component.name));
     files::write(&path, &component.bytes).map(|()| path)
 }
 
 /// Also returns the target directory.
-fn build(directory: &Path, environment: &Environment) -> Result<(Component, PathBuf), CliError> {
+fn build(
+    directory: &Path,
+    environment: &Environment,
+) -> Result<(Component, PathBuf), CommandError> {
     let variables = component_build::Environment::new(environment.variables.iter().cloned());
     let toolchain = Toolchain::find(&variables, Target::Bare)?;
     let directory = context::absolute(directory)?;

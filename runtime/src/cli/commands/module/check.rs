@@ -4,15 +4,16 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_module_check::{CheckReport, CheckRequest, OtherProcess, Transcript};
 use serde_json::json;
 
 use super::subject;
 use crate::cli::args::ModuleCheckArgs;
-use crate::cli::context::{self, Environment};
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::context;
 use crate::cli::render::conformance::{self, ReproduceArgs};
 
 /// Environment of the second process: another time zone, number format and home directory. Results
@@ -24,7 +25,7 @@ pub(in crate::cli) fn run(
     args: &ModuleCheckArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let request = request(args, environment)?;
     if args.transcript {
         let transcript = runtime_module_check::transcribe_module(&request)?;
@@ -55,7 +56,10 @@ fn exit(report: &CheckReport) -> Exit {
     }
 }
 
-fn request(args: &ModuleCheckArgs, environment: &Environment) -> Result<CheckRequest, CliError> {
+fn request(
+    args: &ModuleCheckArgs,
+    environment: &Environment,
+) -> Result<CheckRequest, CommandError> {
     let own = subject::builtin(&args.subject).map(|builtin| {
         runtime_module_check::read_samples("samples.hcl", builtin.samples.to_owned())
     });

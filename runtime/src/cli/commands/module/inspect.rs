@@ -1,5 +1,8 @@
 //! `runtime module inspect`.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_controller::ComponentDescription;
 use runtime_distribution::{Address, Carrier};
 use runtime_signing::ModuleMetadata;
@@ -8,20 +11,18 @@ use serde_json::json;
 use super::subject;
 use crate::builtins;
 use crate::cli::args::ModuleInspectArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 use crate::cli::render::{description, provider};
 
 pub(in crate::cli) fn run(
     args: &ModuleInspectArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let bytes = match args.subject.to_str().filter(|it| it.contains("://")) {
         Some(address) => {
-            let reference = address
-                .parse()
-                .map_err(|hint| CliError::Usage { message: "invalid address".to_owned(), hint })?;
+            let reference = address.parse().map_err(|hint| CommandError::Usage {
+                message: "invalid address".to_owned(),
+                hint,
+            })?;
             let client = environment.client(args.carrier.ca_file.as_deref());
             Carrier::new(Address::Registry(reference), &client).pull_module()?.bytes.into()
         }

@@ -1,16 +1,16 @@
 //! `runtime module list`.
 
 use host_access::terminal::line;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_controller::ComponentDescription;
 use serde_json::json;
 
 use crate::builtins;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 use crate::cli::render::table;
 
-pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CliError> {
+pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CommandError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
     for builtin in builtins::ALL.iter() {
         let (digest, described) = runtime_controller::describe_component(

@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 
 use host_access::terminal::line;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use serde_json::json;
 
 use crate::cli::args::ModuleNewArgs;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 use crate::cli::scaffold;
 
-pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, CliError> {
+pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, CommandError> {
     if crate::builtins::ALL.named(args.name.as_str()).is_some() {
-        return Err(CliError::Usage {
+        return Err(CommandError::Usage {
             message: format!("`{}` is the name of a built-in module", args.name),
             hint: format!("choose another one, such as `acme_{}`", args.name),
         });

@@ -2,6 +2,11 @@
 
 use std::path::Path;
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::files;
+use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_distribution::{Address, Carrier, ModuleInterfaces, SignedModule};
 use runtime_model::digest::ComponentDigest;
 use runtime_signing::{ModuleMetadata, Version, request_lines, unsigned_module};
@@ -9,18 +14,14 @@ use serde_json::json;
 
 use super::check;
 use crate::cli::args::{ModuleCheckArgs, ModulePushArgs, ModuleSignArgs};
-use crate::cli::commands::{files, key};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::commands::key;
 
 fn signed(
     file: &Path,
     version: Version,
     key: &Path,
     environment: &Environment,
-) -> Result<SignedModule, CliError> {
+) -> Result<SignedModule, CommandError> {
     let (bytes, key) = (files::read_component(file)?, key::read(key, environment)?);
     let (_, description) = runtime_controller::describe_component(
         unsigned_module(&bytes),
@@ -45,7 +46,7 @@ fn answer(digest: ComponentDigest, metadata: &ModuleMetadata, remark: String) ->
 pub(in crate::cli) fn sign(
     args: &ModuleSignArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let SignedModule { bytes, metadata } =
         signed(&args.file, args.version.clone(), &args.key.key, environment)?;
     let path = args.output.as_ref().unwrap_or(&args.file);
@@ -60,8 +61,8 @@ pub(in crate::cli) fn push(
     args: &ModulePushArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
-    let version = args.address.tag.parse().map_err(|_| CliError::Usage {
+) -> Result<CommandResult, CommandError> {
+    let version = args.address.tag.parse().map_err(|_| CommandError::Usage {
         message: format!("the tag `{}` is not a version", args.address.tag),
         hint: "write all three numbers, as in `1.3.0`; the tags `1.3` and `1` follow by themselves"
             .to_owned(),
@@ -84,7 +85,7 @@ pub(in crate::cli) fn push(
         }
         _ => {
             output.text(&checked.text);
-            return Err(CliError::Refused(
+            return Err(CommandError::Refused(
                 "the module fails `runtime module check`, so it is not pushed".to_owned(),
             ));
         }

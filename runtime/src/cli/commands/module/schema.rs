@@ -1,18 +1,18 @@
 //! `runtime module schema`.
 
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::CommandResult;
 use runtime_controller::ComponentDescription;
 use runtime_module_check::descriptors;
 
 use super::subject;
 use crate::cli::args::ModuleSchemaArgs;
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::CommandResult;
 
 pub(in crate::cli) fn run(
     args: &ModuleSchemaArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let (_, described) = runtime_controller::describe_component(
         &subject::component(&args.subject)?,
         crate::builtins::ALL,

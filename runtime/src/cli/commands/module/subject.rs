@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::path::Path;
 
+use runtime_command::error::CommandError;
+use runtime_command::files;
 use runtime_model::builtins::Builtin;
 
 use crate::builtins;
-use crate::cli::commands::files;
-use crate::cli::error::CliError;
 
 /// Returns the built-in module with this name. Any other text is the path of a file, such as
 /// `./file`.
@@ -17,7 +17,7 @@ pub(super) fn builtin(subject: &Path) -> Option<&'static Builtin> {
 }
 
 /// Returns the bytes of the component.
-pub(super) fn component(subject: &Path) -> Result<Cow<'static, [u8]>, CliError> {
+pub(super) fn component(subject: &Path) -> Result<Cow<'static, [u8]>, CommandError> {
     match builtin(subject) {
         Some(builtin) => Ok(Cow::Borrowed(builtin.bytes())),
         None => files::read_component(subject).map(Cow::Owned),

@@ -3,16 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use host_access::terminal::{block, line, paragraph};
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::files;
+use runtime_command::output::{CommandOutput, CommandResult};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{build, check};
 use crate::cli::args::{ModuleCheckArgs, ModuleTryArgs};
-use crate::cli::commands::{files, hosts};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::exit::Exit;
-use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::commands::hosts;
 use crate::cli::stdin;
 
 /// Input for the machine that runs the trial.
@@ -119,12 +120,12 @@ pub(in crate::cli) fn run(
     args: &ModuleTryArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     if args.received {
         let input = serde_json::from_str(&stdin::text()?)
-            .map_err(|error| CliError::Refused(error.to_string()))?;
+            .map_err(|error| CommandError::Refused(error.to_string()))?;
         // The directory of the module is not here, and a `source` must not find another one.
-        let empty = tempfile::tempdir().map_err(CliError::Output)?;
+        let empty = tempfile::tempdir().map_err(CommandError::Output)?;
         let input = TrialInput { path: empty.path().join("try.hcl"), ..input };
         let report = json!(try_here(&input, args, environment, output)?);
         return Ok(CommandResult::data(report.to_string(), report));
@@ -171,7 +172,7 @@ fn declared_type(directory: &Path) -> Option<PathBuf> {
 }
 
 #[cfg(target_os = "linux")]
-use crate::cli::node::rehearsal::module_try::run as try_here;
+use crate::cli::node::module_try::run as try_here;
 
 #[cfg(not(target_os = "linux"))]
 fn try_here(
@@ -179,8 +180,8 @@ fn try_here(
     _: &ModuleTryArgs,
     _: &Environment,
     _: &CommandOutput,
-) -> Result<TrialReport, CliError> {
-    Err(CliError::Usage {
+) -> Result<TrialReport, CommandError> {
+    Err(CommandError::Usage {
         message: "throwaway machines need Linux".to_owned(),
         hint: "add `--on HOST`".to_owned(),
     })

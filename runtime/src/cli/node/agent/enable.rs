@@ -5,20 +5,21 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use private_directory::Durability;
+use runtime_agent::{AgentSettings, SETTINGS_PATH, Source};
+use runtime_command::environment::{Environment, POLICY_PATH};
+use runtime_command::error::CommandError;
+use runtime_command::interrupts::Interrupts;
+use runtime_command::output::CommandResult;
+use runtime_command::{files, program, set_flags};
 use runtime_distribution::DistributionError;
 use runtime_model::report::RunMode;
 use runtime_node::NodeError;
 use runtime_policy::{Policy, SignerUse, signer_row};
 use serde_json::json;
 
-use super::settings::{SETTINGS_PATH, Source};
-use crate::cli::args::{AgentEnableArgs, AgentSettings, JoinRequest, NodeOptions, set_flags};
-use crate::cli::commands::files;
-use crate::cli::context::{Environment, POLICY_PATH};
-use crate::cli::error::CliError;
-use crate::cli::interrupts::Interrupts;
-use crate::cli::output::CommandResult;
-use crate::cli::{program, stdin};
+use crate::cli::args::{AgentEnableArgs, JoinRequest, NodeOptions};
+use crate::cli::stdin;
 
 const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 
@@ -44,11 +45,11 @@ manifest { read = ["/", "/**"] }
 const GIT_NOTICE: &str = "note: with git, this node compiles the manifest itself. It can read the whole repository, \
     and nothing is signed: whoever can push to that branch decides what runs here\n";
 
-fn usage(message: impl Into<String>, hint: &str) -> CliError {
-    CliError::Usage { message: message.into(), hint: hint.to_owned() }
+fn usage(message: impl Into<String>, hint: &str) -> CommandError {
+    CommandError::Usage { message: message.into(), hint: hint.to_owned() }
 }
 
-fn require_systemd(environment: &Environment) -> Result<(), CliError> {
+fn require_systemd(environment: &Environment) -> Result<(), CommandError> {
     if !environment.is_root {
         Err(usage("only root can set up the agent", "run it with `sudo`"))
     } else if !Path::new("/run/systemd/system").is_dir() {
@@ -64,7 +65,7 @@ fn require_systemd(environment: &Environment) -> Result<(), CliError> {
 pub(super) fn enable(
     args: &AgentEnableArgs,
     environment: &Environment,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let is_given = !args.settings.from.is_empty();
     let source = is_given
         .then(|| {
@@ -133,7 +134,7 @@ pub(super) fn enable(
 }
 
 /// Makes this machine a member of the fleet that standard input describes, and enables the agent.
-pub(super) fn join(environment: &Environment) -> Result<CommandResult, CliError> {
+pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandError> {
     require_systemd(environment)?;
     let request: JoinRequest = serde_json::from_str(&stdin::text()?).map_err(|error| {
         usage(error.to_string(), "only `runtime fleet enrol` runs this command")
@@ -184,9 +185,9 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CliError>
 }
 
 /// Returns the path of a lasting copy of this program. Only a package manager changes the program of a package.
-fn install_program() -> Result<&'static str, CliError> {
+fn install_program() -> Result<&'static str, CommandError> {
     let own = fs::read("/proc/self/exe")
-        .map_err(|source| CliError::Read { path: "/proc/self/exe".into(), source })?;
+        .map_err(|source| CommandError::Read { path: "/proc/self/exe".into(), source })?;
     let is_same = |path| fs::read(path).is_ok_and(|it| it == own);
     if Path::new(PACKAGED_PROGRAM).exists() {
         let other = || {
@@ -197,25 +198,20 @@ fn install_program() -> Result<&'static str, CliError> {
         };
         return is_same(PACKAGED_PROGRAM).then_some(PACKAGED_PROGRAM).ok_or_else(other);
     }
-    let install = || {
-        let mut staged = tempfile::NamedTempFile::new_in("/usr/local/bin")?;
-        std::io::Write::write_all(&mut staged, &own)?;
-        staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
-        staged.as_file().sync_all()?;
-        Ok(staged.persist(INSTALLED_PROGRAM).map(drop)?)
-    };
     if !is_same(INSTALLED_PROGRAM) {
-        install().map_err(|source| CliError::Write { path: INSTALLED_PROGRAM.into(), source })?;
+        private_directory::replace(INSTALLED_PROGRAM.as_ref(), &own[..], 0o755, Durability::Synced)
+            .map_err(|source| CommandError::Write { path: INSTALLED_PROGRAM.into(), source })?;
     }
     Ok(INSTALLED_PROGRAM)
 }
 
-pub(super) fn disable(environment: &Environment) -> Result<CommandResult, CliError> {
+pub(super) fn disable(environment: &Environment) -> Result<CommandResult, CommandError> {
     require_systemd(environment)?;
     let listener = Path::new(UNIT_DIRECTORY).join(LISTEN_UNIT);
     if listener.exists() {
         systemctl(&["disable", "--now", LISTEN_UNIT])?;
-        fs::remove_file(&listener).map_err(|source| CliError::Write { path: listener, source })?;
+        fs::remove_file(&listener)
+            .map_err(|source| CommandError::Write { path: listener, source })?;
     }
     [PASS_UNIT, HEALTH_UNIT].into_iter().try_for_each(remove_units)?;
     systemctl(&["daemon-reload"])?;
@@ -227,7 +223,7 @@ pub(super) fn disable(environment: &Environment) -> Result<CommandResult, CliErr
 
 /// Fails if the node has a setting that the command leaves out. Without its label, it would get another
 /// bundle.
-fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CliError> {
+fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CommandError> {
     if args.replace || !Path::new(SETTINGS_PATH).exists() {
         return Ok(());
     }
@@ -254,7 +250,7 @@ fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CliError> {
 }
 
 /// Returns the path of this program, if it can stay in a unit of root.
-fn installed_program(environment: &Environment) -> Result<String, CliError> {
+fn installed_program(environment: &Environment) -> Result<String, CommandError> {
     let path = environment.program.clone().unwrap_or_default();
     let is_safe = private_directory::check_ancestors(&path).is_ok()
         && fs::metadata(&path).is_ok_and(|it| {
@@ -280,7 +276,7 @@ fn new_policy(
     args: &AgentEnableArgs,
     source: &Source,
     environment: &Environment,
-) -> Result<(Option<String>, String), CliError> {
+) -> Result<(Option<String>, String), CommandError> {
     let builtins = crate::builtins::ALL;
     if environment.policy.is_none() {
         super::context::node_request(None, &NodeOptions::default(), RunMode::Noop, environment)?
@@ -335,7 +331,7 @@ fn new_policy(
     }
     for key in &args.signers {
         if policy.denies_key(key) {
-            return Err(CliError::Refused(format!("`deny` in the policy lists the key {key}")));
+            return Err(CommandError::Refused(format!("`deny` in the policy lists the key {key}")));
         }
         // The owner of the node may have narrowed the row, so no second one widens it.
         if let Ok(name) = policy.assigning_signer(key, None) {
@@ -379,7 +375,7 @@ fn write_units(
     description: &str,
     command: &str,
     interval: Duration,
-) -> Result<(), CliError> {
+) -> Result<(), CommandError> {
     let head = format!("# Written by `runtime agent enable`.\n[Unit]\nDescription={description}\n");
     // `User` sets $HOME, where the logins are. A stopped pass finishes its resources in progress.
     let service = format!(
@@ -398,19 +394,19 @@ fn write_units(
     [("service", service), ("timer", timer)].into_iter().try_for_each(write)
 }
 
-fn remove_units(name: &str) -> Result<(), CliError> {
+fn remove_units(name: &str) -> Result<(), CommandError> {
     let [timer, service] =
         ["timer", "service"].map(|kind| Path::new(UNIT_DIRECTORY).join(format!("{name}.{kind}")));
     if timer.exists() {
         systemctl(&["disable", "--now", &format!("{name}.timer")])?;
     }
     let remove = |path: std::path::PathBuf| {
-        fs::remove_file(&path).map_err(|source| CliError::Write { path, source })
+        fs::remove_file(&path).map_err(|source| CommandError::Write { path, source })
     };
     [timer, service].into_iter().filter(|it| it.exists()).try_for_each(remove)
 }
 
-fn systemctl(arguments: &[&str]) -> Result<(), CliError> {
+fn systemctl(arguments: &[&str]) -> Result<(), CommandError> {
     let mut command = Command::new("systemctl");
     command.args(arguments).env("PATH", "/usr/bin:/bin");
     let end = program::run(command, None, Duration::from_secs(120), &Interrupts::default());
@@ -420,6 +416,6 @@ fn systemctl(arguments: &[&str]) -> Result<(), CliError> {
             arguments.join(" "),
             end.output.trim()
         ));
-        Err(CliError::Write { path: UNIT_DIRECTORY.into(), source })
+        Err(CommandError::Write { path: UNIT_DIRECTORY.into(), source })
     })
 }

@@ -1,111 +1,26 @@
-//! The agent as a member of a fleet: the gate and the secrets before a pass, its report, and the listener.
+//! The commands of a node in a fleet: its keys, joining, and the listener.
 
-use std::path::Path;
 use std::process::Command;
 
-use runtime_fleet::{Member, NodeState, block_on};
+use runtime_agent::fleet_directory;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_fleet::{Member, block_on};
 use serde_json::json;
 
 use super::context;
 use super::enable::PASS_UNIT;
-use super::pass::{Pass, PassLog, unassigned_message};
-use super::state::{AgentDirectory, AgentState};
-use crate::cli::args::{AgentListenArgs, AgentSettings, StateOptions};
-use crate::cli::context::Environment;
-use crate::cli::error::CliError;
-use crate::cli::output::{CommandOutput, CommandResult};
-
-impl Pass<'_> {
-    /// Reads the gate, and installs the secrets. Without the broker, the node keeps to what it has.
-    pub(super) fn ask_broker(&mut self, member: &Member) {
-        let mut secrets = Vec::new();
-        let gate = block_on(async {
-            let broker = member.connect().await?;
-            secrets = member.fetch_secrets(&broker).await?;
-            member.open_gate(&broker).await
-        });
-        self.gate = gate.map_err(|error| self.log.error(&error.into())).ok().flatten();
-        if !self.settings.report_only {
-            let may_sign = |key: &_| self.policy.may_sign_secrets(key);
-            let errors = member.install_secrets(&secrets, &self.request.secrets_dir, may_sign);
-            errors
-                .unwrap_or_else(|it| vec![it])
-                .into_iter()
-                .for_each(|it| self.log.error(&it.into()));
-        } else if member.has_other_secrets(&secrets) {
-            self.log.not_converged("this node only reports, so it takes no new secret".to_owned());
-        }
-    }
-}
-
-pub(super) fn node_state(
-    member: &Member,
-    state: &AgentState,
-    log: &PassLog<'_>,
-    settings: &AgentSettings,
-    root: &Path,
-) -> NodeState {
-    let manifests = || state.manifests.iter().filter(|it| it.is_assigned);
-    let source_errors = state.last_pass.iter().flat_map(|it| it.source_errors.clone());
-    let unassigned =
-        state.manifests.iter().filter(|it| !it.is_assigned).filter_map(|it| it.last_run.as_ref());
-    let mut source_errors =
-        Vec::from_iter(source_errors.chain(unassigned.map(|it| unassigned_message(&it.owner))));
-    let has_plan =
-        manifests().any(|it| it.last_run.as_ref().is_some_and(|it| it.counts.would_change > 0));
-    source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
-    let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
-    let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
-    failures.extend(soak_failure.filter(|it| state.is_soaking() && !failures.contains(it)));
-    if failures.is_empty() {
-        failures.extend(log.errors.iter().filter(|it| !source_errors.contains(it)).cloned());
-    }
-    let unapplied = manifests().find(|it| !it.keeps_to_wanted() && !settings.report_only);
-    failures.extend(
-        unapplied.filter(|_| failures.is_empty()).map(|it| format!("`{}` is not applied", it.name)),
-    );
-    let facts = runtime_node::facts(root).ok();
-    let fact = |path: &str| Some(facts.as_ref()?.get(path.split('.'))?.as_str()?.to_owned());
-    NodeState {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        system: Vec::from_iter(
-            ["os.id", "os.version_id", "architecture"].into_iter().filter_map(fact),
-        )
-        .join(" "),
-        release: state.taken_release(),
-        answered_gate: state.taken.as_ref().and_then(|it| it.answered_gate),
-        is_affected: state.taken.as_ref().is_some_and(|it| it.has_changes),
-        failures,
-        source_errors,
-        summaries: manifests()
-            .filter_map(|it| Some(format!("{}: {}", it.name, it.last_run.as_ref()?.summary)))
-            .collect(),
-        changes: log.changes.clone(),
-        has_drift: log.has_drift,
-        labels_digest: Some(runtime_fleet::labels_digest(
-            &settings.labels.iter().cloned().collect(),
-        )),
-        secrets: member.secret_numbers(),
-        is_report_only: settings.report_only,
-    }
-}
-
-/// Sends the report of a pass, or keeps it for later.
-pub(super) fn report(member: &Member, state: NodeState, log: &mut PassLog<'_>) {
-    member.queue_report(state).unwrap_or_else(|error| log.error(&error.into()));
-    if let Err(error) = block_on(async { member.send_reports(&member.connect().await?).await }) {
-        log.output.remark(&format!("warning: the report waits on this node: {error}\n"));
-    }
-}
+use crate::cli::args::{AgentListenArgs, StateOptions};
 
 fn directory(
     state: &StateOptions,
     environment: &Environment,
-) -> Result<std::path::PathBuf, CliError> {
-    Ok(AgentDirectory::of(&context::state_request(state, environment)?.state_dir).fleet())
+) -> Result<std::path::PathBuf, CommandError> {
+    Ok(fleet_directory(&context::state_request(state, environment)?.state_dir))
 }
 
-pub(super) fn keys(environment: &Environment) -> Result<CommandResult, CliError> {
+pub(super) fn keys(environment: &Environment) -> Result<CommandResult, CommandError> {
     let keys = json!(Member::keys(&directory(&StateOptions::default(), environment)?)?);
     Ok(CommandResult::data(format!("{keys}\n"), keys))
 }
@@ -113,7 +28,7 @@ pub(super) fn keys(environment: &Environment) -> Result<CommandResult, CliError>
 pub(super) fn join(
     membership: &runtime_fleet::Membership,
     environment: &Environment,
-) -> Result<(), CliError> {
+) -> Result<(), CommandError> {
     Ok(Member::join(&directory(&StateOptions::default(), environment)?, membership)?)
 }
 
@@ -121,9 +36,9 @@ pub(super) fn listen(
     args: &AgentListenArgs,
     environment: &Environment,
     output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
+) -> Result<CommandResult, CommandError> {
     let member = Member::open(&directory(&args.node.state, environment)?)?.ok_or_else(|| {
-        CliError::Usage {
+        CommandError::Usage {
             message: "this node is in no fleet".to_owned(),
             hint: "run `runtime fleet enrol` for it".to_owned(),
         }

@@ -441,7 +441,7 @@ fn meta_in_role(
         replace: own.replace.or(outer.replace),
         adopt: own.adopt.or(outer.adopt),
         reboot: own.reboot.or(outer.reboot),
-        trust_rehearsal: own.trust_rehearsal.or(outer.trust_rehearsal),
+        needs: &own.needs | &outer.needs,
         tags: &own.tags | &outer.tags,
         ..own.clone()
     }

@@ -1,4 +1,4 @@
-//! Changes that need the consent of a person: before the run by a saved plan or a rehearsal, or
+//! Changes that need the consent of a person: before the run by a saved plan, or
 //! after it by a confirmation.
 
 use std::sync::PoisonError;
@@ -32,14 +32,6 @@ impl ResourceTurn<'_> {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(self.resolved.id().clone(), premises);
-    }
-
-    /// Returns the verdict on a change of a resource that the rehearsal before the run has left alone.
-    pub(super) fn rehearsal_refusal(&self) -> Option<FailureVerdict> {
-        let is_rehearsed = self.run.rehearsed_changes.as_ref()?.contains(self.resolved.id());
-        let reason = "it needs a change that the rehearsal has not shown";
-        let hint = "the node differs from its copy; run `apply --rehearse` again";
-        (!is_rehearsed).then(|| self.refusal(reason.to_owned(), hint))
     }
 
     /// Returns the verdict on a change that the saved plan of the run does not have. The plan has a

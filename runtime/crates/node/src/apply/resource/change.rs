@@ -169,12 +169,7 @@ impl ResourceTurn<'_> {
         }
         (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
         self.report.changes.clear();
-        self.note_run_without_change();
         IntentOutcome::NotStarted
-    }
-
-    pub(super) fn note_run_without_change(&mut self) {
-        self.report.ran_without_change = host_functions::rehearsal::settings().is_some();
     }
 
     pub(super) fn failed_settlement(&self) -> Settlement {

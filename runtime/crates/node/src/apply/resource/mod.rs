@@ -51,11 +51,15 @@ pub(super) async fn process(
     resolved: &ResolvedResource,
 ) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
+    if let Some(report) = super::rehearsal::decided_report(resolved) {
+        return Ok(TurnResult { report, outputs: None, has_obstacle: false });
+    }
     let mut turn = ResourceTurn::new(run, resolved, run.started(resolved.id()));
     turn.converge().await?;
     turn.trace_next_check().await;
     turn.note_replacement();
     turn.check_health();
+    super::rehearsal::excuse_failure(resolved, &mut turn.report);
     turn.save_premises();
     if turn.report.outcome == Outcome::WouldChange {
         turn.outputs = turn.lasting_outputs();
@@ -407,14 +411,6 @@ impl<'a> ResourceTurn<'a> {
         reason: LifecycleContext,
     ) -> Result<AfterCheck, JournalError> {
         self.note_required_changes(&needed, attempt);
-        // After a shared action, such as an update of the package index, no change may be needed.
-        let unrehearsed = self.rehearsal_refusal().filter(|_| needed.prerequisite.is_none());
-        if let Some(verdict) = unrehearsed {
-            self.fail(verdict);
-            // In the copy, a resource without an order to this one may have done the work first.
-            self.has_obstacle = true;
-            return Ok(AfterCheck::Finished);
-        }
         if let Some(verdict) = self.approval_refusal() {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);

@@ -71,14 +71,7 @@ impl ResourceTurn<'_> {
         let owed = self.owed_refreshes().await?;
         match (owed.is_empty(), self.resolved.accepts_refresh() && refreshable) {
             (true, _) => Ok(()),
-            (false, true) => match self.rehearsal_refusal() {
-                // The refresh stays owed.
-                Some(verdict) => {
-                    self.fail(verdict);
-                    Ok(())
-                }
-                None => self.refresh(attempt, owed, context).await,
-            },
+            (false, true) => self.refresh(attempt, owed, context).await,
             (false, false) => self.close_without_refresh(&owed),
         }
     }
@@ -150,7 +143,6 @@ impl ResourceTurn<'_> {
                 Settlement { ending, record, detail: None, closes: closed(CloseReason::Refreshed) }
             }
             RefreshResult::NothingToRefresh => {
-                self.note_run_without_change();
                 self.note_refresh(&owed, RefreshEnding::Suppressed);
                 Settlement {
                     ending: IntentOutcome::NotStarted,

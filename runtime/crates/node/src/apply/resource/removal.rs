@@ -306,8 +306,7 @@ impl ResourceTurn<'_> {
         let failure = self.report.failure.as_ref();
         let has_changed_nothing = failure
             .is_some_and(|failure| failure.effect == EffectClass::BeforeChange)
-            && self.run.approval.is_none()
-            && self.rehearsal_refusal().is_none();
+            && self.run.approval.is_none();
         let mut retirement = self.retirement();
         match (self.report.outcome, departing_user) {
             (Outcome::Changed, Some(user)) => {

@@ -273,7 +273,7 @@ impl ResourceTurn<'_> {
                 "`runtime why` names it",
             ));
         }
-        self.approval_refusal().or_else(|| self.rehearsal_refusal()).map_or(Ok(removal), Err)
+        self.approval_refusal().map_or(Ok(removal), Err)
     }
 
     /// Deletes the object. The next check finds that it must be created.

@@ -1,0 +1,452 @@
+//! Applies one manifest in a pass: tries its new revision, or repairs drift towards the current one.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::manifest::LocalManifest;
+use runtime_command::output::{CommandOutput, OutputOptions};
+use runtime_command::progress::RunProgress;
+use runtime_controller::{HostsFile, manifest_directory};
+use runtime_distribution::{DistributionError, unix_time};
+use runtime_model::author::{Commit, RunAuthor};
+use runtime_model::error_kind::ErrorKind;
+use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
+use runtime_node::{NodeError, NodeRequest, UndoRequest};
+use runtime_report::ReportStyle;
+use runtime_state::journal::random_run_id;
+
+use crate::pass::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT, Pass, PassRequest};
+use crate::source::authorize;
+use crate::state::{ManifestState, Revision, RunRecord, UnsettledRun};
+
+/// Number of requests to the source before a node counts as cut off.
+const SOURCE_TRIES: u64 = 3;
+
+impl Pass<'_> {
+    pub(crate) fn apply_manifest(&mut self, index: usize) {
+        let manifest = &mut self.state.manifests[index];
+        if self.args.again {
+            (manifest.is_held, manifest.is_current_undone) = (false, false);
+            self.state.taken.iter_mut().for_each(|it| it.soak_failure = None);
+        }
+        let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
+        // A failure from before a release says nothing about it.
+        let had_failed = manifest.last_run.as_ref().is_some_and(|it| it.has_failed);
+        let needs_repair = if self.settings.report_only && !self.args.health_only {
+            self.converge(index, &wanted, |_| {});
+            false
+        } else if self.args.health_only {
+            let current = current.as_ref().filter(|_| !manifest.is_current_undone);
+            let Some(cause) = current.and_then(|it| self.health_failure(it)) else { return };
+            self.had_source = self.reaches_source();
+            had_failed || !self.fail_soak(index, cause)
+        } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
+            for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
+                self.undo(run.as_str());
+            }
+            // A repair would hide that the release does not last.
+            let is_on_trial = !had_failed && self.state.is_soaking();
+            let cause =
+                current.as_ref().filter(|_| is_on_trial).and_then(|it| self.health_failure(it));
+            !cause.is_some_and(|it| self.fail_soak(index, it))
+        } else {
+            // Only the source can confirm that a revision still holds, unless its apply has begun.
+            let may_try =
+                self.is_wanted_confirmed || manifest.is_held || !manifest.unfinished.is_empty();
+            !may_try || self.try_new(index, &wanted)
+        };
+        if let Some(current) = current
+            .filter(|_| needs_repair && !self.is_cut_off && !self.request.interrupt.is_requested())
+        {
+            self.repair(index, &current);
+            let manifest = &self.state.manifests[index];
+            let has_failed = manifest.last_run.as_ref().is_some_and(|it| it.has_failed);
+            if let Some(cause) =
+                manifest.failure.clone().filter(|_| has_failed && !had_failed && !self.is_cut_off)
+            {
+                self.fail_soak(index, cause);
+            }
+        }
+    }
+
+    /// Blames a failure on a release whose rollout is open. Returns true if that has taken the manifest back.
+    fn fail_soak(&mut self, index: usize, cause: String) -> bool {
+        let is_new = self.state.taken.as_ref().is_some_and(|it| it.has_changes);
+        if !is_new || !self.state.is_settled() || !self.is_still_soaking() {
+            return false;
+        }
+        self.log.exits.push(Exit::Failed);
+        self.state.taken.iter_mut().for_each(|it| it.soak_failure = Some(cause.clone()));
+        self.request.keeps_undo_logs = true;
+        self.abandon_release(false);
+        let manifest = &mut self.state.manifests[index];
+        let is_undone = !manifest.keeps_to_wanted();
+        manifest.failure = if is_undone { Some(cause) } else { manifest.failure.take() };
+        is_undone
+    }
+
+    /// Applies a revision that the node does not keep to yet. Returns true if it stays with the earlier one.
+    fn try_new(&mut self, index: usize, wanted: &Revision) -> bool {
+        if self.state.manifests[index].is_held {
+            self.report_undone(index, wanted);
+            self.abandon_release(false);
+            return true;
+        }
+        let may_undo = !self.settings.no_undo && self.policy.undo_limits().runs > 0;
+        let is_first = self.state.manifests[index].current.is_none();
+        let undo_on_failure =
+            (self.is_worth_keeping(index) || (is_first && self.had_revision)) && may_undo;
+        let (allow_older, allow_removals) = match wanted {
+            Revision::Bundle { allow_older, allow_removals, .. } => (*allow_older, *allow_removals),
+            Revision::Commit { .. } => (false, false),
+        };
+        // If this pass is killed, a later one can take its run back.
+        let run = random_run_id();
+        self.state.manifests[index].unfinished.push(run.clone());
+        let had_tried_other =
+            std::mem::replace(&mut self.state.manifests[index].has_tried_other, true);
+        self.save();
+        let report = self.converge(index, wanted, |request| {
+            (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
+            request.allow_older |= allow_older;
+            request.allow_removals |= allow_removals;
+        });
+        let is_abandoned = report.as_ref().is_none_or(|it| undo_on_failure && has_failed(it));
+        if self.request.interrupt.is_requested() && !is_abandoned {
+            return false;
+        }
+        self.state.manifests[index].unfinished.pop();
+        let Some(report) = report else {
+            self.state.manifests[index].has_tried_other = had_tried_other;
+            if self.log.exits.last() != Some(&Exit::Locked) {
+                self.abandon_release(false);
+            }
+            return true;
+        };
+        let mut is_undone = report.notes.iter().any(|note| note.kind == Some(NoteKind::Undone));
+        let unfinished = std::mem::take(&mut self.state.manifests[index].unfinished);
+        for run in unfinished.iter().rev().filter(|_| is_abandoned) {
+            is_undone |= self.undo(run.as_str());
+        }
+        self.confirm_unless_cut_off(&report, wanted);
+        let manifest = &mut self.state.manifests[index];
+        manifest.is_held = self.is_cut_off || is_undone;
+        if !self.is_cut_off && !is_abandoned {
+            let earlier = manifest.current.replace(wanted.clone());
+            (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
+            let (manifest, run) =
+                (manifest.name.clone(), (report.summary().changed > 0).then_some(run));
+            self.state.unsettled.extend(undo_on_failure.then_some(UnsettledRun {
+                manifest,
+                earlier,
+                run,
+            }));
+        } else if !self.is_cut_off {
+            self.abandon_release(is_undone);
+        }
+        is_abandoned
+    }
+
+    /// Keeps the node from having a release in part, since an object may move between its manifests. Takes back
+    /// those that have it. A release that has changed something is not tried again.
+    fn abandon_release(&mut self, mut has_changed: bool) {
+        self.is_wanted_confirmed = false;
+        while let Some(UnsettledRun { manifest, earlier, run }) = self.state.unsettled.pop() {
+            let Some(index) = self.state.manifests.iter().position(|it| it.name == manifest) else {
+                continue;
+            };
+            has_changed |= run.is_some();
+            if let Some(run) = run.filter(|it| !self.undo(it.as_str())) {
+                self.log.not_converged(format!(
+                    "run {run} of `{manifest}` has no log, so some of its changes stay"
+                ));
+            }
+            let manifest = &mut self.state.manifests[index];
+            (manifest.current, manifest.has_tried_other) = (earlier.clone(), true);
+            earlier.iter().for_each(|it| self.repair(index, it));
+        }
+        for manifest in self.state.manifests.iter_mut().filter(|it| it.is_assigned && has_changed) {
+            manifest.is_held = !manifest.keeps_to_wanted();
+        }
+    }
+
+    /// Confirms a run that asks for it. If a firewall has cut the node off, it takes the run back by itself
+    /// after this pass.
+    fn confirm_unless_cut_off(&mut self, report: &Report, revision: &Revision) {
+        if !report.awaits_confirmation {
+            return;
+        }
+        let mut tries = (0..SOURCE_TRIES).map(|number| {
+            std::thread::sleep(Duration::from_secs(2 * number));
+            self.reaches_source()
+        });
+        // A node without its source must still repair its firewall.
+        let has_lost_source = self.had_source && !tries.any(|is_reached| is_reached);
+        self.is_cut_off = has_lost_source || !self.confirm(report);
+        if self.is_cut_off {
+            self.log.not_converged(format!(
+                "the source is out of reach after {}, so the node takes it back",
+                revision.title()
+            ));
+        }
+    }
+
+    /// Returns true if the node is better off as it is than with a new revision that fails. If the current
+    /// one fails too, going back would keep out every mend.
+    fn is_worth_keeping(&mut self, index: usize) -> bool {
+        let manifest = &self.state.manifests[index];
+        let Some(current) = manifest.current.clone() else { return false };
+        // Applying another revision lifts the hold of an undo by hand, so it is noted first.
+        let plan = self.request_for(&current).and_then(|it| {
+            self.apply(&NodeRequest { mode: RunMode::Noop, allow_older: true, ..it })
+        });
+        self.state.manifests[index].is_current_undone |=
+            matches!(plan, Err(CommandError::Node(NodeError::HeldBack { .. })));
+        let has_failed = |pass: &Self| {
+            pass.state.manifests[index].last_run.as_ref().is_some_and(|it| it.has_failed)
+        };
+        if self.state.manifests[index].is_current_undone
+            || plan.is_err()
+            || !self.state.manifests[index].unfinished.is_empty()
+        {
+            return self.state.manifests[index].is_current_undone || !has_failed(self);
+        }
+        if has_failed(self) {
+            // That failure may be over, and is no result of this pass.
+            let earlier = self.log.exits.len();
+            self.repair(index, &current);
+            self.log.exits.truncate(earlier);
+        }
+        !has_failed(self)
+    }
+
+    /// Takes a run back. Returns false if it has changed nothing.
+    fn undo(&mut self, run: &str) -> bool {
+        match runtime_node::undo_run(
+            &self.request,
+            &UndoRequest { run: Some(run.to_owned()), packages: false },
+        ) {
+            Err(NodeError::NoLog { .. }) => return false,
+            Err(error) => self.log.error(&error.into()),
+            Ok((_, report)) => self.show(&report),
+        }
+        true
+    }
+
+    fn show(&self, report: &Report) {
+        let output = self.log.output;
+        let style =
+            ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+        output.text(&runtime_report::render(report, &style));
+    }
+
+    fn report_undone(&mut self, index: usize, revision: &Revision) {
+        let (name, title) = (&self.state.manifests[index].name, revision.title());
+        self.log.not_converged(format!("`{name}` of {title} was taken back on this node; publish a mend, or run `runtime agent run --again`"));
+    }
+
+    /// Applies the revision that the node keeps to.
+    fn repair(&mut self, index: usize, current: &Revision) {
+        // The run of another revision lifts the hold of an undo, and may have had a higher `serial`.
+        let manifest = &mut self.state.manifests[index];
+        let has_tried_other = manifest.has_tried_other;
+        manifest.is_current_undone &= has_tried_other;
+        if manifest.is_current_undone {
+            return self.report_undone(index, current);
+        }
+        let report =
+            self.converge(index, current, |request| request.allow_older |= has_tried_other);
+        self.state.manifests[index].has_tried_other &= report.is_none();
+        report.iter().for_each(|it| self.confirm_unless_cut_off(it, current));
+    }
+
+    fn confirm(&mut self, report: &Report) -> bool {
+        let run = report.run.as_ref().map(ToString::to_string).unwrap_or_default();
+        let confirmed = runtime_node::confirm_run(&self.request, &run)
+            .map_err(|error| self.log.error(&error.into()));
+        confirmed.inspect(|_| self.log.output.text(&format!("run {run} is confirmed\n"))).is_ok()
+    }
+
+    fn health_failure(&mut self, current: &Revision) -> Option<String> {
+        let request = self.request_for(current).map(|it| NodeRequest {
+            mode: RunMode::Noop,
+            health_only: true,
+            allow_older: true,
+            ..it
+        });
+        match request.and_then(|it| self.apply(&it)) {
+            Ok(report) if has_failed(&report) => {
+                let cause = runtime_report::cause(&report).map(|it| it.message).unwrap_or_default();
+                self.log
+                    .output
+                    .remark(&format!("warning: {}\n", host_access::terminal::line(&cause)));
+                Some(cause)
+            }
+            Ok(_) => None,
+            Err(error) => {
+                self.log.error(&error);
+                None
+            }
+        }
+    }
+
+    /// Applies or plans a revision, and reports that. `None` if the run could not start.
+    fn converge(
+        &mut self,
+        index: usize,
+        revision: &Revision,
+        adjust: impl FnOnce(&mut NodeRequest),
+    ) -> Option<Report> {
+        let (output, started) = (self.log.output, Instant::now());
+        output.text(&format!("{}: {}\n", self.state.manifests[index].name, revision.title()));
+        let report = self.request_for(revision).and_then(|mut request| {
+            adjust(&mut request);
+            self.apply(&request)
+        });
+        let report = report.map_err(|error| self.on_error(index, revision, error)).ok()?;
+        self.show(&report);
+        let exit = Exit::of_report(&report, self.settings.report_only);
+        self.log.exits.push(exit);
+        self.log.runs.push(runtime_report::conclusion(&report));
+        let changed = report.resources.iter().filter(|it| it.outcome == Outcome::Changed);
+        self.log.changes.extend(changed.map(|it| it.id.to_string()));
+        self.log.has_drift |= report.summary().drifted > 0;
+        let cause = runtime_report::cause(&report).map(|it| it.message);
+        self.note_failure(index, revision, cause);
+        // A manifest in git may get another name. Nothing repairs the objects of the old one.
+        let manifest = &mut self.state.manifests[index];
+        if let Some(last_run) = manifest.last_run.take_if(|it| it.owner != report.owner) {
+            let renamed = ManifestState::new(last_run.owner.to_string(), revision.clone());
+            self.state.manifests.push(ManifestState {
+                is_assigned: false,
+                last_run: Some(last_run),
+                ..renamed
+            });
+        }
+        let (last_run, ended) = (&mut self.state.manifests[index].last_run, unix_time());
+        *last_run = Some(RunRecord {
+            owner: report.owner.clone(),
+            bundle: report.bundle,
+            ended,
+            succeeded: matches!(exit, Exit::Done | Exit::Changed)
+                .then_some(ended)
+                .or(last_run.as_ref().and_then(|it| it.succeeded)),
+            has_failed: has_failed(&report),
+            seconds: started.elapsed().as_secs_f64(),
+            counts: report.summary(),
+            summary: runtime_report::summary(&report),
+        });
+        Some(report)
+    }
+
+    fn note_failure(&mut self, index: usize, revision: &Revision, failure: Option<String>) {
+        let manifest = &mut self.state.manifests[index];
+        if manifest.wanted.has_same_content(revision) {
+            manifest.failure = failure;
+        }
+    }
+
+    fn on_error(&mut self, index: usize, revision: &Revision, error: CommandError) {
+        self.note_failure(index, revision, Some(host_access::text::error_chain(&error)));
+        let CommandError::Node(cause) = &error else { return self.log.error(&error) };
+        let option = match cause {
+            NodeError::HeldBack { .. } => {
+                let manifest = &mut self.state.manifests[index];
+                manifest.is_current_undone |= manifest.current.as_ref() == Some(revision);
+                return self.report_undone(index, revision);
+            }
+            // The disk has damaged the bundle, so the next pass fetches it again.
+            NodeError::Bundle(cause) if !cause.is_io() => {
+                let _ = std::fs::remove_file(self.directory.path_of(revision));
+                return self.log.error(&error);
+            }
+            NodeError::OlderSerial { .. } | NodeError::OlderModule { .. } => "--allow-older",
+            NodeError::TooManyRemovals { .. } => "--allow-removals",
+            _ => return self.log.error(&error),
+        };
+        let command =
+            if matches!(revision, Revision::Bundle { .. }) { "bundle push" } else { "agent run" };
+        let hint = format!("if that is right, run `runtime {command}` with `{option}`");
+        self.log.error(&DistributionError::refused(cause.to_string()).with_hint(hint).into());
+    }
+
+    fn apply(&self, request: &NodeRequest) -> Result<Report, CommandError> {
+        let deadline = Instant::now() + LOCK_TIMEOUT;
+        let silent = CommandOutput::of_process(OutputOptions::default());
+        loop {
+            match runtime_node::apply(request, &RunProgress::new(&silent, "apply"), None) {
+                Err(error)
+                    if error.kind() == ErrorKind::Locked
+                        && !self.is_cut_off
+                        && Instant::now() < deadline
+                        && !request.interrupt.is_requested() =>
+                {
+                    std::thread::sleep(LOCK_RETRY_INTERVAL)
+                }
+                result => return Ok(result?),
+            }
+        }
+    }
+
+    /// Returns the request to apply a revision, if the policy allows its origin.
+    fn request_for(&self, revision: &Revision) -> Result<NodeRequest, CommandError> {
+        authorize(revision, &self.policy)?;
+        let PassRequest { again, allow_older, allow_removals, .. } = *self.args;
+        let path = self.directory.path_of(revision);
+        let mut request =
+            NodeRequest { again, allow_older, allow_removals, ..self.request.clone() };
+        let mut author = RunAuthor { user: "agent".to_owned(), commit: None };
+        match revision {
+            Revision::Bundle { pushed_as, .. } => {
+                author.user = format!("agent (release {pushed_as})");
+                request.bundle = Some(path.into());
+            }
+            Revision::Commit { id, manifest, .. } => {
+                author.commit = Some(Commit { id: id.clone(), is_modified: false });
+                let mut compile = (self.args.compile)(&path.join(manifest))?;
+                // Without its entry, the node would silently get the default of each variable.
+                let hosts = manifest_directory(&compile.manifest).join("hosts.hcl");
+                if hosts.exists() || self.settings.host.is_some() {
+                    let hostname = || {
+                        runtime_node::facts(&request.root)
+                            .ok()?
+                            .get(["hostname"])?
+                            .as_str()
+                            .map(str::to_owned)
+                    };
+                    compile.host =
+                        Some(self.settings.host.clone().or_else(hostname).unwrap_or_default());
+                    check_host(&hosts, compile.host.as_deref().unwrap_or_default())?;
+                    compile.hosts = Some(hosts);
+                }
+                compile.sources.addresses = self.settings.allowed_urls().unwrap_or_default();
+                compile.sources.ca_file.clone_from(&self.settings.ca_file);
+                request.manifest =
+                    Some(Arc::new(LocalManifest::new(compile, OutputOptions::default())));
+            }
+        }
+        Ok(NodeRequest { author: Some(author), ..request })
+    }
+}
+
+fn has_failed(report: &Report) -> bool {
+    matches!(Exit::of_report(report, false), Exit::Failed | Exit::Unresolved)
+}
+
+fn check_host(hosts: &Path, name: &str) -> Result<(), CommandError> {
+    if HostsFile::find(Some(hosts), None)
+        .read(&[], None)?
+        .hosts
+        .iter()
+        .any(|host| host.name == name)
+    {
+        return Ok(());
+    }
+    let reason = format!(
+        "it has no host `{name}`: add this node, or name its entry with `runtime agent enable --host`"
+    );
+    Err(CommandError::InvalidFile { path: "hosts.hcl".into(), reason })
+}

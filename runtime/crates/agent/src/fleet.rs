@@ -1,0 +1,92 @@
+//! The agent as a member of a fleet: the gate and the secrets before a pass, and its report.
+
+use std::path::Path;
+
+use runtime_fleet::{Member, NodeState, block_on};
+
+use crate::AgentSettings;
+use crate::pass::{Pass, PassLog, unassigned_message};
+use crate::state::AgentState;
+
+impl Pass<'_> {
+    /// Reads the gate, and installs the secrets. Without the broker, the node keeps to what it has.
+    pub(crate) fn ask_broker(&mut self, member: &Member) {
+        let mut secrets = Vec::new();
+        let gate = block_on(async {
+            let broker = member.connect().await?;
+            secrets = member.fetch_secrets(&broker).await?;
+            member.open_gate(&broker).await
+        });
+        self.gate = gate.map_err(|error| self.log.error(&error.into())).ok().flatten();
+        if !self.settings.report_only {
+            let may_sign = |key: &_| self.policy.may_sign_secrets(key);
+            let errors = member.install_secrets(&secrets, &self.request.secrets_dir, may_sign);
+            errors
+                .unwrap_or_else(|it| vec![it])
+                .into_iter()
+                .for_each(|it| self.log.error(&it.into()));
+        } else if member.has_other_secrets(&secrets) {
+            self.log.not_converged("this node only reports, so it takes no new secret".to_owned());
+        }
+    }
+}
+
+pub(crate) fn node_state(
+    member: &Member,
+    state: &AgentState,
+    log: &PassLog<'_>,
+    settings: &AgentSettings,
+    root: &Path,
+) -> NodeState {
+    let manifests = || state.manifests.iter().filter(|it| it.is_assigned);
+    let source_errors = state.last_pass.iter().flat_map(|it| it.source_errors.clone());
+    let unassigned =
+        state.manifests.iter().filter(|it| !it.is_assigned).filter_map(|it| it.last_run.as_ref());
+    let mut source_errors =
+        Vec::from_iter(source_errors.chain(unassigned.map(|it| unassigned_message(&it.owner))));
+    let has_plan =
+        manifests().any(|it| it.last_run.as_ref().is_some_and(|it| it.counts.would_change > 0));
+    source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
+    let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
+    let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
+    failures.extend(soak_failure.filter(|it| state.is_soaking() && !failures.contains(it)));
+    if failures.is_empty() {
+        failures.extend(log.errors.iter().filter(|it| !source_errors.contains(it)).cloned());
+    }
+    let unapplied = manifests().find(|it| !it.keeps_to_wanted() && !settings.report_only);
+    failures.extend(
+        unapplied.filter(|_| failures.is_empty()).map(|it| format!("`{}` is not applied", it.name)),
+    );
+    let facts = runtime_node::facts(root).ok();
+    let fact = |path: &str| Some(facts.as_ref()?.get(path.split('.'))?.as_str()?.to_owned());
+    NodeState {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        system: Vec::from_iter(
+            ["os.id", "os.version_id", "architecture"].into_iter().filter_map(fact),
+        )
+        .join(" "),
+        release: state.taken_release(),
+        answered_gate: state.taken.as_ref().and_then(|it| it.answered_gate),
+        is_affected: state.taken.as_ref().is_some_and(|it| it.has_changes),
+        failures,
+        source_errors,
+        summaries: manifests()
+            .filter_map(|it| Some(format!("{}: {}", it.name, it.last_run.as_ref()?.summary)))
+            .collect(),
+        changes: log.changes.clone(),
+        has_drift: log.has_drift,
+        labels_digest: Some(runtime_fleet::labels_digest(
+            &settings.labels.iter().cloned().collect(),
+        )),
+        secrets: member.secret_numbers(),
+        is_report_only: settings.report_only,
+    }
+}
+
+/// Sends the report of a pass, or keeps it for later.
+pub(crate) fn report(member: &Member, state: NodeState, log: &mut PassLog<'_>) {
+    member.queue_report(state).unwrap_or_else(|error| log.error(&error.into()));
+    if let Err(error) = block_on(async { member.send_reports(&member.connect().await?).await }) {
+        log.output.remark(&format!("warning: the report waits on this node: {error}\n"));
+    }
+}

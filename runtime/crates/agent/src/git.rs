@@ -1,0 +1,229 @@
+//! A git repository as the source of a node. Nothing in it is signed: the node trusts it, and compiles.
+
+use std::fs;
+use std::path::{Component, Path};
+use std::process::Command;
+use std::str::FromStr;
+use std::time::Duration;
+
+use runtime_command::error::CommandError;
+use runtime_command::interrupts::Interrupts;
+use runtime_command::program;
+use runtime_controller::manifest::LOCK_FILE;
+use runtime_controller::{export_commit, git_command, manifest_directory};
+use runtime_distribution::DistributionError;
+use serde_json::Value as Json;
+
+use crate::pass::Pass;
+use crate::state::Revision;
+
+const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// `git+URL#REFERENCE:MANIFEST`.
+pub struct GitSource {
+    url: String,
+    /// Full name of a branch or tag, or a commit. For a short name, git would prefer a tag.
+    reference: String,
+    /// Path in the repository.
+    pub(crate) manifest: String,
+}
+
+impl FromStr for GitSource {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parse = || {
+            let (url, rest) = text.strip_prefix("git+")?.split_once('#')?;
+            let (reference, manifest) = rest.split_once(':')?;
+            let (scheme, rest) = url.split_once("://")?;
+            let login = rest.split('/').next()?.rsplit_once('@').map(|(login, _)| login);
+            let is_valid = ["ssh", "https", "file"].contains(&scheme)
+                && login.is_none_or(|it| scheme == "ssh" && !it.contains(':'))
+                && reference.starts_with(char::is_alphanumeric)
+                && !reference.contains(['*', '?', '[', '^', '~', ' '])
+                && !manifest.is_empty()
+                && Path::new(manifest)
+                    .components()
+                    .all(|it| matches!(it, Component::Normal(_) | Component::CurDir));
+            let is_full = reference.starts_with("refs/") || is_commit_id(reference);
+            let reference =
+                if is_full { reference.to_owned() } else { format!("refs/heads/{reference}") };
+            let [url, manifest] = [url, manifest].map(str::to_owned);
+            is_valid.then_some(Self { url, reference, manifest })
+        };
+        parse().ok_or_else(|| "write `git+ssh://HOST/REPOSITORY#BRANCH:site.hcl`, or `git+https://` without a login".to_owned())
+    }
+}
+
+fn is_commit_id(text: &str) -> bool {
+    [40, 64].contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Returns a file below `root/directory` whose content lies in Git LFS.
+fn lfs_pointer(root: &Path, directory: &Path) -> Option<String> {
+    const MAX_POINTER_BYTES: u64 = 1024;
+    fs::read_dir(root.join(directory)).ok()?.flatten().find_map(|entry| {
+        let (path, metadata) = (directory.join(entry.file_name()), entry.metadata().ok()?);
+        if metadata.is_dir() {
+            return lfs_pointer(root, &path);
+        }
+        let content =
+            (metadata.len() <= MAX_POINTER_BYTES).then(|| fs::read(entry.path()).ok())??;
+        content
+            .starts_with(b"version https://git-lfs.github.com/spec/")
+            .then(|| path.display().to_string())
+    })
+}
+
+impl GitSource {
+    fn failed(&self, reason: &str) -> CommandError {
+        DistributionError::Carrier {
+            message: format!("cannot fetch `{}`: {}", self.url, reason.trim()),
+            hint: None,
+        }
+        .into()
+    }
+
+    fn output(&self, command: Command, timeout: Duration) -> Result<String, CommandError> {
+        let end = program::run(command, None, timeout, &Interrupts::default());
+        match end.failure {
+            Some(reason) => Err(self.failed(&format!("{reason}\n{}", end.output))),
+            None => Ok(end.output),
+        }
+    }
+
+    fn git(
+        &self,
+        pass: &Pass<'_>,
+        arguments: &[&str],
+        timeout: Duration,
+    ) -> Result<String, CommandError> {
+        let mut command = git_command();
+        // A question of `ssh` would stop the pass.
+        command.env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "/bin/false");
+        command.envs(pass.settings.ca_file.iter().map(|it| ("GIT_SSL_CAINFO", it))).args(arguments);
+        self.output(command, timeout)
+    }
+
+    /// Returns the id of the object that the reference names on the server.
+    pub(crate) fn resolve(&self, pass: &Pass<'_>) -> Result<String, CommandError> {
+        let output =
+            self.git(pass, &["ls-remote", "--", &self.url, &self.reference], LISTING_TIMEOUT)?;
+        let found = output
+            .lines()
+            .filter_map(|line| line.split_once('\t'))
+            .find(|(_, name)| *name == self.reference);
+        let id =
+            Some(found.map_or(self.reference.as_str(), |(id, _)| id)).filter(|it| is_commit_id(it));
+        id.map(str::to_owned).ok_or_else(|| {
+            self.failed(&format!(
+                "it has no `{}`; for a tag, write `#refs/tags/NAME:`",
+                self.reference
+            ))
+        })
+    }
+
+    /// Returns the newest commit. Its files are on the node, with the roles and modules of its lock file.
+    pub(crate) fn fetch(&self, pass: &Pass<'_>) -> Result<Revision, CommandError> {
+        let (target, source) = (self.resolve(pass)?, pass.settings.from.clone());
+        let is_known = |it: &&Revision| {
+            matches!(it, Revision::Commit { target: known, source: same, .. } if *known == target && *same == source)
+                && pass.directory.path_of(it).exists()
+        };
+        if let Some(known) = pass.state.revisions().find(is_known) {
+            return Ok(known.clone());
+        }
+        let write_failed =
+            |source| CommandError::Write { path: pass.directory.revisions(), source };
+        // A new repository each time has no stale lock, and never grows.
+        let staging = tempfile::tempdir_in(pass.directory.revisions()).map_err(write_failed)?;
+        let (repository, tree) = (staging.path().join("git"), staging.path().join("tree"));
+        let git_dir = format!("--git-dir={}", repository.display());
+        let format = if target.len() == 64 { "--object-format=sha256" } else { "--quiet" };
+        self.git(pass, &[&git_dir, "init", "--quiet", "--bare", format], LISTING_TIMEOUT)?;
+        self.git(
+            pass,
+            &[
+                &git_dir,
+                "fetch",
+                "--quiet",
+                "--depth=1",
+                "--no-tags",
+                "--",
+                &self.url,
+                &self.reference,
+            ],
+            FETCH_TIMEOUT,
+        )?;
+        let id = self.git(
+            pass,
+            &[&git_dir, "rev-parse", &format!("{target}^{{commit}}")],
+            LISTING_TIMEOUT,
+        )?;
+        let id = id.lines().last().filter(|it| is_commit_id(it));
+        let id = id.ok_or_else(|| self.failed("it names no commit"))?.to_owned();
+        // A manifest in the top directory has the name of that directory, as in a clone.
+        let name = self
+            .url
+            .trim_end_matches('/')
+            .trim_end_matches("/.git")
+            .rsplit('/')
+            .next()
+            .unwrap_or_default();
+        let name = Path::new(name.trim_end_matches(".git").trim_start_matches('.'));
+        fs::create_dir(&tree).map_err(write_failed)?;
+        let left_out =
+            export_commit(&repository, &id, &tree.join(name)).map_err(|it| self.failed(&it))?;
+        // A `tree` or a pattern would silently lack it.
+        if let Some(path) =
+            left_out.into_iter().next().or_else(|| lfs_pointer(&tree.join(name), Path::new("")))
+        {
+            let error = DistributionError::refused(format!(
+                "`{path}` in `{}` is a link, a submodule or a pointer of Git LFS",
+                self.url
+            ));
+            return Err(error
+                .with_hint("commit the files themselves, or publish releases instead")
+                .into());
+        }
+        let manifest = name.join(&self.manifest);
+        self.fetch_locked(pass, &tree.join(&manifest))?;
+        let revision = Revision::Commit { id, source, target, manifest };
+        let path = pass.directory.path_of(&revision);
+        let synced = fs::File::open(&tree).and_then(|it| Ok(rustix::fs::syncfs(it)?));
+        let _ = fs::rename(&path, staging.path().join("old"));
+        synced.and_then(|()| fs::rename(&tree, &path)).map_err(write_failed)?;
+        Ok(revision)
+    }
+
+    /// Runs `runtime fetch` in a process of its own, so that it has a time limit.
+    fn fetch_locked(&self, pass: &Pass<'_>, manifest: &Path) -> Result<(), CommandError> {
+        let path = manifest_directory(manifest).join(LOCK_FILE);
+        if !path.exists() {
+            return Ok(());
+        }
+        let read =
+            || serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
+        let committed: Json = read();
+        let mut command =
+            Command::new(pass.environment.program.as_deref().unwrap_or("runtime".as_ref()));
+        command
+            .arg("fetch")
+            .arg(manifest)
+            .args(pass.settings.allow_urls.iter().map(|it| format!("--allow-url={it}")));
+        command.args(pass.settings.ca_file.iter().map(|it| format!("--ca-file={}", it.display())));
+        self.output(command, FETCH_TIMEOUT)?;
+        let fetched = read();
+        for (kind, pins) in fetched.as_object().into_iter().flatten() {
+            let mut pins = pins.as_object().into_iter().flatten();
+            if let Some((name, _)) = pins.find(|(name, pin)| committed[kind][name] != **pin) {
+                let message =
+                    format!("`{LOCK_FILE}` does not pin `{}`", host_access::text::escape(name));
+                let hint = "run `runtime fetch`, and commit that file";
+                return Err(DistributionError::refused(message).with_hint(hint).into());
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,289 @@
+//! One pass of the agent: fetch, apply each manifest, and record.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::printer;
+use runtime_command::signals::Interruptions;
+use runtime_controller::CompileRequest;
+use runtime_distribution::unix_time;
+use runtime_fleet::{Gate, Member};
+use runtime_model::ids::OwnerName;
+use runtime_model::report::RunMode;
+use runtime_node::{NodeError, NodeRequest, ReleaseRequest, StateRequest};
+use runtime_policy::Policy;
+use serde_json::{Value as Json, json};
+
+use crate::settings::Source;
+use crate::state::{AgentDirectory, AgentState, ManifestState, PassRecord};
+use crate::{AgentSettings, fleet, metrics};
+
+/// Time for which a pass waits for another pass, or for somebody's apply.
+pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+pub(crate) const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What the caller chooses for one pass.
+pub struct PassRequest<'a> {
+    /// File of the settings.
+    pub config: &'a Path,
+    /// True to fetch nothing, and to apply only if a health check fails.
+    pub health_only: bool,
+    /// True to try a release again that was taken back.
+    pub again: bool,
+    pub allow_older: bool,
+    pub allow_removals: bool,
+    /// A request without a bundle. The settings decide its mode.
+    pub node: NodeRequest,
+    /// Returns the request to compile a manifest from git on this node.
+    pub compile: &'a dyn Fn(&Path) -> Result<CompileRequest, CommandError>,
+}
+
+pub(crate) struct Pass<'a> {
+    pub(crate) args: &'a PassRequest<'a>,
+    pub(crate) environment: &'a Environment,
+    pub(crate) settings: &'a AgentSettings,
+    pub(crate) source: &'a Source,
+    pub(crate) directory: &'a AgentDirectory,
+    pub(crate) state: AgentState,
+    pub(crate) policy: Policy,
+    /// A request without a bundle.
+    pub(crate) request: NodeRequest,
+    pub(crate) log: PassLog<'a>,
+    /// True if the source has named the wanted revisions in this pass.
+    pub(crate) is_wanted_confirmed: bool,
+    /// True if the source has answered before the first change.
+    pub(crate) had_source: bool,
+    /// True once a run stays unconfirmed. Its undo waits for the end of the pass.
+    pub(crate) is_cut_off: bool,
+    /// The gate of the node's fleet, if it lets the node pass.
+    pub(crate) gate: Option<Gate>,
+    /// The last gate with which the listener has seen a rollout end.
+    pub(crate) complete_gate: Option<Gate>,
+    /// True if the node has kept to a revision before this pass.
+    pub(crate) had_revision: bool,
+}
+
+/// Shows the steps of a pass as they end, and keeps their results.
+pub(crate) struct PassLog<'a> {
+    pub(crate) output: &'a CommandOutput,
+    pub(crate) exits: Vec<Exit>,
+    pub(crate) errors: Vec<String>,
+    pub(crate) runs: Vec<Json>,
+    /// Addresses of the changed resources.
+    pub(crate) changes: Vec<String>,
+    pub(crate) has_drift: bool,
+}
+
+impl PassLog<'_> {
+    pub(crate) fn error(&mut self, error: &CommandError) {
+        self.output.remark(&printer::render(error, &self.output.stderr_palette()));
+        self.exits.push(error.exit());
+        self.errors.push(host_access::text::truncate(host_access::text::error_chain(error), 1_000));
+    }
+
+    /// Reports that the node is not in the state that its source wants.
+    pub(crate) fn not_converged(&mut self, message: String) {
+        self.output.remark(&format!("warning: {message}\n"));
+        self.exits.push(Exit::NotConverged);
+        self.errors.push(message);
+    }
+
+    fn exit(&self) -> Exit {
+        Exit::ALL.into_iter().find(|it| self.exits.contains(it)).unwrap_or(Exit::Done)
+    }
+}
+
+/// Makes one pass. Its exit code is that of the worst step.
+pub fn run(
+    args: &PassRequest<'_>,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CommandError> {
+    let (settings, source) = AgentSettings::read(args.config)?;
+    let mode = if settings.report_only { RunMode::Noop } else { RunMode::Apply };
+    let request = NodeRequest { mode, ..args.node.clone() };
+    let (directory, deadline) =
+        (AgentDirectory::of(&request.state_dir), Instant::now() + LOCK_TIMEOUT);
+    let _lock = loop {
+        match directory.try_lock()? {
+            Some(lock) => break lock,
+            None if Instant::now() < deadline => std::thread::sleep(LOCK_RETRY_INTERVAL),
+            None => return Err(CommandError::OtherPass),
+        }
+    };
+    let mut state = directory.read_state().inspect_err(|error| {
+        let last_pass = Some(PassRecord {
+            exit: error.exit().code(),
+            ended: unix_time(),
+            ..PassRecord::default()
+        });
+        let state = AgentState { last_pass, ..AgentState::default() };
+        let _ = settings.metrics.as_ref().map(|path| metrics::write(path, &state, 0));
+    })?;
+    let (exits, errors, runs, changes, has_drift) = Default::default();
+    let mut log = PassLog { output, exits, errors, runs, changes, has_drift };
+    let member = Member::open(&directory.fleet()).unwrap_or_else(|error| {
+        log.error(&error.into());
+        None
+    });
+    let root = request.root.clone();
+    let policy =
+        request.policy.as_ref().map_or(Ok(Policy::without_file(request.builtins)), |path| {
+            Policy::load(path, request.builtins)
+        });
+    let (mut is_source_ok, mut source_errors) = (false, None);
+    match policy {
+        Err(error) => log.error(&NodeError::from(error).into()),
+        Ok(policy) => {
+            let (settings, source, directory) = (&settings, &source, &directory);
+            let had_revision = state.manifests.iter().any(|it| it.current.is_some());
+            let mut pass = Pass {
+                args,
+                environment,
+                settings,
+                source,
+                directory,
+                state,
+                policy,
+                request,
+                log,
+                is_wanted_confirmed: false,
+                had_source: false,
+                is_cut_off: false,
+                gate: None,
+                complete_gate: member.as_ref().and_then(Member::complete_gate),
+                had_revision,
+            };
+            if !args.health_only {
+                member.iter().for_each(|it| pass.ask_broker(it));
+                is_source_ok = pass.update();
+                source_errors = Some(pass.log.errors.clone());
+            }
+            pass.apply_all().unwrap_or_else(|error| pass.log.error(&error));
+            (state, log) = (pass.state, pass.log);
+        }
+    }
+    let (ended, exit, errors) = (unix_time(), log.exit().code(), log.errors.clone());
+    if !args.health_only {
+        let source_errors = source_errors.unwrap_or_else(|| errors.clone());
+        state.last_pass = Some(PassRecord { ended, exit, is_source_ok, errors, source_errors });
+    } else if let Some(last_pass) = state.last_pass.as_mut().filter(|_| exit != 0) {
+        (last_pass.exit, last_pass.errors) = (exit, errors);
+    }
+    match directory.write_state(&state) {
+        Ok(()) => directory.prune(&state),
+        Err(error) => log.error(&error),
+    }
+    if let Some(member) = member.as_ref().filter(|_| !args.health_only || !log.exits.is_empty()) {
+        fleet::report(member, fleet::node_state(member, &state, &log, &settings, &root), &mut log);
+    }
+    let unsent = member.as_ref().map_or(0, Member::unsent_reports);
+    if let Some(Err(error)) =
+        settings.metrics.as_ref().map(|path| metrics::write(path, &state, unsent))
+    {
+        log.error(&error);
+    }
+    Ok(CommandResult {
+        exit: log.exit(),
+        ..CommandResult::data(String::new(), json!({ "runs": log.runs, "errors": log.errors }))
+    })
+}
+
+impl Pass<'_> {
+    /// Asks the source what the node should run. Returns false if it keeps to what it had.
+    fn update(&mut self) -> bool {
+        let fetched = self.fetch();
+        self.had_source = !fetched.as_ref().is_err_and(|it| it.exit() == Exit::Io);
+        let wanted = match fetched {
+            Ok(Some(wanted)) => wanted,
+            Ok(None) => return true,
+            Err(error) => {
+                self.log.error(&error);
+                return false;
+            }
+        };
+        if let Some((_, assignment)) = self.state.accepted.as_ref().filter(|_| wanted.is_empty()) {
+            self.log.not_converged(format!(
+                "{} has no bundle for the labels and facts of this node",
+                assignment.title()
+            ));
+        }
+        let earlier = Vec::from_iter(self.state.revisions().cloned());
+        self.state.want(wanted);
+        self.is_wanted_confirmed = true;
+        // A pass that is killed in its apply must not forget which number it has accepted.
+        if !self.state.revisions().eq(&earlier) {
+            self.save();
+        }
+        true
+    }
+
+    pub(crate) fn save(&mut self) {
+        self.directory.write_state(&self.state).unwrap_or_else(|error| self.log.error(&error));
+    }
+
+    fn apply_all(&mut self) -> Result<(), CommandError> {
+        let signals =
+            Interruptions::forward_to(&self.request.interrupt).map_err(NodeError::Thread)?;
+        for index in 0..self.state.manifests.len() {
+            // Those that leave come last.
+            let is_settled = self.state.is_settled() || self.settings.report_only;
+            let manifest = &mut self.state.manifests[index];
+            manifest.is_assigned &= !(manifest.is_leaving && is_settled);
+            if manifest.is_assigned && !self.is_cut_off {
+                self.request.keeps_undo_logs = !self.state.unsettled.is_empty() && !is_settled;
+                self.apply_manifest(index);
+            }
+            if self.state.is_settled() && !self.state.is_soaking() {
+                self.state.unsettled.clear();
+            }
+            if let Some(exit) = signals.exit() {
+                self.log.exits.push(exit);
+                return Ok(());
+            }
+        }
+        if !self.args.health_only {
+            self.report_unassigned();
+        }
+        Ok(())
+    }
+
+    /// Names the manifests that still have objects, and that nothing repairs. Forgets the others.
+    fn report_unassigned(&mut self) {
+        let owner_of = |it: &ManifestState| it.last_run.as_ref().map(|run| run.owner.clone());
+        let assigned = Vec::from_iter(
+            self.state.manifests.iter().filter(|it| it.is_assigned).filter_map(owner_of),
+        );
+        let NodeRequest { root, state_dir, scratch, .. } = self.request.clone();
+        let state = StateRequest { root, state_dir, scratch };
+        self.state.manifests.retain(|manifest| {
+            let Some(owner) = owner_of(manifest).filter(|it| !assigned.contains(it)) else {
+                return manifest.is_assigned;
+            };
+            let request = ReleaseRequest {
+                state: state.clone(),
+                owner: owner.clone(),
+                object: None,
+                noop: true,
+            };
+            let has_objects = match runtime_node::release(&request) {
+                Ok(summary) => !summary.released.is_empty(),
+                Err(error) => !matches!(error, NodeError::UnknownOwner { .. }),
+            };
+            if has_objects {
+                self.log.not_converged(unassigned_message(&owner));
+            }
+            has_objects
+        });
+    }
+}
+
+pub(crate) fn unassigned_message(owner: &OwnerName) -> String {
+    format!(
+        "`{owner}` is no longer assigned, so nothing repairs its objects; if that is right, run `runtime release {owner}`"
+    )
+}

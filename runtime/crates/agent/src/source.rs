@@ -1,0 +1,258 @@
+//! Finds out what the node should run, and brings it onto the node. Nothing is accepted in part.
+
+use std::cmp::Ordering;
+
+use runtime_bundle::{Bundle, PartSource};
+use runtime_command::error::CommandError;
+use runtime_distribution::{AssignedBundle, Assignment, Carrier, DistributionError, NodeIdentity};
+use runtime_fleet::Gate;
+use runtime_model::ids::OwnerName;
+use runtime_policy::{Policy, Refusal};
+use runtime_signing::PublicKey;
+use serde_json::Value as Json;
+
+use crate::pass::Pass;
+use crate::settings::Source;
+use crate::state::{AssignmentPosition, Revision, TakenRelease};
+
+fn refused(subject: &str, refusal: &Refusal) -> CommandError {
+    DistributionError::Refused { message: format!("{subject}: {refusal}"), hint: refusal.hint() }
+        .into()
+}
+
+/// Fails if the policy does not allow the origin of a revision, or no longer does.
+pub(crate) fn authorize(revision: &Revision, policy: &Policy) -> Result<(), CommandError> {
+    let allowed = match revision {
+        Revision::Bundle { signer, owner, .. } => {
+            policy.assigning_signer(signer, Some(owner)).map(drop)
+        }
+        Revision::Commit { source, .. } => policy.check_unsigned_source(source),
+    };
+    allowed.map_err(|refusal| refused(&revision.title(), &refusal))
+}
+
+impl Pass<'_> {
+    /// Returns the revision of each manifest that the source has for this node. `None` if a rollout has not
+    /// reached the node, so that it keeps to what it has.
+    pub(crate) fn fetch(&mut self) -> Result<Option<Vec<(String, Revision)>>, CommandError> {
+        match self.source {
+            Source::Releases { address, channel } => {
+                self.fetch_release(&self.carrier(address), channel)
+            }
+            Source::Git(git) => {
+                self.policy
+                    .check_unsigned_source(&self.settings.from)
+                    .map_err(|it| refused("git", &it))?;
+                (self.state.accepted, self.state.taken) = (None, None);
+                Ok(Some(vec![(git.manifest.clone(), git.fetch(self)?)]))
+            }
+        }
+    }
+
+    /// Returns true if the source answers.
+    pub(crate) fn reaches_source(&self) -> bool {
+        match self.source {
+            Source::Releases { address, .. } => self.carrier(address).assignment(None).is_ok(),
+            Source::Git(git) => git.resolve(self).is_ok(),
+        }
+    }
+
+    fn carrier(&self, address: &runtime_distribution::Address) -> Carrier {
+        Carrier::new(address.clone(), &self.environment.client(self.settings.ca_file.as_deref()))
+    }
+
+    fn fetch_release(
+        &mut self,
+        carrier: &Carrier,
+        channel: &str,
+    ) -> Result<Option<Vec<(String, Revision)>>, CommandError> {
+        let newer = carrier.assignment(self.state.accepted.as_ref().map(|(digest, _)| *digest))?;
+        let is_new = newer.is_some();
+        let (digest, assignment) =
+            newer.or_else(|| self.state.accepted.clone()).expect("only a known one is left out");
+        self.policy
+            .assigning_signer(&assignment.signer, None)
+            .map_err(|it| refused(&assignment.title(), &it))?;
+        if assignment.channel != channel {
+            let error = DistributionError::refused(format!(
+                "{} is not for this node, which follows `{channel}`",
+                assignment.title()
+            ));
+            return Err(error
+                .with_hint("if it was copied here on purpose, name its channel with `--channel`")
+                .into());
+        }
+        let facts = std::cell::LazyCell::new(|| runtime_node::facts(&self.request.root).ok());
+        let fact = |path: &str| {
+            facts
+                .as_ref()
+                .and_then(|it| it.get(path.split('.').filter(|_| !path.is_empty())))
+                .unwrap_or(Json::Null)
+        };
+        let due = self.due_release(&assignment);
+        let release = due.unwrap_or(&assignment);
+        let bundles =
+            release.bundles_for(&NodeIdentity { labels: &self.settings.labels, fact: &fact })?;
+        let Assignment { pushed_as, allow_older, allow_removals, .. } = *release;
+        let signer = assignment.signer.clone();
+        let revisions = Vec::from_iter(bundles.iter().map(|it| {
+            let (owner, signer, channel) = (it.owner.clone(), signer.clone(), channel.to_owned());
+            Revision::Bundle {
+                digest: it.digest,
+                owner,
+                signer,
+                channel,
+                pushed_as,
+                allow_older,
+                allow_removals,
+            }
+        }));
+        // A release also decides which manifests the node no longer gets.
+        let assigned = self.state.manifests.iter().filter(|it| it.is_assigned).filter_map(|it| {
+            match &it.wanted {
+                Revision::Bundle { owner, channel: same, .. }
+                    if same == channel && authorize(&it.wanted, &self.policy).is_ok() =>
+                {
+                    Some(owner)
+                }
+                _ => None,
+            }
+        });
+        let owners = Vec::from_iter(bundles.iter().map(|it| &it.owner).chain(assigned));
+        self.check_key(&signer, &owners).map_err(|it| refused(&assignment.title(), &it))?;
+        if is_new {
+            self.check_order(&assignment, &owners)?;
+        }
+        assignment.check_expiry()?;
+        let earlier = std::cell::LazyCell::new(|| self.stored_parts());
+        for (bundle, revision) in bundles.iter().zip(&revisions).filter(|_| due.is_some()) {
+            let path = self.directory.path_of(revision);
+            if !path.exists() {
+                carrier.pull_bundle(bundle, &path, self.request.builtins, &earlier)?;
+            }
+        }
+        let is_known = |new: &Revision| {
+            self.state
+                .manifests
+                .iter()
+                .any(|it| it.current.as_ref().is_some_and(|it| it.has_same_content(new)))
+        };
+        let complete =
+            assignment.rollout.iter().flat_map(|it| &it.earlier).flat_map(|it| &it.bundles);
+        let is_proven = |new: &&AssignedBundle| complete.clone().any(|it| it.digest == new.digest);
+        let taken = due.map(|it| TakenRelease {
+            id: it.release(),
+            has_changes: !revisions.iter().all(is_known)
+                || (it.rollout.is_some() && !bundles.iter().all(is_proven)),
+            answered_gate: None,
+            soak_failure: None,
+        });
+        let wanted =
+            due.map(|_| bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect());
+        drop(earlier);
+        if taken.as_ref().is_some_and(|new| Some(new.id) != self.state.taken_release()) {
+            if self.state.is_settled() && !self.is_unproven(&assignment) {
+                self.state.unsettled.clear();
+            }
+            self.state.taken = taken;
+        }
+        let opened = self.open_gate(&assignment).map(|it| it.opened);
+        self.state.taken.iter_mut().for_each(|it| it.answered_gate = it.answered_gate.max(opened));
+        let position =
+            AssignmentPosition { number: assignment.number, pushed_at: assignment.pushed_at };
+        self.state.positions.entry(channel.to_owned()).or_default().insert(signer, position);
+        self.state.accepted = Some((digest, assignment));
+        Ok(wanted)
+    }
+
+    /// Returns the release that holds for this node: that of the assignment, or the one before its rollout.
+    fn due_release<'r>(&self, assignment: &'r Assignment) -> Option<&'r Assignment> {
+        let Some(rollout) = &assignment.rollout else { return Some(assignment) };
+        let taken = self.state.taken_release();
+        if self.open_gate(assignment).is_some() || taken == Some(assignment.release()) {
+            return Some(assignment);
+        }
+        rollout
+            .earlier
+            .as_deref()
+            .filter(|earlier| taken.is_none_or(|it| it.pushed_at <= earlier.pushed_at))
+    }
+
+    /// Returns the gate, if it holds for this assignment.
+    fn open_gate(&self, assignment: &Assignment) -> Option<&Gate> {
+        self.gate.as_ref().filter(|gate| self.is_gate_of(gate, assignment))
+    }
+
+    fn is_gate_of(&self, gate: &Gate, assignment: &Assignment) -> bool {
+        let owners = Vec::from_iter(assignment.bundles.iter().map(|it| &it.owner));
+        (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
+            && (gate.signer == assignment.signer || self.check_key(&gate.signer, &owners).is_ok())
+    }
+
+    /// Returns true if the release of the node may still lack the end of its rollout.
+    pub(crate) fn is_still_soaking(&self) -> bool {
+        let (Source::Releases { address, .. }, Some((_, accepted))) =
+            (self.source, &self.state.accepted)
+        else {
+            return false;
+        };
+        let is_complete =
+            || self.complete_gate.as_ref().is_some_and(|gate| self.is_gate_of(gate, accepted));
+        let newest = || self.carrier(address).assignment(None).ok().flatten();
+        self.state.is_soaking()
+            && !is_complete()
+            && newest().is_none_or(|(_, it)| self.is_unproven(&it))
+    }
+
+    /// Returns true if an assignment shows that no rollout has completed the release of the node.
+    fn is_unproven(&self, assignment: &Assignment) -> bool {
+        let complete =
+            assignment.rollout.as_ref().map(|it| it.earlier.as_ref().map(|it| it.pushed_at));
+        complete
+            .is_some_and(|complete| complete < self.state.taken_release().map(|it| it.pushed_at))
+    }
+
+    fn check_key(&self, key: &PublicKey, owners: &[&OwnerName]) -> Result<(), Refusal> {
+        self.policy.assigning_signer(key, None)?;
+        owners.iter().try_for_each(|owner| self.policy.assigning_signer(key, Some(owner)).map(drop))
+    }
+
+    /// Refuses an assignment that does not follow all earlier ones. Only keys count that may assign these
+    /// `owners` now, so that neither a thief nor another team can shut out the right key.
+    fn check_order(
+        &self,
+        assignment: &Assignment,
+        owners: &[&OwnerName],
+    ) -> Result<(), DistributionError> {
+        let positions = self.state.positions.get(&assignment.channel).into_iter().flatten();
+        for (_, last) in positions.filter(|(key, _)| self.check_key(key, owners).is_ok()) {
+            let relation = match assignment.number.cmp(&last.number) {
+                Ordering::Less => "is older than",
+                Ordering::Equal => "differs from",
+                // A carrier has kept it back, or has had an old one renewed.
+                Ordering::Greater if assignment.pushed_at < last.pushed_at => {
+                    "has bundles that were pushed before those of"
+                }
+                Ordering::Greater => continue,
+            };
+            let message = format!(
+                "{} {relation} release {}, which this node has accepted",
+                assignment.title(),
+                last.number
+            );
+            let hint = format!(
+                "to go back, push the earlier bundles as a new release, with a number above {}",
+                last.number
+            );
+            return Err(DistributionError::refused(message).with_hint(hint));
+        }
+        Ok(())
+    }
+
+    fn stored_parts(&self) -> Vec<PartSource> {
+        let parts = |it: &Revision| {
+            Bundle::open(&self.directory.path_of(it)).and_then(|it| it.parts()).ok()
+        };
+        self.state.manifests.iter().filter_map(|it| parts(it.current.as_ref()?)).collect()
+    }
+}

@@ -1,0 +1,327 @@
+//! The agent's state between passes, in a directory of the node's state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use runtime_command::error::CommandError;
+use runtime_distribution::{Assignment, AssignmentDigest, ReleaseId};
+use runtime_model::digest::BundleDigest;
+use runtime_model::ids::{OwnerName, RunId};
+use runtime_model::report::Summary;
+use runtime_node::NodeError;
+use runtime_signing::PublicKey;
+use runtime_state::StoreError;
+use serde::{Deserialize, Serialize};
+
+/// Returns the directory with the keys and the membership of a node in its fleet.
+pub fn fleet_directory(state_dir: &Path) -> PathBuf {
+    AgentDirectory::of(state_dir).fleet()
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct AgentState {
+    /// The last assignment that was accepted, by channel and key.
+    pub(crate) positions: BTreeMap<String, BTreeMap<PublicKey, AssignmentPosition>>,
+    pub(crate) accepted: Option<(AssignmentDigest, Assignment)>,
+    /// The release of the wanted revisions. During a rollout, it may be older than the accepted one.
+    pub(crate) taken: Option<TakenRelease>,
+    /// In the order in which they are applied.
+    pub(crate) manifests: Vec<ManifestState>,
+    /// Manifests that have their new revision, while others of the release do not, or its rollout is open.
+    #[serde(default)]
+    pub(crate) unsettled: Vec<UnsettledRun>,
+    pub(crate) last_pass: Option<PassRecord>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct UnsettledRun {
+    pub(crate) manifest: String,
+    /// `None` if the release has added the manifest.
+    pub(crate) earlier: Option<Revision>,
+    /// `None` if it has changed nothing.
+    pub(crate) run: Option<RunId>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct TakenRelease {
+    pub(crate) id: ReleaseId,
+    /// True if it has brought another bundle.
+    pub(crate) has_changes: bool,
+    /// Time of the newest gate that has let the node pass.
+    pub(crate) answered_gate: Option<i64>,
+    /// A failure during its rollout. It counts even if a repair has mended it.
+    pub(crate) soak_failure: Option<String>,
+}
+
+/// The members of an assignment that give it its place in a channel.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct AssignmentPosition {
+    pub(crate) number: u64,
+    pub(crate) pushed_at: i64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct PassRecord {
+    /// Seconds since 1970.
+    pub(crate) ended: i64,
+    pub(crate) exit: u8,
+    /// False if the source could not be read, or was refused.
+    pub(crate) is_source_ok: bool,
+    pub(crate) errors: Vec<String>,
+    /// The errors before the first run.
+    pub(crate) source_errors: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ManifestState {
+    /// Its owner, or its path in a repository.
+    pub(crate) name: String,
+    /// The newest revision from the source.
+    pub(crate) wanted: Revision,
+    /// True if `wanted` has failed here and was taken back, so that no pass tries it again.
+    pub(crate) is_held: bool,
+    /// The revision towards which the node repairs drift.
+    pub(crate) current: Option<Revision>,
+    /// True if somebody has taken `current` back, so that no pass applies it again.
+    pub(crate) is_current_undone: bool,
+    /// False once the node has settled on a release that lacks it.
+    pub(crate) is_assigned: bool,
+    /// True if the wanted release lacks it.
+    #[serde(default)]
+    pub(crate) is_leaving: bool,
+    /// True if another revision has run since the last run of `current`.
+    #[serde(default)]
+    pub(crate) has_tried_other: bool,
+    /// Runs of a new revision whose passes were killed, the newest last.
+    pub(crate) unfinished: Vec<RunId>,
+    pub(crate) last_run: Option<RunRecord>,
+    /// Reason why the last run of `wanted` has not converged.
+    pub(crate) failure: Option<String>,
+}
+
+impl ManifestState {
+    pub(crate) fn new(name: String, wanted: Revision) -> Self {
+        let (is_held, current, is_current_undone, unfinished, last_run, failure) =
+            Default::default();
+        let (is_assigned, is_leaving, has_tried_other) = (true, false, false);
+        Self {
+            name,
+            wanted,
+            is_held,
+            current,
+            is_current_undone,
+            is_assigned,
+            is_leaving,
+            has_tried_other,
+            unfinished,
+            last_run,
+            failure,
+        }
+    }
+
+    pub(crate) fn keeps_to_wanted(&self) -> bool {
+        self.current.as_ref().is_some_and(|it| it.has_same_content(&self.wanted))
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RunRecord {
+    pub(crate) owner: OwnerName,
+    pub(crate) bundle: BundleDigest,
+    /// Seconds since 1970.
+    pub(crate) ended: i64,
+    /// End of the last run that has succeeded.
+    pub(crate) succeeded: Option<i64>,
+    pub(crate) has_failed: bool,
+    pub(crate) seconds: f64,
+    pub(crate) counts: Summary,
+    pub(crate) summary: String,
+}
+
+/// A version of a manifest that lies on the node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Revision {
+    Bundle {
+        digest: BundleDigest,
+        owner: OwnerName,
+        signer: PublicKey,
+        channel: String,
+        pushed_as: u64,
+        allow_older: bool,
+        allow_removals: bool,
+    },
+    Commit {
+        id: String,
+        source: String,
+        /// Id that the branch or tag has. That of a tag may differ from the commit's.
+        target: String,
+        /// Path below the directory of the commit.
+        manifest: PathBuf,
+    },
+}
+
+impl Revision {
+    /// Returns the name of its file or directory.
+    pub(crate) fn file_name(&self) -> String {
+        match self {
+            Self::Bundle { digest, .. } => digest.hex(),
+            // The roles and modules in the directory depend on the manifest.
+            Self::Commit { id, manifest, .. } => {
+                format!(
+                    "{id}-{}",
+                    &BundleDigest::of(manifest.as_os_str().as_encoded_bytes()).hex()[..12]
+                )
+            }
+        }
+    }
+
+    pub(crate) fn has_same_content(&self, other: &Self) -> bool {
+        self.file_name() == other.file_name()
+    }
+
+    /// Returns true if `other` is this one, or a renewal of it.
+    fn is_same_push(&self, other: &Self) -> bool {
+        let push = |it: &Self| if let Self::Bundle { pushed_as, .. } = it { *pushed_as } else { 0 };
+        self.has_same_content(other) && push(self) == push(other)
+    }
+
+    pub(crate) fn title(&self) -> String {
+        host_access::terminal::line(&match self {
+            Self::Bundle { channel, pushed_as, .. } => {
+                format!("release {pushed_as} of `{channel}`")
+            }
+            Self::Commit { id, .. } => format!("commit {}", &id[..id.len().min(12)]),
+        })
+    }
+}
+
+impl AgentState {
+    /// Replaces what the source wants.
+    pub(crate) fn want(&mut self, wanted: Vec<(String, Revision)>) {
+        let mut earlier =
+            BTreeMap::from_iter(self.manifests.drain(..).map(|it| (it.name.clone(), it)));
+        for (name, wanted) in wanted {
+            // A manifest may move within a repository, or between git and releases.
+            let is_moved = |it: &&ManifestState| match wanted {
+                Revision::Bundle { .. } => {
+                    it.last_run.as_ref().is_some_and(|run| run.owner.as_str() == name)
+                }
+                Revision::Commit { .. } => it.is_assigned,
+            };
+            let key =
+                earlier.get(&name).or(earlier.values().find(is_moved)).map(|it| it.name.clone());
+            self.manifests.push(match key.and_then(|it| earlier.remove(&it)) {
+                Some(it) => ManifestState {
+                    name,
+                    failure: it.failure.filter(|_| it.wanted.has_same_content(&wanted)),
+                    is_held: it.is_held && it.wanted.is_same_push(&wanted),
+                    // Another key may have signed the same bundle.
+                    current: it
+                        .current
+                        .map(|it| if it.has_same_content(&wanted) { wanted.clone() } else { it }),
+                    wanted,
+                    is_assigned: true,
+                    is_leaving: false,
+                    ..it
+                },
+                None => ManifestState::new(name, wanted),
+            });
+        }
+        self.manifests.extend(earlier.into_values().map(|it| ManifestState {
+            is_leaving: true,
+            is_assigned: it.is_assigned && it.current.is_some(),
+            wanted: it.current.clone().unwrap_or(it.wanted),
+            ..it
+        }));
+    }
+
+    pub(crate) fn taken_release(&self) -> Option<ReleaseId> {
+        self.taken.as_ref().map(|it| it.id)
+    }
+
+    /// Returns true if the node has taken a release whose rollout was open at the last pass.
+    pub(crate) fn is_soaking(&self) -> bool {
+        let open = self.accepted.as_ref().filter(|(_, it)| it.rollout.is_some());
+        open.is_some_and(|(_, it)| Some(it.release()) == self.taken_release())
+    }
+
+    /// Returns true if each manifest keeps to the wanted release.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.manifests.iter().all(|it| !it.is_assigned || it.keeps_to_wanted())
+    }
+
+    pub(crate) fn revisions(&self) -> impl Iterator<Item = &Revision> {
+        let earlier = self.unsettled.iter().flat_map(|it| &it.earlier);
+        self.manifests.iter().flat_map(|it| it.current.iter().chain([&it.wanted])).chain(earlier)
+    }
+}
+
+pub(crate) struct AgentDirectory(PathBuf);
+
+impl AgentDirectory {
+    pub(crate) fn of(state_directory: &Path) -> Self {
+        Self(state_directory.join("agent"))
+    }
+
+    /// Returns the directory with the keys and reports of a member of a fleet.
+    pub(crate) fn fleet(&self) -> PathBuf {
+        self.0.join("fleet")
+    }
+
+    /// Returns the directory of all bundles and commits.
+    pub(crate) fn revisions(&self) -> PathBuf {
+        self.0.join("revisions")
+    }
+
+    pub(crate) fn path_of(&self, revision: &Revision) -> PathBuf {
+        self.revisions().join(revision.file_name())
+    }
+
+    /// Creates the directory, and keeps other passes out while the file is open. `None` if another one runs.
+    pub(crate) fn try_lock(&self) -> Result<Option<File>, CommandError> {
+        private_directory::create_private(&self.revisions())
+            .map_err(|it| NodeError::from(StoreError::from(it)))?;
+        let path = self.0.join("lock");
+        let failed = |source| CommandError::Write { path: path.clone(), source };
+        let file = File::create(&path).map_err(failed)?;
+        match file.try_lock() {
+            Ok(()) => Ok(Some(file)),
+            Err(fs::TryLockError::WouldBlock) => Ok(None),
+            Err(fs::TryLockError::Error(error)) => Err(failed(error)),
+        }
+    }
+
+    /// A damaged file is an error, since a new state would accept any older release.
+    pub(crate) fn read_state(&self) -> Result<AgentState, CommandError> {
+        let path = self.0.join("state.json");
+        match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(AgentState::default()),
+            Err(source) => Err(CommandError::Read { path, source }),
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|error| CommandError::InvalidFile {
+                    path,
+                    reason: format!("{error}; delete it to start anew"),
+                })
+            }
+        }
+    }
+
+    pub(crate) fn write_state(&self, state: &AgentState) -> Result<(), CommandError> {
+        Ok(runtime_state::undo_logs::write_json(&self.0.join("state.json"), state)
+            .map_err(NodeError::from)?)
+    }
+
+    /// Deletes the revisions that the state does not name, and what a killed pass has left.
+    pub(crate) fn prune(&self, state: &AgentState) {
+        let kept = BTreeSet::from_iter(state.revisions().map(|it| self.path_of(it)));
+        for entry in fs::read_dir(self.revisions()).into_iter().flatten().flatten() {
+            if !kept.contains(&entry.path()) {
+                let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
+            }
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Errors of commands.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use component_build::{BuildError, ToolchainError};
+use runtime_controller::ControllerError;
+use runtime_controller::manifest::SelectorError;
+use runtime_controller::remote::RemoteError;
+#[cfg(target_os = "linux")]
+use runtime_node::NodeError;
+
+use crate::exit::Exit;
+
+/// Maximum size of a component file, in bytes. Bundles have the same limit.
+pub const MAX_COMPONENT_BYTES: u64 = 64 << 20;
+
+/// An error that only one command has.
+pub trait OtherError: std::error::Error + Send + Sync + 'static {
+    fn exit(&self) -> Exit;
+
+    /// Returns advice on how to fix the error.
+    fn hint(&self) -> Option<String>;
+}
+
+impl std::error::Error for Box<dyn OtherError> {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        self.as_ref().source()
+    }
+}
+
+/// Reason why a command returned no result.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError {
+    #[error(transparent)]
+    Controller(#[from] ControllerError),
+    #[cfg(target_os = "linux")]
+    #[error(transparent)]
+    Node(NodeError),
+    #[cfg(target_os = "linux")]
+    #[error("cannot make a throwaway machine")]
+    Machine(#[from] runtime_machine::MachineError),
+    /// A run in a throwaway machine has no report.
+    #[error("{message}")]
+    InCopy { exit: Exit, message: String, hint: Option<String> },
+    /// The bundle from the command line cannot be used.
+    #[error("cannot use the bundle `{}`", path.display())]
+    Bundle {
+        path: PathBuf,
+        #[source]
+        source: Box<Self>,
+    },
+    /// The arguments are invalid in a way that clap does not detect.
+    #[error("{message}")]
+    Usage { message: String, hint: String },
+    #[error("cannot read `{}`", path.display())]
+    Read {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error("cannot write `{}`", path.display())]
+    Write {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error("cannot write to standard output")]
+    Output(#[source] io::Error),
+    #[error("`{}` exceeds the limit of {MAX_COMPONENT_BYTES} bytes for components", path.display())]
+    TooLarge { path: PathBuf },
+    #[error("unknown fact `{query}`")]
+    UnknownFact {
+        query: String,
+        /// The most similar names, or all names that exist.
+        hint: String,
+    },
+    #[error("`{}` is not a plan for hosts of this version", path.display())]
+    InvalidPlan { path: PathBuf, source: serde_json::Error },
+    #[error(transparent)]
+    Distribution(#[from] runtime_distribution::DistributionError),
+    #[error("cannot use the key `{}`", path.display())]
+    Key { path: PathBuf, source: runtime_signing::KeyError },
+    /// The settings or the state of the agent are invalid.
+    #[error("cannot use `{}`: {reason}", path.display())]
+    InvalidFile { path: PathBuf, reason: String },
+    /// A check of the controller keeps a host from changing.
+    #[error("{0}")]
+    Refused(String),
+    #[error("another pass of the agent has not ended")]
+    OtherPass,
+    #[error("cannot ask for a password")]
+    Password(#[source] io::Error),
+    #[error("nothing was changed, because the answer was not yes")]
+    Declined,
+    #[error(transparent)]
+    Remote(#[from] RemoteError),
+    #[error(transparent)]
+    Other(Box<dyn OtherError>),
+    /// The tools to build components are missing.
+    #[error("cannot build components on this machine")]
+    Toolchain(#[from] ToolchainError),
+    #[error("cannot build the module")]
+    Build(#[from] BuildError),
+}
+
+#[cfg(target_os = "linux")]
+impl From<NodeError> for CommandError {
+    fn from(error: NodeError) -> Self {
+        use runtime_node::NodeError::Compile;
+        match error {
+            Compile(error) => error
+                .downcast()
+                .map_or_else(|other| Self::Node(Compile(other)), |error| Self::Controller(*error)),
+            error => Self::Node(error),
+        }
+    }
+}
+
+impl From<SelectorError> for CommandError {
+    fn from(SelectorError { message, hint }: SelectorError) -> Self {
+        Self::Usage { message, hint }
+    }
+}
+
+impl CommandError {
+    /// Returns a conversion that adds `path` to errors of the bundle, which do not name the file.
+    pub fn with_bundle<E: Into<Self>>(path: &Path) -> impl FnOnce(E) -> Self {
+        move |error| {
+            let error = error.into();
+            let is_of_bundle = match &error {
+                Self::Controller(error) => matches!(error, ControllerError::Bundle(_)),
+                #[cfg(target_os = "linux")]
+                Self::Node(error) => matches!(error, NodeError::Bundle(_)),
+                _ => false,
+            };
+            if is_of_bundle {
+                Self::Bundle { path: path.to_owned(), source: Box::new(error) }
+            } else {
+                error
+            }
+        }
+    }
+
+    pub fn exit(&self) -> Exit {
+        match self {
+            Self::Controller(error) => error.kind().into(),
+            #[cfg(target_os = "linux")]
+            Self::Node(error) => error.kind().into(),
+            #[cfg(target_os = "linux")]
+            Self::Machine(_) => Exit::Refused,
+            Self::InCopy { exit, .. } => *exit,
+            Self::Bundle { source, .. } => source.exit(),
+            Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
+            Self::Remote(RemoteError::NotForLinux(_)) => Exit::Usage,
+            Self::Remote(
+                RemoteError::OtherAudience { .. }
+                | RemoteError::OtherHost(_)
+                | RemoteError::SecretOfOthers(_),
+            )
+            | Self::Refused(_) => Exit::Refused,
+            Self::Read { .. }
+            | Self::Write { .. }
+            | Self::Output(_)
+            | Self::Password(_)
+            | Self::Remote(RemoteError::Read { .. }) => Exit::Io,
+            Self::OtherPass | Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
+            Self::Remote(RemoteError::Interrupted) => Exit::Interrupted,
+            Self::Remote(_) => Exit::Failed,
+            Self::Distribution(error) => error.kind().into(),
+            Self::Declined => Exit::Refused,
+            Self::TooLarge { .. }
+            | Self::InvalidPlan { .. }
+            | Self::Key { .. }
+            | Self::InvalidFile { .. } => Exit::BadData,
+            Self::Other(error) => error.exit(),
+            Self::Toolchain(_) | Self::Build(_) => Exit::Failed,
+        }
+    }
+
+    /// Returns advice on how to fix the error.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Controller(error) => error.hint(),
+            #[cfg(target_os = "linux")]
+            Self::Node(error) => error.hint(),
+            #[cfg(target_os = "linux")]
+            Self::Machine(error) => error.missing.clone(),
+            Self::InCopy { hint, .. } => hint.clone(),
+            Self::Bundle { source, .. } => source.hint(),
+            Self::Usage { hint, .. } | Self::UnknownFact { hint, .. } => Some(hint.clone()),
+            Self::Other(error) => error.hint(),
+            Self::Toolchain(error) => error.hint(),
+            Self::Build(error) => error.hint(),
+            Self::Distribution(error) => error.hint(),
+            Self::Declined => Some("`--yes` skips the question".to_owned()),
+            Self::Password(_) => Some("run the command in a terminal".to_owned()),
+            Self::Read { .. }
+            | Self::Write { .. }
+            | Self::Output(_)
+            | Self::TooLarge { .. }
+            | Self::InvalidPlan { .. }
+            | Self::OtherPass
+            | Self::Key { .. }
+            | Self::InvalidFile { .. }
+            | Self::Refused(_)
+            | Self::Remote(_) => None,
+        }
+    }
+}

@@ -1,0 +1,611 @@
+//! Runs on other machines, over `ssh`.
+//!
+//! A run has three phases. All hosts are connected and asked for their facts. Then each gets its
+//! bundle and plans. Only then do they apply, in turns.
+
+pub mod estate;
+mod host;
+pub mod overview;
+mod peers;
+mod progress;
+pub mod saved_plans;
+pub mod steps;
+mod turns;
+
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use runtime_bundle::BundleFile;
+use runtime_command::environment::Environment;
+use runtime_command::error::CommandError;
+use runtime_command::exit::Exit;
+use runtime_command::observe::DownloadBar;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::question;
+use runtime_controller::git::Checkout;
+use runtime_controller::manifest::Host;
+use runtime_controller::remote::{Login, RemoteError, Session};
+use runtime_controller::{ControllerError, HostBundle, KnownFacts, Preparation};
+use runtime_language::evaluate::may_drop_secret;
+use runtime_language::suggest;
+use runtime_model::author::RunAuthor;
+use runtime_model::catalog::{CatalogState, Resource};
+use runtime_model::ids::SecretSlot;
+use runtime_model::report::{Note, Outcome, Report, Severity};
+use runtime_model::selection::{Selection, selectors};
+use runtime_report::ReportStyle;
+use serde_json::Value as Json;
+
+use self::estate::{Estate, PARALLEL_HOSTS, gather_facts, map_parallel};
+use self::host::{HostRun, RunSettings};
+use self::overview::{HostOutcome, HostResult, INTERRUPTED, message};
+use self::saved_plans::{HostPlan, HostPlans, PlansVersion};
+use self::turns::{Rollout, Turn, TurnEnd};
+
+/// Number of hosts that change at the same time, by default.
+const DEFAULT_BATCH: usize = 10;
+
+/// Number of hosts that keep their connection between the phases. The others log in again.
+const MAX_OPEN_SESSIONS: usize = 200;
+
+/// The command of a run on hosts, with its own options.
+pub enum RunPurpose<'a> {
+    Plan {
+        out: Option<&'a Path>,
+        as_markdown: bool,
+    },
+    Health,
+    /// With the options that `rehearse` gets on each host.
+    Rehearse(Vec<String>),
+    Apply(ApplyOptions),
+}
+
+impl RunPurpose<'_> {
+    /// Returns the saved plans that limit an apply.
+    pub fn approved(&self) -> Option<&HostPlans> {
+        if let Self::Apply(apply) = self { apply.approved.as_ref() } else { None }
+    }
+}
+
+/// Options of every run on hosts. docs/reference/cli.md explains those with the name of an option.
+pub struct RolloutOptions {
+    /// Options that the run on each host gets as they are.
+    pub arguments: Vec<String>,
+    pub selection: Selection,
+    pub may_reboot: bool,
+    pub wait: Option<Duration>,
+    pub host_timeout: Option<Duration>,
+    pub batch: Option<usize>,
+    pub max_failed: usize,
+    pub allow_older: bool,
+    pub reveal: bool,
+    pub detailed_exitcode: bool,
+    pub author: RunAuthor,
+    /// False for a bundle.
+    pub is_manifest: bool,
+    pub checkout: Option<Checkout>,
+    /// Working directory of the steps on the controller.
+    pub directory: PathBuf,
+}
+
+/// Options of an apply on hosts.
+pub struct ApplyOptions {
+    pub approved: Option<HostPlans>,
+    pub fail_fast: bool,
+    pub undo_on_failure: bool,
+    pub confirm: Option<Duration>,
+    pub yes: bool,
+    /// Options of `rehearse`, if each host rehearses first.
+    pub rehearsal: Option<Vec<String>>,
+}
+
+/// What the hosts get.
+pub enum HostPayload {
+    /// Each host gets a bundle of its own.
+    Manifest(Box<Preparation>),
+    /// All hosts get the same bundle.
+    Bundle(Arc<HostBundle>),
+}
+
+impl HostPayload {
+    /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
+    pub fn of_bundle(file: &BundleFile, path: &Path) -> Result<Self, CommandError> {
+        let bundle = file.open().map_err(ControllerError::from);
+        let bundle =
+            bundle.and_then(|it| HostBundle::open(&it)).map_err(CommandError::with_bundle(path))?;
+        let catalog = &bundle.catalog;
+        let holders: BTreeSet<_> =
+            catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
+        let is_exposed = |resource: &&Resource| {
+            let is_sensitive = matches!(&resource.state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
+            let is_conditional =
+                resource.control.as_ref().is_some_and(|control| !control.is_constant());
+            let mut attributes = resource
+                .state
+                .deferred_parts()
+                .into_iter()
+                .flat_map(|(_, attributes)| attributes.values());
+            (is_conditional && (is_sensitive || holders.contains(&resource.id)))
+                || attributes.any(may_drop_secret)
+        };
+        // These facts were not tracked, so any secret may be one that they have selected.
+        let is_for_facts = !catalog.target_facts.is_empty() && catalog.host.is_none();
+        let is_exposed = |resource: &&Resource| {
+            is_exposed(resource) || (is_for_facts && holders.contains(&resource.id))
+        };
+        match catalog.resources.iter().find(is_exposed) {
+            Some(resource) => Err(RemoteError::SecretOfOthers(resource.id.clone()).into()),
+            None => Ok(Self::Bundle(Arc::new(bundle))),
+        }
+    }
+
+    fn check_audience(&self, host: &Host) -> Result<(), RemoteError> {
+        let (audience, only_host) = match self {
+            Self::Manifest(manifest) => (manifest.audience(), None),
+            Self::Bundle(bundle) => {
+                (bundle.catalog.audience.as_slice(), bundle.catalog.host.as_ref())
+            }
+        };
+        match only_host {
+            Some(other) if *other != host.name => Err(RemoteError::OtherHost(other.clone())),
+            _ if !host.is_in_audience(audience) => {
+                Err(RemoteError::OtherAudience { audience: audience.to_vec() })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A host that goes on to the next phase with this value, or its result.
+type Phase<T> = Result<T, Box<HostResult>>;
+
+/// A host that has planned.
+struct PlannedHost<'a> {
+    /// `None` if the host has ended.
+    run: Option<HostRun<'a>>,
+    result: HostResult,
+    saved: Option<runtime_model::saved_plan::SavedPlan>,
+}
+
+/// Plans, rehearses or applies on the hosts.
+pub fn run(
+    (estate, hosts, facts): (&Estate, &[Host], &KnownFacts),
+    payload: HostPayload,
+    purpose: &RunPurpose<'_>,
+    options: &RolloutOptions,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CommandError> {
+    let apply = if let RunPurpose::Apply(apply) = purpose { Some(apply) } else { None };
+    let approved = purpose.approved();
+    if let HostPayload::Bundle(bundle) = &payload
+        && apply.is_some()
+        && (bundle.catalog.has_rollout || !estate.inventory.rollouts.is_empty())
+    {
+        return Err(CommandError::Usage {
+            message:
+                "a bundle cannot run the `rollout` blocks of its manifest or of the file of hosts"
+                    .to_owned(),
+            hint: "pass the manifest instead".to_owned(),
+        });
+    }
+    refuse_shared_address(hosts)?;
+    let settings = RunSettings {
+        estate,
+        options,
+        apply,
+        lock_holder: format!("{}, process {}", options.author, std::process::id()),
+        run_id: runtime_controller::remote::random_run_id(),
+    };
+    let selection = options.selection.clone();
+    let run = EstateRun { settings: &settings, hosts, payload, purpose, selection, output };
+    let mut planned = run.plan_all(run.connect_all(facts, approved), approved)?;
+    let mut as_markdown = false;
+    match purpose {
+        RunPurpose::Plan { out, as_markdown: wanted } => {
+            as_markdown = *wanted;
+            out.filter(|_| !estate.is_interrupted())
+                .map_or(Ok(()), |path| run.save(&mut planned, path))?;
+        }
+        RunPurpose::Health | RunPurpose::Rehearse(_) => {}
+        RunPurpose::Apply(apply) => {
+            if !apply.yes && approved.is_none() && question::can_ask(environment, output) {
+                run.ask(&planned)?;
+            }
+            let peers = peers::lock_peers(&settings, &mut planned);
+            run.roll_out(&mut planned);
+            map_parallel(peers, PARALLEL_HOSTS, drop);
+        }
+    }
+    // Each connection waits a moment for its end.
+    let results = map_parallel(planned, PARALLEL_HOSTS, |host| host.result);
+    let answer = overview::answer(&results, as_markdown, output);
+    Ok(CommandResult {
+        exit: if estate.is_interrupted() { Exit::Interrupted } else { answer.exit },
+        ..answer
+    })
+}
+
+fn refuse_shared_address(hosts: &[Host]) -> Result<(), CommandError> {
+    let groups = overview::group_by(hosts.iter().map(|host| (&host.address, host)));
+    match groups.iter().find(|group| group.len() > 1).map(Vec::as_slice) {
+        Some([first, second, ..]) => Err(CommandError::Usage {
+            message: format!(
+                "`{}` and `{}` have the same address, so each would undo the other",
+                first.name, second.name
+            ),
+            hint: "describe the machine once, with the labels of both".to_owned(),
+        }),
+        _ => Ok(()),
+    }
+}
+
+/// One run on all selected hosts.
+struct EstateRun<'a> {
+    settings: &'a RunSettings<'a>,
+    hosts: &'a [Host],
+    payload: HostPayload,
+    purpose: &'a RunPurpose<'a>,
+    selection: Selection,
+    output: &'a CommandOutput,
+}
+
+/// A host that has answered.
+struct ReachedHost {
+    session: Option<Session>,
+    facts: Option<Json>,
+}
+
+fn saved_plan_of<'p>(plans: Option<&'p HostPlans>, host: &Host) -> Option<&'p HostPlan> {
+    plans?
+        .hosts
+        .iter()
+        .find(|it| it.name == host.name && it.address == host.address && it.plan.is_some())
+}
+
+impl<'a> EstateRun<'a> {
+    /// Runs one phase on all hosts at once. If an answer causes a panic, only its host fails.
+    fn for_each_host<T: Send, R: Send>(
+        &self,
+        name: &str,
+        inputs: Vec<Phase<T>>,
+        work: impl Fn(usize, &'a Host, T) -> Phase<R> + Sync,
+    ) -> Vec<Phase<R>> {
+        let estate = self.settings.estate;
+        let one = |(index, input): (usize, Phase<T>)| {
+            let host = &self.hosts[index];
+            estate.progress.track(&host.name, "starts", || match input? {
+                _ if estate.is_interrupted() => {
+                    Err(HostResult::not_run(&host.name, INTERRUPTED).into())
+                }
+                input => catch_panic(host, || work(index, host, input))?,
+            })
+        };
+        let inputs = inputs.into_iter().enumerate();
+        estate.progress.show((name, self.hosts.len()), self.output, || {
+            map_parallel(inputs, PARALLEL_HOSTS, one)
+        })
+    }
+
+    fn connect_all(
+        &self,
+        known: &KnownFacts,
+        approved: Option<&HostPlans>,
+    ) -> Vec<Phase<ReachedHost>> {
+        let estate = self.settings.estate;
+        let reads_facts = matches!(&self.payload, HostPayload::Manifest(it) if it.reads_facts());
+        self.for_each_host(
+            "connect",
+            self.hosts.iter().map(|_| Ok(())).collect(),
+            |index, host, ()| {
+                self.payload
+                    .check_audience(host)
+                    .map_err(|it| HostResult::of_error(&host.name, &it.into()))?;
+                if approved.is_some() && saved_plan_of(approved, host).is_none() {
+                    let result = HostResult::not_run(
+                        &host.name,
+                        "the saved plan has nothing for this name and address",
+                    );
+                    return Err(HostResult { exit: Some(Exit::NotConverged), ..result }.into());
+                }
+                estate.progress.update(&host.name, "connects");
+                let reached = estate.connect(host, Login::MayShare).and_then(|mut session| {
+                    let facts = reads_facts.then(|| gather_facts(&mut session)).transpose()?;
+                    Ok(ReachedHost {
+                        session: (index < MAX_OPEN_SESSIONS).then_some(session),
+                        facts,
+                    })
+                });
+                match &reached {
+                    Ok(ReachedHost { facts, .. }) => {
+                        facts.iter().for_each(|it| known.note(host, Ok(it.clone())))
+                    }
+                    Err(error) => known.note(host, Err(message(error))),
+                }
+                Ok(reached.map_err(|error| HostResult::unreachable(&host.name, &error.into()))?)
+            },
+        )
+    }
+
+    fn compile_all(
+        &self,
+        reached: Vec<Phase<ReachedHost>>,
+    ) -> Vec<Phase<(Option<Session>, Arc<HostBundle>)>> {
+        self.for_each_host("compile", reached, |_, host, ReachedHost { session, facts }| {
+            let bundle = match &self.payload {
+                HostPayload::Bundle(bundle) => Arc::clone(bundle),
+                HostPayload::Manifest(manifest) => {
+                    let downloads = Arc::new(DownloadBar::new(self.output.options()));
+                    let bundle = manifest.compile_for(host, facts.as_ref(), downloads);
+                    Arc::new(
+                        bundle.map_err(|error| HostResult::of_error(&host.name, &error.into()))?,
+                    )
+                }
+            };
+            Ok((session, bundle))
+        })
+    }
+
+    /// Fails if a selector names nothing on any host.
+    fn check_selection(&self, bundles: &[&HostBundle]) -> Result<(), CommandError> {
+        let unmatched =
+            Vec::from_iter(bundles.iter().map(|it| self.selection.unmatched(&it.catalog)));
+        let first = unmatched.first().into_iter().flatten();
+        let Some(selector) =
+            first.copied().find(|it| unmatched.iter().all(|other| other.contains(it)))
+        else {
+            return Ok(());
+        };
+        let known = BTreeSet::from_iter(bundles.iter().flat_map(|it| selectors(&it.catalog)));
+        Err(CommandError::Usage {
+            message: format!(
+                "`{selector}` is neither the address of a resource or role, nor a tag"
+            ),
+            hint: suggest::one_of(selector, known.iter().map(String::as_str))
+                .unwrap_or_else(|| "`runtime plan -v` lists all addresses".to_owned()),
+        })
+    }
+
+    fn plan_all(
+        &self,
+        reached: Vec<Phase<ReachedHost>>,
+        approved: Option<&'a HostPlans>,
+    ) -> Result<Vec<PlannedHost<'a>>, CommandError> {
+        let compiled = self.compile_all(reached);
+        self.check_selection(&Vec::from_iter(
+            compiled.iter().flatten().map(|(_, bundle)| &**bundle),
+        ))?;
+        let planned = self.for_each_host("plan", compiled, |index, host, (session, bundle)| {
+            let mut planned =
+                self.plan_host(host, session, Arc::clone(&bundle), saved_plan_of(approved, host));
+            planned.result.notes.splice(..0, warnings(&bundle));
+            planned
+                .run
+                .iter_mut()
+                .filter(|_| index >= MAX_OPEN_SESSIONS)
+                .for_each(|it| it.session = None);
+            Ok(planned)
+        });
+        let ended =
+            |result: Box<HostResult>| PlannedHost { run: None, result: *result, saved: None };
+        Ok(planned.into_iter().map(|it| it.unwrap_or_else(ended)).collect())
+    }
+
+    fn plan_host(
+        &self,
+        host: &'a Host,
+        session: Option<Session>,
+        bundle: Arc<HostBundle>,
+        approved: Option<&'a HostPlan>,
+    ) -> PlannedHost<'a> {
+        let ended = |result| PlannedHost { run: None, result, saved: None };
+        let unmatched = self.selection.unmatched(&bundle.catalog);
+        let only = Vec::from_iter(
+            self.selection.only.iter().filter(|it| !unmatched.contains(it)).cloned(),
+        );
+        let for_this_host =
+            |it: &String| if unmatched.contains(&it) { String::new() } else { it.clone() };
+        let skip = self.selection.skip.iter().map(for_this_host).collect();
+        if only.is_empty() && !self.selection.only.is_empty() {
+            return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
+        }
+        let (change, open_steps, notes, is_settled, is_unhealthy, has_drift) = Default::default();
+        let (settings, selection) = (self.settings, Selection { only, skip });
+        let mut run = HostRun {
+            settings,
+            host,
+            bundle,
+            selection,
+            session: None,
+            approved,
+            change,
+            open_steps,
+            notes,
+            is_settled,
+            is_unhealthy,
+            has_drift,
+        };
+        if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
+            return ended(HostResult::unreachable(&host.name, &error.into()));
+        }
+        let (mut result, saved) = match self.purpose {
+            RunPurpose::Health => (run.report_health(), None),
+            RunPurpose::Rehearse(options) => (run.rehearse(options), None),
+            purpose => run.plan(matches!(purpose, RunPurpose::Plan { out: Some(_), .. })),
+        };
+        if run.session.is_none() && result.outcome == HostOutcome::Failed {
+            result.outcome = HostOutcome::Unreachable;
+        }
+        if let Some(arguments) = settings.apply.and_then(|apply| apply.rehearsal.as_ref())
+            && !run.is_settled
+            && run.session.is_some()
+        {
+            let rehearsal = run.rehearse(arguments);
+            let Some(report) = rehearsal.report.as_ref().filter(|_| rehearsal.has_succeeded())
+            else {
+                return ended(rehearsal);
+            };
+            run.notes.extend(not_rehearsed_notes(report));
+        }
+        let leaves_service = run.bundle.batch.is_some() && !run.change.is_empty();
+        if leaves_service
+            && settings.apply.is_some()
+            && self.hosts.len() > 1
+            && result.has_succeeded()
+        {
+            run.is_unhealthy = !run.check_health().has_succeeded();
+        }
+        let may_apply = result.report.is_some()
+            || (result.exit == Some(Exit::Unresolved) && approved.is_none());
+        PlannedHost { run: (may_apply && settings.apply.is_some()).then_some(run), result, saved }
+    }
+
+    fn save(&self, planned: &mut [PlannedHost<'_>], path: &Path) -> Result<(), CommandError> {
+        let plan =
+            |(host, PlannedHost { result, saved, .. }): (&Host, &mut PlannedHost<'_>)| HostPlan {
+                name: host.name.clone(),
+                address: host.address.clone(),
+                // The file has the report that was shown, whatever else the host has sent.
+                plan: saved
+                    .take()
+                    .zip(result.report.clone())
+                    .map(|(plan, report)| runtime_model::saved_plan::SavedPlan { report, ..plan }),
+                error: result.error.clone(),
+                steps: result.steps.clone(),
+            };
+        let is_selected = |(_, it): &(&Host, &mut PlannedHost<'_>)| it.result.exit.is_some();
+        let plans = HostPlans {
+            hosts_plan_version: PlansVersion::First,
+            author: self.settings.options.author.clone(),
+            selection: self.selection.clone(),
+            reboot: self.settings.options.may_reboot,
+            hosts: self.hosts.iter().zip(planned).filter(is_selected).map(plan).collect(),
+        };
+        plans.write(path)
+    }
+
+    /// Asks once, if any plan deletes or replaces something.
+    fn ask(&self, planned: &[PlannedHost<'_>]) -> Result<(), CommandError> {
+        let results = Vec::from_iter(planned.iter().map(|host| host.result.clone()));
+        let destroying =
+            results.iter().filter(|it| it.report.as_ref().is_some_and(question::destroys));
+        let hosts = overview::host_list(destroying.map(|it| it.host.as_str()));
+        if hosts.is_empty() || self.settings.estate.is_interrupted() {
+            return Ok(());
+        }
+        let plan = overview::render(
+            &results,
+            &ReportStyle { palette: self.output.palette(), details: false },
+        );
+        let question = format!("This deletes or replaces something on {hosts}. Apply it?");
+        self.settings.estate.interrupts.with_default_effect(|| question::ask(&plan, &question))
+    }
+
+    fn turn(&self, index: usize, run: &HostRun<'_>) -> Turn {
+        let (option, of_block) = (self.settings.options.batch, run.bundle.batch);
+        let batch = match option.into_iter().chain(of_block).min() {
+            _ if run.change.is_empty() => option.unwrap_or(PARALLEL_HOSTS),
+            Some(batch) => batch,
+            None if self.settings.options.may_reboot => 1,
+            None => DEFAULT_BATCH,
+        };
+        Turn { index, change: run.change.clone(), batch }
+    }
+
+    /// Applies on the hosts that have planned, and replaces their results.
+    fn roll_out(&self, planned: &mut [PlannedHost<'a>]) {
+        let estate = self.settings.estate;
+        let runs =
+            planned.iter().enumerate().filter_map(|(index, it)| Some((index, it.run.as_ref()?)));
+        let mut runs = Vec::from_iter(runs);
+        // A host that is out of service comes back before another one leaves. Those that stay in service
+        // pass their health checks before that, too.
+        runs.sort_by_key(|(_, run)| {
+            (run.open_steps.is_empty(), run.bundle.batch.is_none() || !run.change.is_empty())
+        });
+        put_weakest_first(&mut runs);
+        let turns = Vec::from_iter(runs.iter().map(|(index, run)| self.turn(*index, run)));
+        let failed = planned
+            .iter()
+            .filter(|it| it.run.is_none() && it.result.outcome == HostOutcome::Failed);
+        let total = turns.len();
+        let mut rollout = Rollout::new(turns, self.settings.options.max_failed, failed.count());
+        let (sender, ends) = mpsc::channel();
+        let work = || {
+            std::thread::scope(|scope| {
+                loop {
+                    while let Some(index) =
+                        (!estate.is_interrupted()).then(|| rollout.start()).flatten()
+                    {
+                        let (mut run, sender) =
+                            (planned[index].run.take().expect("it starts once"), sender.clone());
+                        scope.spawn(move || {
+                            let (host, notes) =
+                                (run.host, [warnings(&run.bundle), run.notes.clone()].concat());
+                            let result = estate
+                                .progress
+                                .track(&host.name, "starts", || catch_panic(host, || run.apply()));
+                            let result = HostResult { notes, ..result.unwrap_or_else(|it| *it) };
+                            sender.send((index, result)).expect("the receiver outlives the scope");
+                        });
+                    }
+                    let Some((index, result)) =
+                        rollout.is_running().then(|| ends.recv().ok()).flatten()
+                    else {
+                        return;
+                    };
+                    rollout.end(
+                        index,
+                        match result.outcome {
+                            HostOutcome::Unreachable => TurnEnd::Unreachable,
+                            _ if result.has_succeeded() => TurnEnd::Succeeded,
+                            _ => TurnEnd::Failed,
+                        },
+                    );
+                    planned[index].result = result;
+                }
+            })
+        };
+        estate.progress.show(("apply", total), self.output, work);
+        let reason = if estate.is_interrupted() { INTERRUPTED } else { "another host failed" };
+        for host in planned.iter_mut().filter(|host| host.run.is_some()) {
+            host.result = HostResult::not_run(&host.result.host, reason);
+        }
+    }
+}
+
+/// Lets the hosts of a rollout change places, so that those go first that may not be serving anyway.
+fn put_weakest_first(runs: &mut [(usize, &HostRun<'_>)]) {
+    let leaves_service = |run: &HostRun<'_>| {
+        run.bundle.batch.is_some() && !run.change.is_empty() && run.open_steps.is_empty()
+    };
+    let places = runs.iter().enumerate().filter(|(_, (_, run))| leaves_service(run));
+    for places in
+        overview::group_by(places.map(|(place, (_, run))| (run.bundle.rollouts.clone(), place)))
+    {
+        let mut pool = Vec::from_iter(places.iter().map(|place| runs[*place]));
+        pool.sort_by_key(|(_, run)| (!run.is_unhealthy, !run.has_drift));
+        places.into_iter().zip(pool).for_each(|(place, run)| runs[place] = run);
+    }
+}
+
+fn not_rehearsed_notes(report: &Report) -> impl Iterator<Item = Note> {
+    report.resources.iter().filter(|it| it.outcome == Outcome::NotRehearsed).map(|it| {
+        let message =
+            format!("`{}` was not rehearsed: {}", it.id, runtime_report::describe_failure(it));
+        Note { kind: None, severity: Severity::Warning, message, hint: None }
+    })
+}
+
+fn catch_panic<T>(host: &Host, work: impl FnOnce() -> T) -> Phase<T> {
+    catch_unwind(AssertUnwindSafe(work))
+        .map_err(|_| HostResult::of_error(&host.name, &RemoteError::Invalid.into()).into())
+}
+
+/// Returns the warnings of a compilation.
+pub fn warnings(bundle: &HostBundle) -> Vec<Note> {
+    bundle.warnings.iter().map(runtime_command::warning_note).collect()
+}

@@ -1,0 +1,104 @@
+//! Runs the steps before and after the change of a host.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use runtime_command::{program, set_flags};
+use runtime_controller::manifest::{Host, HostStep, StepPhase};
+use runtime_controller::remote::protocol::{CommandInput, Invocation};
+use runtime_controller::remote::{Login, last_error};
+
+use crate::estate::{Estate, QUERY_TIMEOUT, invocation};
+use crate::overview::message;
+
+/// Number of lines at the end of the output that a failure shows.
+const MAX_OUTPUT_LINES: usize = 10;
+
+/// Returns the name of a step for messages: before `drain`.
+pub(crate) fn title(step: &HostStep) -> String {
+    let phase = match step.settings.phase {
+        StepPhase::Before => "before",
+        StepPhase::After => "after",
+    };
+    format!("step `{}` {phase} the change", step.settings.name)
+}
+
+/// Returns the step as a plan shows it.
+pub fn describe(step: &HostStep) -> String {
+    let stdin = match &step.stdin {
+        Some(_) if step.is_sensitive => " < (sensitive)".to_owned(),
+        Some(text) => format!(" < {text:?}"),
+        None => String::new(),
+    };
+    let word = |word: &String| {
+        if word.contains([' ', '"', '\n']) || word.is_empty() {
+            format!("{word:?}")
+        } else {
+            word.clone()
+        }
+    };
+    let (place, command) =
+        (step.on.as_deref().unwrap_or("the controller"), step.command.iter().map(word));
+    format!("{}, on {place}: {}{stdin}", title(step), Vec::from_iter(command).join(" "))
+}
+
+/// Runs a step on each of its hosts, or in `directory` of the controller. Returns the reason if it fails.
+pub(crate) fn run(step: &HostStep, estate: &Estate, directory: &Path) -> Result<(), String> {
+    let with_tries = |once: &dyn Fn() -> Result<(), String>| {
+        let (mut result, seen) = (once(), estate.interrupts.count());
+        for _ in 1..step.settings.tries {
+            let sleep = Duration::from_millis(step.settings.sleep_ms);
+            if result.is_ok() || estate.interrupts.count() > seen || !estate.interrupts.sleep(sleep)
+            {
+                break;
+            }
+            result = once();
+        }
+        result
+    };
+    let Some(selector) = &step.on else { return with_tries(&|| run_here(step, estate, directory)) };
+    let hosts = estate.inventory.select_known(selector).map_err(|error| error.message)?;
+    // All balancers get a host back, also if one of them fails.
+    let results = hosts.iter().map(|host| {
+        with_tries(&|| run_on(step, estate, host))
+            .map_err(|reason| format!("on {}: {reason}", host.name))
+    });
+    Vec::from_iter(results).into_iter().collect()
+}
+
+#[expect(clippy::disallowed_methods, reason = "runs the command of the top manifest")]
+fn run_here(step: &HostStep, estate: &Estate, directory: &Path) -> Result<(), String> {
+    let mut command = Command::new(&step.command[0]);
+    command.args(&step.command[1..]).current_dir(directory);
+    let timeout = Duration::from_millis(step.settings.timeout_ms);
+    let end = program::run(command, step.stdin.clone(), timeout, &estate.interrupts);
+    let output = if step.is_sensitive { "" } else { &end.output };
+    end.failure.map_or(Ok(()), |reason| Err(with_output(&reason, output)))
+}
+
+fn run_on(step: &HostStep, estate: &Estate, host: &Host) -> Result<(), String> {
+    let options = ["run".to_owned(), format!("--timeout={}ms", step.settings.timeout_ms)];
+    let flags = set_flags([
+        ("--stdin", step.stdin.is_some()),
+        ("--sensitive", step.is_sensitive),
+        ("--", true),
+    ]);
+    let stdin = step.stdin.clone().map(CommandInput::Text).unwrap_or_default();
+    let command = Invocation {
+        stdin,
+        ..invocation(options.into_iter().chain(flags).chain(step.command.clone()))
+    };
+    let timeout = Duration::from_millis(step.settings.timeout_ms) + QUERY_TIMEOUT;
+    let session = estate.connect(host, Login::MayShare);
+    match session.and_then(|mut session| session.output(command, timeout)) {
+        Ok((end, _)) if end.code == Some(0) => Ok(()),
+        Ok((end, stdout)) => Err(with_output(last_error(&end.stderr), &stdout)),
+        Err(error) => Err(message(&error)),
+    }
+}
+
+fn with_output(reason: &str, output: &str) -> String {
+    let lines = Vec::from_iter(output.lines());
+    [&[reason], &lines[lines.len().saturating_sub(MAX_OUTPUT_LINES)..]].concat().join("\n")
+}
