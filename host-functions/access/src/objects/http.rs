@@ -98,11 +98,16 @@ pub struct RequestPattern {
 impl RequestPattern {
     /// Returns true if the request matches.
     pub fn matches(&self, target: &HttpTarget) -> bool {
-        // A server may read `%2F` and `\` as `/`, so a `*` does not cover them.
-        let spellings = [target.path().to_owned(), decoded(target.path()).replace('\\', "/")];
         let has_path = |pattern: &PathPattern| {
-            let is_literal = pattern.as_str() == target.path();
-            is_literal || spellings.iter().all(|path| pattern.matches(path.as_bytes()))
+            // A server may read `%2F` and `\` as `/`, so a `*` does not cover them. The start of the pattern may have them.
+            let literal = pattern.as_str().split('*').next().unwrap_or_default();
+            let (start, rest) = target
+                .path()
+                .strip_prefix(literal)
+                .map_or(("", target.path()), |rest| (literal, rest));
+            let as_read = start.to_owned() + &decoded(rest).replace('\\', "/");
+            pattern.as_str() == target.path()
+                || [target.path(), &as_read].iter().all(|path| pattern.matches(path.as_bytes()))
         };
         self.method.as_ref().is_none_or(|method| *method == target.method)
             && self.origin.matches(&target.origin)
@@ -252,6 +257,8 @@ mod tests {
             assert!(!matches(api, method, url), "{method} {url}");
         }
         assert!(!matches("GET http://a/api/*", "GET", "http://a/api/b%2Fsecret"));
+        assert!(matches("PUT http://a/api/%2F/*", "PUT", "http://a/api/%2F/b"));
+        assert!(!matches("PUT http://a/api/%2F/*", "PUT", "http://a/api/%2F/b%2Fsecret"));
         assert!(matches("* unix:/run/d.sock:/networks/**", "PUT", "unix:/run/d.sock:/networks/a"));
         assert!(matches("GET https://*.example.org/", "GET", "https://a.example.org"));
         assert!(matches("*", "GET", "http://[::1]:8080/"));
