@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use runtime_language::notation::decode_yaml;
 
 use crate::error::ControllerError;
+use crate::input_files::read_text;
 use crate::manifest::{HiddenNames, VariableFile, read_variables};
-use crate::preparation::read_text;
 
 fn extension(path: &Path) -> Option<&str> {
     path.extension()?.to_str().filter(|it| ["age", "yaml", "yml", "json", "hcl"].contains(it))

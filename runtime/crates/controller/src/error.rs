@@ -3,7 +3,7 @@
 use runtime_bundle::catalog::CatalogError;
 use runtime_bundle::{BundleError, WriteError};
 use runtime_engine::EngineError;
-use runtime_language::diagnostic::Diagnostics;
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_model::error_kind::ErrorKind;
 
 use crate::sources::AcquireError;
@@ -151,4 +151,8 @@ impl ControllerError {
             _ => None,
         }
     }
+}
+
+pub(super) fn single_diagnostic(diagnostic: Diagnostic) -> Diagnostics {
+    Diagnostics { list: vec![diagnostic], ..Diagnostics::default() }
 }

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use sha2::{Digest as _, Sha256};
 
+use crate::input_files::{directory_name, manifest_directory, read};
 use crate::manifest::{FileError, Files, ManifestDirectory};
-use crate::preparation::{directory_name, manifest_directory, read};
 use crate::request::CompileRequest;
 use crate::sources::{Acquire, AcquireError, AcquiredSource, LocalSources};
 

@@ -11,9 +11,9 @@ use std::process::Command;
 use runtime_language::diagnostic::Diagnostic;
 
 use crate::encrypted::{self, spawn_error_message};
-use crate::error::ControllerError;
+use crate::error::{ControllerError, single_diagnostic};
+use crate::input_files::{manifest_directory, read_text};
 use crate::manifest::{self, Host, Inventory, VariableLayer};
-use crate::preparation::{manifest_directory, read_text, single_diagnostic};
 
 /// Name of the file of hosts.
 pub(crate) const HOSTS_FILE: &str = "hosts.hcl";

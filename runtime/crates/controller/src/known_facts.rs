@@ -9,9 +9,9 @@ use private_directory::Durability;
 use runtime_model::digest::AssetDigest;
 use serde_json::Value as Json;
 
+use crate::input_files::read_text;
 use crate::inventory::HostsFile;
 use crate::manifest::{Host, OtherFacts, OtherHosts};
-use crate::preparation::read_text;
 
 /// Asks a host for its facts.
 pub type GatherFacts = Box<dyn Fn(&Host) -> Result<Json, String> + Send + Sync>;

@@ -15,6 +15,7 @@ mod error;
 mod fetch;
 pub mod git;
 mod host_bundle;
+mod input_files;
 mod inputs_trace;
 mod inventory;
 pub mod jinja;
@@ -36,13 +37,14 @@ pub use drafts::DraftChecker;
 pub use error::ControllerError;
 pub use fetch::{FetchedRepository, PinnedDownload, export_commit, fetch, git_command, pin};
 pub use host_bundle::HostBundle;
+pub use input_files::{manifest_directory, read_text};
 pub use inputs_trace::{answers_digest, request_digest};
 pub use inventory::HostsFile;
 pub use known_facts::KnownFacts;
 pub use locked_modules::{
     FetchedModule, LockedModule, MODULES_DIRECTORY, ModuleFetchOptions, fetch_modules,
 };
-pub use preparation::{Preparation, manifest_directory, read_text};
+pub use preparation::Preparation;
 pub use request::{CompileRequest, CompileSummary, TargetFacts, UnsavedFiles};
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::{Engine, EngineOptions, LoadedComponent};

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -19,8 +18,9 @@ use serde_json::Value as Json;
 use crate::compile::ExplainedValue;
 use crate::compile::{AssetLocation, CompileInputs, CompiledAsset, CompiledManifest};
 use crate::encrypted::read_variable_file;
-use crate::error::ControllerError;
+use crate::error::{ControllerError, single_diagnostic};
 use crate::host_bundle::HostBundle;
+use crate::input_files::{directory_name, manifest_directory, read_text};
 use crate::inputs_trace::{InputQuery, InputRecorder, RecordedFiles, RecordedSources};
 use crate::inventory::HOSTS_FILE;
 use crate::known_facts::KnownFacts;
@@ -500,22 +500,6 @@ pub(super) fn compile_request(
     })
 }
 
-/// Returns the name of a directory, also for `.`. `None` for anything else.
-#[expect(clippy::disallowed_methods, reason = "the manifest can be the working directory")]
-pub(super) fn directory_name(path: &Path) -> Option<String> {
-    let path = path.canonicalize().ok().filter(|path| path.is_dir())?;
-    Some(path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default())
-}
-
-/// Returns the directory at which the paths in a manifest start.
-pub fn manifest_directory(manifest: &Path) -> PathBuf {
-    match manifest.parent() {
-        _ if directory_name(manifest).is_some() => manifest.to_owned(),
-        Some(directory) if !directory.as_os_str().is_empty() => directory.to_owned(),
-        _ => PathBuf::from("."),
-    }
-}
-
 fn open_files(
     directory: &Path,
     request: &CompileRequest,
@@ -535,10 +519,6 @@ fn random_salt() -> [u8; SALT_BYTES] {
     salt
 }
 
-pub(super) fn single_diagnostic(diagnostic: Diagnostic) -> Diagnostics {
-    Diagnostics { list: vec![diagnostic], ..Diagnostics::default() }
-}
-
 /// Reads the output of `runtime facts`, with or without `--json`.
 fn read_facts(path: &Path) -> Result<Json, ControllerError> {
     let text = without_byte_order_mark(read_text(path)?);
@@ -549,32 +529,6 @@ fn read_facts(path: &Path) -> Result<Json, ControllerError> {
         None => Some(json),
     };
     facts.filter(Json::is_object).ok_or_else(|| ControllerError::NoFacts { path: path.to_owned() })
-}
-
-/// Maximum size of a component, a manifest or a file of facts from the command line, in bytes.
-const MAX_INPUT_BYTES: u64 = 64 << 20;
-
-#[expect(clippy::disallowed_methods, reason = "reads files from the command line")]
-pub(super) fn read(path: &Path) -> Result<Vec<u8>, ControllerError> {
-    let failed = |source| ControllerError::Input { path: path.to_owned(), source };
-    let mut bytes = Vec::new();
-    let file = File::open(path).map_err(failed)?;
-    file.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > MAX_INPUT_BYTES {
-        return Err(ControllerError::InputTooLarge { path: path.to_owned(), cap: MAX_INPUT_BYTES });
-    }
-    Ok(bytes)
-}
-
-/// Returns the text of a file from the command line, which has a limited size.
-pub fn read_text(path: &Path) -> Result<String, ControllerError> {
-    let path_of = || path.to_owned();
-    String::from_utf8(read(path)?).map_err(|error| {
-        match runtime_bundle::looks_like_bundle(error.as_bytes()) {
-            true => ControllerError::InputIsBundle { path: path_of() },
-            false => ControllerError::InputNotText { path: path_of() },
-        }
-    })
 }
 
 impl BundleContents {

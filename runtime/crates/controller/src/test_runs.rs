@@ -15,11 +15,12 @@ use serde_json::Value as Json;
 
 use crate::compile::AssetLocation;
 use crate::error::ControllerError;
+use crate::input_files::read_text;
 use crate::manifest_tests;
 use crate::manifest_tests::{
     AssetContents, Expectation, ExpectationError, ExpectedProperty, TestRun, TestedManifest,
 };
-use crate::preparation::{BundleContents, Preparation, read_text};
+use crate::preparation::{BundleContents, Preparation};
 use crate::request::CompileRequest;
 use crate::sources::DownloadProgress;
 
