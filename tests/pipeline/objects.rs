@@ -155,6 +155,25 @@ fn unreadable_object_is_not_missing() {
 }
 
 #[test]
+fn failed_check_waits_for_required_change() {
+    let node = node();
+    node.write("root/srv/one/a.broken", "");
+    let resources = [
+        "resource \"file\" \"f\" {\n  path = \"/srv/f\"\n}\n".to_owned(),
+        volume("a", "meta { require = [file.f] }"),
+    ];
+    node.compile("site", &site(&resources, "server = \"/srv/one\""));
+    let plan = node.noop("site");
+    let waits = of(&plan, "volume.a");
+    assert_eq!(
+        (waits.outcome, waits.incomplete_preview.as_deref()),
+        (Outcome::WouldChange, Some("known after `file.f`; now: the server does not answer"))
+    );
+    assert_eq!(of(&node.apply("site"), "volume.a").outcome, Outcome::Failed);
+    assert_eq!(of(&node.noop("site"), "volume.a").outcome, Outcome::Failed);
+}
+
+#[test]
 fn refused_value_keeps_old_object() {
     let node = node();
     let _ = apply(&node, "filesystem = \"ext4\"");

@@ -292,6 +292,20 @@ fn old_object_stays_until_new_one_exists() {
 }
 
 #[test]
+fn skipped_resource_is_still_declared() {
+    for removed in ["keep", "delete"] {
+        let node = InProcessNode::new();
+        let site = |more: &str| manifest(&[file("a", more)]).replace("delete", removed);
+        node.compile("site", &site(""));
+        let _ = node.apply("site");
+        node.compile("site", &site("meta {\n    control { if = false }\n  }"));
+        let report = node.apply("site");
+        assert_eq!((report.summary().skipped, notes(&report)), (1, vec![]), "{removed}");
+        assert!(node.rooted("/srv/a").exists());
+    }
+}
+
+#[test]
 fn dropped_line_is_noted_or_deleted() {
     let node = InProcessNode::new();
     node.write("root/etc/hosts", "127.0.0.1 localhost\n");

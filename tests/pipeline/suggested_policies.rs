@@ -3,10 +3,13 @@
 use runtime::builtins;
 use runtime_bundle::Bundle;
 use runtime_model::catalog::{Catalog, CatalogState};
+use runtime_model::description::Capability;
 use runtime_node::PolicyNeeds;
 use runtime_node::admission::required_access;
-use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy, parse};
-use testkit::InProcessNode;
+use runtime_policy::{
+    BuiltinVersion, Decision, ModuleIdentity, ModuleNeeds, Policy, parse, suggest,
+};
+use testkit::{InProcessNode, guests};
 
 /// Returns a catalog for each sample of the built-in modules, except those that need a download or
 /// a refresh.
@@ -98,4 +101,25 @@ fn suggested_policy_refuses_other_samples() {
             );
         }
     }
+}
+
+#[test]
+fn suggested_policy_grants_requested_secret_files() {
+    let node = InProcessNode::new().with_module("volume", guests::VOLUME);
+    let manifest =
+        "resource \"volume\" \"a\" {\n  name = \"a\"\n  configuration { server = \"/srv\" }\n}\n";
+    let catalog = Bundle::open(&node.compile("site", manifest)).unwrap().catalog().unwrap();
+    let (name, required) = required_access::by_type(&catalog).pop_first().unwrap();
+    let [interface, action, scope, reason] = ["files", "secrets", "/srv/*", "why"].map(Into::into);
+    let needs = ModuleNeeds {
+        digest: catalog.modules[name].component,
+        required,
+        resources: vec![&catalog.resources[0].id],
+        capabilities: vec![Capability { interface, action, scope, reason, program: None }],
+        signer: None,
+    };
+    let modules = [(name.clone(), needs)].into();
+    let text = suggest(builtins::ALL, &catalog, &modules, &[].into(), &[].into(), &[]);
+    assert!(text.contains("\n  files { secrets = [\"/srv/*\"] }\n"), "{text}");
+    assert!(text.contains("\n# With `secrets`, the module can read the keys"), "{text}");
 }

@@ -49,18 +49,21 @@ pub fn suggest(
         );
     }
     for (name, ModuleNeeds { digest, required, resources, capabilities, signer }) in modules {
+        let is_builtin = builtins.with_digest(digest).is_some();
+        let reads_secrets = |it: &Capability| {
+            !is_builtin && (it.interface.as_str(), it.action.as_str()) == ("files", "secrets")
+        };
         // These requests are narrower than the effects, which name only programs and origins.
         let has_programs = capabilities.iter().any(|it| it.program.is_some());
         let is_detailed = |it: &&Capability| {
             let is_server_pattern = has_programs && it.action == CONNECT && it.scope.contains('*');
-            it.program.is_some() || it.interface == "http" || is_server_pattern
+            it.program.is_some() || it.interface == "http" || is_server_pattern || reads_secrets(it)
         };
         let detailed = super::requested::blocks(capabilities.iter().filter(is_detailed));
         let is_http = |access: &&RequiredAccess| {
             matches!(access, RequiredAccess::Object { domain: Domain::Http, .. })
         };
         let others = required.iter().filter(|access| detailed.is_empty() || !is_http(access));
-        let is_builtin = builtins.with_digest(digest).is_some();
         if is_builtin && required.is_empty() && detailed.is_empty() {
             continue;
         }
@@ -78,6 +81,10 @@ pub fn suggest(
             (
                 has_programs,
                 "These programs act on any object of the type. One with `**` can run any code as its users, and read what they can.",
+            ),
+            (
+                capabilities.iter().any(reads_secrets),
+                "With `secrets`, the module can read the keys and passwords in these files.",
             ),
             (
                 required.iter().any(is_sensitive),

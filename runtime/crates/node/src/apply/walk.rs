@@ -60,6 +60,7 @@ pub fn walk(
             && runs_foreign_program(&catalog.resources[*index], &plan.resources[*index])
     };
     let exclusive = (0..count).filter(is_exclusive).collect();
+    let foreign = (0..count).filter(|index| is_foreign(&plan.resources[*index])).collect();
     let walk = Walk {
         run,
         schedule: Schedule::new(catalog),
@@ -70,6 +71,7 @@ pub fn walk(
         editors,
         runs_command: false,
         exclusive,
+        foreign,
         runs_exclusive: false,
         missing_directories: BTreeMap::new(),
         changed_count: 0,
@@ -269,6 +271,17 @@ fn runs_foreign_program(resource: &Resource, planned: &NodeResource) -> bool {
     }
 }
 
+fn is_foreign(planned: &NodeResource) -> bool {
+    match planned {
+        NodeResource::Ended(_) => false,
+        NodeResource::Deferred(deferred) => deferred.has_foreign_component(),
+        NodeResource::Resolved(resolved) => {
+            resolved.provider.as_ref().is_some_and(|it| !it.permissions().grant.builtin)
+                || !resolved.admitted().grant.builtin
+        }
+    }
+}
+
 fn is_mutating(effect: &Effect) -> bool {
     effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect"))
 }
@@ -295,6 +308,8 @@ struct Walk<'a> {
     /// Resources that run while no other does. A program of a foreign module could read a secret file
     /// that appears after its start, since only existing ones are hidden.
     exclusive: BTreeSet<usize>,
+    /// Resources whose type or provider is not built in.
+    foreign: BTreeSet<usize>,
     runs_exclusive: bool,
     /// Directories of new objects in a plan. True for one that nothing creates.
     missing_directories: BTreeMap<Vec<u8>, bool>,
@@ -441,7 +456,7 @@ impl Walk<'_> {
                         (Outcome::WouldChange, ended.report.reason.take());
                 }
                 if self.run.mode == RunMode::Noop {
-                    self.mark_pending_server(index, &mut ended.report);
+                    self.mark_pending_check(index, &mut ended.report);
                     self.mark_outdated_query(index, &mut ended);
                     self.check_directory(index, &mut ended.report);
                 }
@@ -473,10 +488,13 @@ impl Walk<'_> {
         reports.find(|report| report.outcome == Outcome::WouldChange)
     }
 
-    /// Reports a failed check as a change if it asks a server that this plan may bring.
-    fn mark_pending_server(&self, index: usize, report: &mut ResourceReport) {
+    /// Reports a failed check as a change if this plan may bring what it lacks.
+    fn mark_pending_check(&self, index: usize, report: &mut ResourceReport) {
+        // A built-in type names a missing file itself, so its other failures are real.
+        let may_lack_something = self.foreign.contains(&index)
+            || self.catalog.resources[index].servers().next().is_some();
         if report.outcome == Outcome::Failed
-            && self.catalog.resources[index].servers().next().is_some()
+            && may_lack_something
             && let Some(changing) = self.changing_prerequisite(index)
             && let Some(failure) = report
                 .failure

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::PATH;
-use runtime_model::catalog::{Claim, Removed, Resource};
+use runtime_model::catalog::{CatalogState, Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Note, Outcome, ResourceReport, Severity};
 use runtime_state::journal::{CloseReason, ObligationStatus, OpenObligation, ResourceRecord};
@@ -101,7 +101,9 @@ pub(crate) fn notes(
     for ClaimHolding { held: HeldClaim { resource, claim }, .. } in
         view.holdings(Some(&admitted.catalog.owner), None)?
     {
-        if unresolved.contains_key(&resource) || noted.contains(&resource) {
+        // A resource that `control` skips on every node has no claims, but is still declared.
+        let is_skipped = by_id.get(&resource).is_some_and(|it| it.state == CatalogState::Skipped);
+        if is_skipped || unresolved.contains_key(&resource) || noted.contains(&resource) {
             continue;
         }
         if !claims.contains(&claim)
