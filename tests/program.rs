@@ -1,5 +1,6 @@
 //! Tests of the whole program that need no machine.
 
+mod architecture;
 mod cli;
 mod contract;
 mod external_module;

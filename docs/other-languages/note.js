@@ -9,11 +9,11 @@ const MAX_BYTES = 4096;
 
 const encode = (text) => new TextEncoder().encode(text);
 
-// Each record of the contract ends with `more`.
-const record = (fields) => ({ ...fields, more: [] });
+// The main records of the contract end with `more`, for the fields of later versions.
+const extensible = (fields) => ({ ...fields, more: [] });
 
 const attribute = (name, attributeFlags, doc) =>
-  record({ name, aliases: [], typeJson: '"string"', attributeFlags, doc });
+  extensible({ name, aliases: [], typeJson: '"string"', attributeFlags, doc });
 
 function readAttribute(name) {
   try {
@@ -26,19 +26,19 @@ function readAttribute(name) {
 function checkText(text) {
   if (typeof text !== 'string' || encode(text).length > MAX_BYTES) {
     const message = '`text` must be at most 4,096 bytes';
-    throw { tag: 'invalid', val: [record({ attribute: 'text', message })] };
+    throw { tag: 'invalid', val: [{ attribute: 'text', message }] };
   }
   return text;
 }
 
 function footprint(path) {
-  const effect = record({ domain: 'path', key: encode(path), actions: ['read', 'write'] });
-  return record({ claims: [], effects: [effect], affectedPaths: [encode(path)] });
+  const effect = { domain: 'path', key: encode(path), actions: ['read', 'write'] };
+  return { claims: [], effects: [effect], affectedPaths: [encode(path)] };
 }
 
 export const definition = {
   describe: () =>
-    record({
+    extensible({
       typeName: 'note',
       schemaVersion: 1,
       summary: 'A file with a text.',
@@ -49,9 +49,9 @@ export const definition = {
       blocks: [],
       outputs: [],
       capabilities: ['read', 'write'].map((action) =>
-        record({ interfaceName: 'files', action, scope: '/srv/**', reason: `to ${action} it` }),
+        extensible({ interfaceName: 'files', action, scope: '/srv/**', reason: `to ${action} it` }),
       ),
-      selectors: record({ equality: [], replace: [], replaceWhen: [], configuration: [], drift: [] }),
+      selectors: { equality: [], replace: [], replaceWhen: [], configuration: [], drift: [] },
       hasProviders: false,
       holdsData: false,
     }),
@@ -60,14 +60,14 @@ export const definition = {
 
   compile() {
     const desired = { path: readAttribute('path'), text: checkText(readAttribute('text')) };
-    return record({ desired: JSON.stringify(desired), assets: [], warnings: [] });
+    return { desired: JSON.stringify(desired), assets: [], warnings: [] };
   },
 
   validate(json) {
     const desired = JSON.parse(json);
     checkText(desired.text);
-    return {
-      ...footprint(desired.path),
+    return extensible({
+      footprint: footprint(desired.path),
       capabilities: ['files.read', 'files.write'],
       assets: [],
       sensitive: false,
@@ -75,9 +75,10 @@ export const definition = {
       onlyRefreshed: false,
       timeoutMs: 30_000n,
       prerequisites: [],
-      programs: [],
+      queries: [],
+      runs: [],
       needs: {},
-    };
+    });
   },
 };
 
@@ -88,8 +89,8 @@ function onFile(desired, effectClass, use) {
     return use(file, file.observe({}) !== undefined);
   } catch (error) {
     const message = `cannot use the file: ${error.payload?.tag ?? error}`;
-    const diagnostic = record({ attribute: 'path', message });
-    throw { tag: 'failed', val: record({ effectClass, diagnostic }) };
+    const diagnostic = { attribute: 'path', message };
+    throw { tag: 'failed', val: { effectClass, diagnostic } };
   }
 }
 
@@ -98,7 +99,7 @@ const read = (desired) =>
 
 function changes(desired, content) {
   if (content?.join() === encode(desired.text).join()) return [];
-  return [record({ attribute: 'text', after: JSON.stringify(desired.text), reason: 'it differs' })];
+  return [{ attribute: 'text', after: JSON.stringify(desired.text), reason: 'it differs' }];
 }
 
 class Work {
@@ -108,8 +109,8 @@ class Work {
 
   apply() {
     const content = { tag: 'inline', val: encode(this.desired.text) };
-    onFile(this.desired, 'unknown-outcome', (file) => file.stage(content, record({})).commit());
-    return record({ executed: false, handledRefresh: false, unchanged: false });
+    onFile(this.desired, 'unknown-outcome', (file) => file.stage(content, {}).commit());
+    return extensible({ executed: false, handledRefresh: false, unchanged: false });
   }
 
   verify() {
@@ -125,10 +126,10 @@ export const lifecycle = {
     const desired = JSON.parse(json);
     const content = read(desired);
     const needed = changes(desired, content);
-    if (!needed.length) return { tag: 'in-sync', val: record({ refreshable: false }) };
+    if (!needed.length) return { tag: 'in-sync', val: { refreshable: false } };
     const action = content === null ? 'create' : 'update';
     const work = new Work(desired);
-    const val = record({ action, changes: needed, work, handlesRefresh: false, planned: [] });
+    const val = extensible({ action, changes: needed, work, requests: [], handlesRefresh: false, planned: [] });
     return { tag: 'needs-apply', val };
   },
 };

@@ -8,7 +8,7 @@ import json
 from componentize_py_types import Err
 from wit_world import exports
 from wit_world.exports import definition, lifecycle
-from wit_world.imports import descriptors, files, parameters
+from wit_world.imports import descriptors, files, parameters, results
 from wit_world.imports import runtime_module_types as types
 
 Flags = descriptors.AttributeFlags
@@ -16,7 +16,7 @@ MAX_BYTES = 4096
 
 
 def attribute(name, flags, doc):
-    return descriptors.Attribute(name, [], '"string"', flags, None, None, None, doc, [])
+    return descriptors.Attribute(name, [], '"string"', flags, None, None, None, None, doc, [])
 
 
 def read_attribute(name):
@@ -28,14 +28,14 @@ def read_attribute(name):
 
 def check_text(text):
     if not isinstance(text, str) or len(text.encode()) > MAX_BYTES:
-        diagnostic = types.Diagnostic("text", "`text` must be at most 4,096 bytes", None, [])
+        diagnostic = results.Diagnostic("text", "`text` must be at most 4,096 bytes", None)
         raise Err(descriptors.DefinitionError_Invalid([diagnostic]))
     return text
 
 
 def footprint(path):
-    effect = types.Effect("path", path.encode(), ["read", "write"], None, [])
-    return types.Footprint([], [effect], [path.encode()], [])
+    effect = types.Effect("path", path.encode(), ["read", "write"], None)
+    return types.Footprint([], [effect], [path.encode()])
 
 
 class Definition(exports.Definition):
@@ -55,7 +55,7 @@ class Definition(exports.Definition):
                 descriptors.Capability("files", action, "/srv/**", None, f"to {action} it", [])
                 for action in ["read", "write"]
             ],
-            selectors=definition.RecordSelectors([], [], [], [], [], None, []),
+            selectors=definition.RecordSelectors([], [], [], [], [], None),
             has_providers=False,
             holds_data=False,
             more=[],
@@ -66,25 +66,26 @@ class Definition(exports.Definition):
 
     def compile(self, id):
         desired = {"path": read_attribute("path"), "text": check_text(read_attribute("text"))}
-        return definition.Compiled(json.dumps(desired), [], [], [])
+        return definition.Compiled(json.dumps(desired), [], [])
 
     def validate(self, desired):
         desired = json.loads(desired)
         check_text(desired["text"])
-        own = footprint(desired["path"])
         return definition.Semantics(
             capabilities=["files.read", "files.write"],
             assets=[],
             sensitive=False,
-            claims=own.claims,
-            effects=own.effects,
-            affected_paths=own.affected_paths,
+            footprint=footprint(desired["path"]),
             accepts_refresh=False,
             only_refreshed=False,
             timeout_ms=30_000,
             prerequisites=[],
-            programs=[],
+            queries=[],
+            runs=[],
             needs=definition.Facilities(0),
+            access=None,
+            command_effect=None,
+            confirm_within_s=None,
             more=[],
         )
 
@@ -95,19 +96,19 @@ def on_file(desired, effect_class, use):
         with files.Object.open(desired["path"].encode()) as file:
             return use(file, file.observe(files.Detail(0)) is not None)
     except Err as error:
-        diagnostic = types.Diagnostic("path", f"cannot use the file: {error.value}", None, [])
-        raise Err(lifecycle.LifecycleError_Failed(lifecycle.Failure(effect_class, diagnostic, [])))
+        diagnostic = results.Diagnostic("path", f"cannot use the file: {error.value}", None)
+        raise Err(results.LifecycleError_Failed(results.Failure(effect_class, diagnostic)))
 
 
 def read(desired):
     content = lambda file, exists: file.read(0, MAX_BYTES + 1) if exists else None
-    return on_file(desired, lifecycle.EffectClass.BEFORE_CHANGE, content)
+    return on_file(desired, results.EffectClass.BEFORE_CHANGE, content)
 
 
 def changes(desired, content):
     if content == desired["text"].encode():
         return []
-    return [lifecycle.Change("text", None, json.dumps(desired["text"]), "it differs", None, [])]
+    return [lifecycle.Change("text", None, json.dumps(desired["text"]), "it differs", None)]
 
 
 class Work(lifecycle.Work):
@@ -116,9 +117,9 @@ class Work(lifecycle.Work):
 
     def apply(self, context):
         content = files.Content_Inline(self.desired["text"].encode())
-        write = lambda file, _: file.stage(content, files.Attributes(None, None, None, [])).commit()
-        on_file(self.desired, lifecycle.EffectClass.UNKNOWN_OUTCOME, write)
-        return lifecycle.Outcome(None, False, False, False, None, [])
+        write = lambda file, _: file.stage(content, files.Attributes(None, None, None)).commit()
+        on_file(self.desired, results.EffectClass.UNKNOWN_OUTCOME, write)
+        return results.Outcome(None, False, False, False, None, [])
 
     def verify(self, context):
         if left := changes(self.desired, read(self.desired)):
@@ -131,8 +132,22 @@ class Lifecycle(exports.Lifecycle):
         desired = json.loads(desired)
         content = read(desired)
         if not (needed := changes(desired, content)):
-            return lifecycle.CheckResult_InSync(lifecycle.Reading(None, None, False, None, []))
+            return lifecycle.CheckResult_InSync(lifecycle.Reading(None, None, False, None))
         action = lifecycle.Action.CREATE if content is None else lifecycle.Action.UPDATE
         return lifecycle.CheckResult_NeedsApply(
-            lifecycle.Needed(action, needed, Work(desired), None, None, False, [], None, None, [])
+            lifecycle.Needed(
+                action,
+                needed,
+                Work(desired),
+                observed=None,
+                requests=[],
+                irreversible=None,
+                incomplete_preview=None,
+                prerequisite=None,
+                handles_refresh=False,
+                planned=[],
+                validation=None,
+                stable_id=None,
+                more=[],
+            )
         )

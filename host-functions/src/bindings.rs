@@ -1,4 +1,4 @@
-//! Rust types generated from the WIT of `runtime:host`. The other bindings of the program reuse
+//! Rust types generated from the WIT of `runtime:host` and `runtime:unstable`. The other bindings of the program reuse
 //! them through the `with` option of `bindgen!`.
 #![allow(missing_docs, reason = "generated from the WIT, which has the documentation")]
 #![allow(unused_qualifications, reason = "generated")]
@@ -13,21 +13,19 @@ macro_rules! bindings {
                     import runtime:host/types@1.0.0;
                     import runtime:host/files@1.0.0;
                     import runtime:host/assets@1.0.0;
-                    import runtime:host/archives@1.0.0;
                     import runtime:host/accounts@1.0.0;
                     import runtime:host/processes@1.0.0;
                     import runtime:host/secrets@1.0.0;
                     import runtime:host/http@1.0.0;
                     import runtime:host/facts@1.0.0;
                     import runtime:host/systemd@1.0.0;
-                    import runtime:host/openrc@1.0.0;
-                    import runtime:host/kernel@1.0.0;
                     import runtime:host/packages@1.0.0;
                     import runtime:host/log@1.0.0;
                     import runtime:host/providers@1.0.0;
+                    include runtime:unstable/imports@0.1.0;
                 }
             ",
-            path: "../wit/deps/host",
+            path: ["../wit/deps/host", "../wit/deps/unstable"],
             world: "runtime:host-functions/host",
             $($options)*
         });

@@ -2,9 +2,7 @@
 
 use host_access::text::{escape, truncate};
 
-use crate::bindings::runtime::host::{
-    accounts, archives, files, http, packages, processes, provider_types, types,
-};
+use crate::bindings::runtime::host::{http, processes, results};
 
 /// Major and minor version of the newest contract that this program serves.
 pub const CONTRACT_VERSION: (u32, u32) = (1, 0);
@@ -52,21 +50,6 @@ impl<T: Extensible> Extensible for Vec<T> {
     }
 }
 
-impl Extensible for (String, types::Text) {
-    fn required_key(&self) -> Option<&str> {
-        self.1.required_key()
-    }
-}
-
-impl Extensible for types::TextPart {
-    fn required_key(&self) -> Option<&str> {
-        match self {
-            Self::Plain(_) => None,
-            Self::Secret(part) => part.required_key(),
-        }
-    }
-}
-
 /// Implements [`Extensible`] for records. The braces list the fields that hold other records.
 #[macro_export]
 macro_rules! extensible {
@@ -82,23 +65,9 @@ macro_rules! extensible {
 }
 
 extensible! {
-    accounts::GroupChange {}
-    accounts::NewGroup {}
-    accounts::NewUser { ages }
-    accounts::PasswordAges {}
-    accounts::UserChange { ages }
-    archives::Archive {}
-    files::Attributes {}
-    files::Permissions {}
-    http::Request { headers, body }
-    packages::Change { subject }
-    packages::Subject {}
-    packages::Transaction { changes }
-    processes::Command { arguments, environment, stdin }
-    provider_types::Interrupted {}
-    provider_types::Outcome {}
-    types::SecretPart {}
-    types::Text { parts }
+    http::Request {}
+    processes::Command {}
+    results::Outcome {}
 }
 
 /// Returns an argument of a host call, unless it needs a later contract.
@@ -114,14 +83,17 @@ mod tests {
 
     #[test]
     fn only_marked_keys_must_be_understood() {
-        let text = |key: &str| {
-            let more = vec![(key.to_owned(), "1".to_owned())];
-            let part = types::SecretPart { slot: "a/b".into(), encoding: "raw".into(), more };
-            types::Text { parts: vec![types::TextPart::Secret(part)], more: Vec::new() }
+        let outcome = |key: &str| results::Outcome {
+            outputs: None,
+            executed: false,
+            handled_refresh: false,
+            unchanged: false,
+            output: None,
+            more: vec![(key.to_owned(), "1".to_owned())],
         };
-        assert_eq!(text("colour").check_keys(), Ok(()));
+        assert_eq!(outcome("colour").check_keys(), Ok(()));
         assert_eq!(
-            text("!limit").check_keys().unwrap_err(),
+            outcome("!limit").check_keys().unwrap_err(),
             "the module needs the field `!limit` of a later contract; this program serves 1.0; \
              update the program"
         );

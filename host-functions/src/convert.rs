@@ -6,6 +6,7 @@ use host_access::text::truncate;
 use crate::bindings::runtime::host::{files, log, types};
 use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use crate::files::object::ContentName;
 use crate::files::{Detail, FileContent, FileKind, Observation};
 use crate::log::Level;
 
@@ -88,25 +89,17 @@ impl From<Observation> for files::Observation {
     fn from(observation: Observation) -> Self {
         let Observation { kind, owner, group, mode, size, links, target, digest, obstacles } =
             observation;
-        let digest = digest.map(|name| name.to_string());
+        let digest = match digest {
+            Some(ContentName::Asset(name)) => Some(name.to_string()),
+            Some(ContentName::Hidden) | None => None,
+        };
         let found = [
             (obstacles.mounted, files::Obstacles::MOUNTED),
             (obstacles.loses_capabilities, files::Obstacles::LOSES_CAPABILITIES),
         ];
         let obstacles = found.into_iter().filter(|(is_found, _)| *is_found).map(|(_, flag)| flag);
         let obstacles = obstacles.fold(files::Obstacles::empty(), |all, flag| all | flag);
-        Self {
-            kind: kind.into(),
-            owner,
-            group,
-            mode,
-            size,
-            links,
-            target,
-            digest,
-            obstacles,
-            more: Vec::new(),
-        }
+        Self { kind: kind.into(), owner, group, mode, size, links, target, digest, obstacles }
     }
 }
 

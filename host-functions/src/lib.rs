@@ -48,6 +48,8 @@ mod known_secrets;
 #[cfg(target_os = "linux")]
 pub mod linker;
 #[cfg(target_os = "linux")]
+pub mod logins;
+#[cfg(target_os = "linux")]
 mod network;
 #[cfg(target_os = "linux")]
 pub mod node;
@@ -71,6 +73,8 @@ mod secrets;
 mod system_tool;
 #[cfg(target_os = "linux")]
 pub mod systemd;
+#[cfg(target_os = "linux")]
+mod tcp_server;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(target_os = "linux")]

@@ -2,53 +2,17 @@
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
-use host_access::objects::http::is_host;
-use host_access::{AccessRequest, DenialRule, TCP};
-use serde::{Deserialize, Serialize};
+use host_access::{AccessRequest, DenialRule};
 
 use crate::context::HostContext;
 use crate::error::HostCallError;
+use crate::tcp_server::TcpServer;
 
 /// Maximum number of addresses that are tried for one name.
 const MAX_ADDRESSES: usize = 8;
 
 /// Metadata services of clouds that are not link-local: Alibaba, Azure, AWS.
 const METADATA_ADDRESSES: [&str; 3] = ["100.100.100.200", "168.63.129.16", "fd00:ec2::254"];
-
-/// Server that speaks TCP.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TcpServer {
-    /// Name, IPv4 address, or IPv6 address in brackets.
-    pub host: String,
-    /// Port of the server.
-    pub port: u16,
-}
-
-impl TcpServer {
-    /// Parses `HOST:PORT`.
-    pub(crate) fn parse(text: &str) -> Result<Self, HostCallError> {
-        let server = || {
-            let (host, port) = text.rsplit_once(':').filter(|(host, _)| is_host(host))?;
-            Some(Self { host: host.to_owned(), port: port.parse().ok().filter(|it| *it > 0)? })
-        };
-        server().ok_or_else(|| HostCallError::invalid("a server must have a host and a port"))
-    }
-
-    /// Returns the addresses if the host spells them out: an address, or `localhost`.
-    pub(crate) fn literal_addresses(&self) -> Option<Vec<SocketAddr>> {
-        let hosts = match self.host.as_str() {
-            "localhost" => &["127.0.0.1", "::1"][..],
-            host => &[host.trim_matches(['[', ']'])],
-        };
-        hosts.iter().map(|host| Some(SocketAddr::new(host.parse().ok()?, self.port))).collect()
-    }
-}
-
-impl std::fmt::Display for TcpServer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{TCP}{}:{}", self.host, self.port)
-    }
-}
 
 impl HostContext {
     /// Returns the addresses of a server that `request` is authorised for. Local ones need a host

@@ -101,9 +101,10 @@ pub(crate) fn kill_if_due() {
 pub(crate) fn log_used_requests(context: &AuthorizationContext<'_>, request: &AccessRequest) {
     let all = &context.permissions.requested;
     for number in (0..all.len()).filter(|_| settings().is_some_and(|it| it.logs_requests)) {
-        let mut others = Vec::clone(all);
+        // Two requests for one program differ only in their arguments, which are not among these.
+        let others = Vec::from_iter(all.iter().filter(|other| **other != all[number]).cloned());
         // The host checks these against the policy only, so they always count as used.
-        let is_for_row = match others.remove(number) {
+        let is_for_row = match &all[number] {
             CapabilityRequest::Secret(_) | CapabilityRequest::FileRight => true,
             CapabilityRequest::Files(Access::Read, _) => request.function.starts_with("processes."),
             _ => false,

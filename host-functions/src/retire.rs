@@ -68,20 +68,9 @@ impl Retirement {
 
     /// Locks an account and lets it expire, so that no password and no key is accepted. Returns
     /// false for root, and for the login of this run.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "asks the kernel and `sudo` who has started this process"
-    )]
     pub fn lock_account(&mut self, name: &str) -> Result<bool, HostCallError> {
         let node = Arc::clone(self.0.node());
-        let logins =
-            [std::fs::read_to_string("/proc/self/loginuid").ok(), std::env::var("SUDO_UID").ok()];
-        let is_own = |id: u32| {
-            id == 0
-                || id == node.run_as().0
-                || logins.iter().flatten().any(|login| login.trim().parse() == Ok(id))
-        };
-        if node.user(name)?.is_none_or(|user| is_own(user.id)) {
+        if node.user(name)?.is_none_or(|user| node.is_own_login(user.id)) {
             return Ok(false);
         }
         let login = node.accounts().login(node.root(), name)?;

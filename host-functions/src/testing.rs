@@ -229,7 +229,7 @@ impl TestAttempt {
         self.stage_with(
             handle,
             files::Content::Inline(content.to_vec()),
-            files::Attributes { owner: None, group: None, mode: None, more: Vec::new() },
+            files::Attributes { owner: None, group: None, mode: None },
         )
     }
 
@@ -297,7 +297,7 @@ impl TestAttempt {
 pub(crate) fn put_at(context: &mut HostContext, path: &str) -> Result<(), HostCallError> {
     let object = context.open(path.into())?.rep();
     context.observe(Resource::new_borrow(object), files::Detail::empty())?;
-    let attributes = files::Attributes { owner: None, group: None, mode: None, more: Vec::new() };
+    let attributes = files::Attributes { owner: None, group: None, mode: None };
     let staged = context.stage(
         Resource::new_borrow(object),
         files::Content::Inline(b"x".to_vec()),
@@ -345,7 +345,7 @@ pub(crate) fn attributes(
     group: Option<u32>,
     mode: Option<u32>,
 ) -> files::Attributes {
-    files::Attributes { owner, group, mode, more: Vec::new() }
+    files::Attributes { owner, group, mode }
 }
 
 /// Runs a program and panics if it fails.

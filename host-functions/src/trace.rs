@@ -15,7 +15,8 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use crate::accounts::AccountKind;
-use crate::bindings::runtime::host::{facts, kernel, systemd};
+use crate::bindings::runtime::host::{facts, systemd};
+use crate::bindings::runtime::unstable::kernel;
 use crate::context::HostContext;
 use crate::files::{Detail, FileHandle, KnownContent};
 use crate::packages::{PackageManager, PackageName};

@@ -1,5 +1,6 @@
 //! Published versions of the contract. Each directory has the WIT of one, modules that were built for
-//! it, and the reports that they gave. Nothing in it is ever changed or built again.
+//! it, and the reports that they gave. Nothing in it is ever changed or built again. So none of these
+//! modules imports `runtime:unstable`: `hostile.wasm` was built without those calls.
 #![allow(clippy::disallowed_methods, reason = "tests read and copy the stored files")]
 
 use std::collections::BTreeSet;
@@ -8,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use runtime_model::digest::ComponentDigest;
 use testkit::guests;
-use wit_parser::{Function, Handle, Resolve, Type, TypeDefKind, WorldItem};
+use wit_parser::{Function, Handle, Resolve, Type, TypeDefKind, World, WorldItem};
 
 fn versions() -> Vec<PathBuf> {
     let entries =
@@ -66,7 +67,10 @@ fn promises(wit: &Path) -> BTreeSet<String> {
             function.result.map(|ty| shape(&resolve, &ty))
         )
     };
-    for (_, world) in &resolve.worlds {
+    let is_promised = |world: &&World| {
+        world.package.is_some_and(|id| resolve.packages[id].name.name != "unstable")
+    };
+    for world in resolve.worlds.iter().map(|(_, world)| world).filter(is_promised) {
         let mut exported = Vec::new();
         for (item, is_export) in world
             .imports

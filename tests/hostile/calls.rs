@@ -204,7 +204,7 @@ fn try_interfaces(interfaces: &[&str]) {
 
 #[test]
 fn file_calls_follow_contract() {
-    try_interfaces(&["files", "archives"]);
+    try_interfaces(&["files", "archives", "backups", "permissions"]);
 }
 
 #[test]
@@ -229,6 +229,8 @@ fn every_interface_is_tested() {
     let tried = [
         "files",
         "archives",
+        "backups",
+        "permissions",
         "processes",
         "accounts",
         "packages",

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use host_access::text::error_chain;
 use host_access::{ClosedGate, Phase};
-use host_functions::bindings::runtime::host::provider_types::{Interrupted, OperationReason};
+use host_functions::bindings::runtime::host::results::{InterruptedOperation, OperationReason};
 use host_functions::providers::{AttemptState, ProviderCall};
 use runtime_engine::{
     AttemptLimits, ChildBlock, LoadedComponent, ParameterError, Parameters, Peers, Provider,
@@ -161,6 +161,7 @@ fn of_definition(function: &str, act: &str) -> Answer {
         _ => {
             let mut session = module.session("session").unwrap();
             match function {
+                "absent-state" => answer(session.absent_state(&recorded().inputs, &[])),
                 "migrate" => {
                     answer(session.migrate(1, &recorded()).map(|migrated| migrated.inputs))
                 }
@@ -219,10 +220,9 @@ pub fn of_provider(
     let mut work =
         selected_provider(ProviderSetup { provider: shelf().clone(), options, host, limits });
     let state = || "{}".to_owned();
-    let operation = Interrupted {
+    let operation = InterruptedOperation {
         staging_name: ".runtime-0".into(),
         reason: OperationReason::Converge,
-        more: Vec::new(),
     };
     let (phase, call) = match function {
         "inspect" => (Phase::Inspect, ProviderCall::Inspect { desired: state() }),
@@ -293,8 +293,8 @@ fn of_lifecycle(fixture: &AttackFixture, function: &str, act: &str, deadline: Du
 
 /// Returns true for a pure function of a resource type.
 fn is_definition(function: &str) -> bool {
-    const INTERFACES: [&str; 6] =
-        ["definition#", "content#", "orders#", "exports#", "test-view#", "records#"];
+    const INTERFACES: [&str; 7] =
+        ["definition#", "content#", "removal#", "orders#", "exports#", "test-view#", "records#"];
     function != "records#read" && INTERFACES.iter().any(|prefix| function.starts_with(prefix))
 }
 

@@ -28,9 +28,13 @@ fn directory(name: &str) -> std::path::PathBuf {
 /// Returns the functions of `runtime:host`, by name as `INTERFACE#FUNCTION`.
 pub fn imports() -> BTreeMap<String, SignatureShape> {
     let mut resolve = Resolve::default();
-    let (package, _) = resolve.push_dir(directory("deps/host")).unwrap();
-    let names: Vec<String> = resolve.packages[package].interfaces.keys().cloned().collect();
-    names.iter().flat_map(|name| functions(&resolve, package, name)).collect()
+    let mut imports = BTreeMap::new();
+    for name in ["deps/host", "deps/unstable"] {
+        let (package, _) = resolve.push_dir(directory(name)).unwrap();
+        let names = resolve.packages[package].interfaces.keys();
+        imports.extend(names.flat_map(|name| functions(&resolve, package, name)));
+    }
+    imports
 }
 
 /// Returns the functions that components of any world export, by name as `INTERFACE#FUNCTION`.

@@ -130,7 +130,7 @@ fn undeclared_object_is_noted_once() {
     );
     let _ = node.apply("site");
     node.compile("site", &(file("a", "/srv/a", "") + &file("renamed", "/srv/c", "")));
-    let expected = ["no longer declared: file.b (/srv/b), kept"];
+    let expected = ["no longer declared: file.b (/srv/b), left in place"];
     assert_eq!(
         (notes(&node.noop("site")), notes(&node.apply("site"))),
         (expected.map(str::to_owned).into(), expected.map(str::to_owned).into())

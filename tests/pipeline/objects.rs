@@ -184,6 +184,19 @@ fn refused_value_keeps_old_object() {
 }
 
 #[test]
+fn object_that_is_as_declared_is_not_replaced() {
+    let node = node();
+    let _ = apply(&node, "filesystem = \"ext4\"");
+    let first = id(&node);
+    let mut changed = stored(&node, "/srv/one/a");
+    changed["filesystem"] = json!("xfs");
+    node.write("root/srv/one/a", changed.to_string());
+    assert_eq!(apply(&node, "filesystem = \"ext4\"").outcome, Outcome::Refused);
+    assert_eq!(apply(&node, "filesystem = \"xfs\"").outcome, Outcome::Unchanged);
+    assert_eq!(id(&node), first);
+}
+
+#[test]
 fn drift_replaces_by_rule() {
     let node = node();
     let _ = apply(&node, "size = 1");
@@ -235,7 +248,7 @@ fn other_object_of_same_name_stays() {
     node.compile("site", &delete(&[others]));
     let report = node.apply("site");
     let volume = of(&report, "volume.a");
-    assert_eq!(volume.outcome, Outcome::Kept, "{volume:?}");
+    assert_eq!(volume.outcome, Outcome::Stuck, "{volume:?}");
     assert!(
         volume
             .reason
@@ -256,12 +269,10 @@ fn other_object_may_match_declaration() {
         r#"{"id":"theirs","size":1,"filesystem":"","label":"","restored":0}"#,
     );
     assert_eq!(apply(&node, "size = 1").outcome, Outcome::Unchanged);
-    assert_eq!(apply(&node, "size = 2").action, Action::Update, "the object must now be recorded");
-    assert_eq!(
-        apply(&node, "size = 1").outcome,
-        Outcome::Refused,
-        "an object that no run created must not be replaced"
-    );
+    for change in ["size = 2", "size = 2\nensure = \"absent\""] {
+        assert_eq!(apply(&node, change).outcome, Outcome::Refused, "{change}");
+    }
+    assert_eq!(apply(&node, "size = 2\nmeta { adopt = true }").action, Action::Update);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! SSH keys that leave a list are deleted if a run has added them.
+//! SSH keys that leave a list are deleted, whoever has added them.
 
 use testkit::InProcessNode;
 use testkit::in_process_node::{error_code, error_message};
@@ -70,8 +70,14 @@ fn added_keys_are_deleted() {
 #[test]
 fn other_keys_stay() {
     assert_eq!(keys_after(&["k=ab j=c", "k=q j=ca"]), "acq");
-    assert_eq!(keys_after(&["k=a", "!ab", "k=abc", "k=a"]), "ab");
-    assert_eq!(keys_after(&["!a", "k=ab", ""]), "a");
+    assert_eq!(keys_after(&["k=a", "!ab", "k=ac", "k=a"]), "ab");
+    assert_eq!(keys_after(&["!a", "k=b x", "x"]), "a");
+}
+
+#[test]
+fn declared_key_is_deleted_whoever_added_it() {
+    assert_eq!(keys_after(&["k=a", "!ab", "k=abc", "k=a"]), "a");
+    assert_eq!(keys_after(&["!ac", "k=ab x", "x"]), "c");
 }
 
 #[test]
@@ -106,6 +112,9 @@ fn dropped_keys_do_not_raise_removal_limit() {
     node.compile("site", &manifest("site", "k=abc x y z"));
     let _ = node.apply("site");
     node.compile("site", &manifest("site", "k=a"));
+    let error = error_message(&node.try_apply("site").unwrap_err());
+    assert!(error.contains("3 of the 4 objects"), "{error}");
+    node.compile("site", &manifest("site", "x"));
     let error = error_message(&node.try_apply("site").unwrap_err());
     assert!(error.contains("3 of the 4 objects"), "{error}");
 }

@@ -25,7 +25,7 @@ fn notes(report: &Report) -> Vec<&str> {
 
 #[track_caller]
 fn reason_to_keep(report: &Report, id: &str) -> String {
-    assert_eq!(of(report, id).outcome, Outcome::Kept);
+    assert_eq!(of(report, id).outcome, Outcome::Stuck);
     of(report, id).reason.clone().unwrap()
 }
 
@@ -44,8 +44,8 @@ fn undeclared_object_is_deleted() {
     assert_eq!(
         notes(&plan),
         [
-            "no longer declared: file.adopted (/srv/adopted), kept",
-            "no longer declared: file.kept (/srv/kept), kept"
+            "no longer declared: file.adopted (/srv/adopted), left in place",
+            "no longer declared: file.kept (/srv/kept), left in place"
         ]
     );
     assert_eq!(plan.summary().would_change, 0);
@@ -137,7 +137,7 @@ fn shared_object_stays_until_nobody_declares_it() {
     let report = node.apply("one");
     assert_eq!(
         notes(&report),
-        ["no longer declared: file.shared, kept because `two` declares it too"]
+        ["no longer declared: file.shared, left in place because `two` declares it too"]
     );
     assert!(node.rooted("/srv/shared").exists());
 
@@ -163,9 +163,9 @@ fn changed_object_stays() {
     let edited = of(&report, "file.edited");
     let reason = "it is no longer declared, but somebody has changed it since the last run (content); remove it by hand, or keep it with \
                   `runtime release site path:/srv/edited`";
-    assert_eq!((edited.outcome, edited.reason.as_deref()), (Outcome::Kept, Some(reason)));
+    assert_eq!((edited.outcome, edited.reason.as_deref()), (Outcome::Stuck, Some(reason)));
     assert!(node.rooted("/srv/edited").exists() && !node.rooted("/srv/untouched").exists());
-    assert_eq!(of(&node.noop("site"), "file.edited").outcome, Outcome::Kept);
+    assert_eq!(of(&node.noop("site"), "file.edited").outcome, Outcome::Stuck);
     std::fs::remove_file(node.rooted("/srv/edited")).unwrap();
     let _ = node.apply("site");
     assert_eq!(node.apply("site").resources.len(), 2, "it is forgotten");
@@ -216,7 +216,10 @@ fn changed_path_deletes_old_object() {
     node.compile("site", &with_keep);
     let _ = node.apply("site");
     node.compile("site", &with_keep.replace("newer", "newest"));
-    assert_eq!(notes(&node.noop("site")), ["no longer declared: file.it (/srv/newer), kept"]);
+    assert_eq!(
+        notes(&node.noop("site")),
+        ["no longer declared: file.it (/srv/newer), left in place"]
+    );
 }
 
 #[test]
@@ -248,11 +251,10 @@ fn directory_of_declared_file_stays() {
     node.compile("site", &manifest(&[at("/srv/a")]));
     let _ = node.apply("site");
     node.compile("site", &manifest(&[at("/srv/a/b")]));
-    let expected =
-        "no longer declared: file.directory[\"/srv/a\"], kept because `/srv/a/b` lies in it";
-    for _ in 0..2 {
+    let expected = "no longer declared: file.directory[\"/srv/a\"], left in place because `/srv/a/b` lies in it";
+    for expected in [vec![expected], vec![]] {
         let report = node.apply("site");
-        assert_eq!((notes(&report), report.summary().failed), (vec![expected], 0));
+        assert_eq!((notes(&report), report.summary().failed), (expected, 0));
     }
     node.compile("site", &manifest(&[at("/srv/c")]));
     let _ = node.apply("site");
@@ -318,7 +320,7 @@ fn dropped_line_is_noted_or_deleted() {
     node.compile("site", &with_keep("10.0.0.1 b"));
     assert_eq!(
         notes(&node.noop("site")),
-        ["no longer declared: line.it (`line 10.0.0.1 a` in /etc/hosts), kept"]
+        ["no longer declared: line.it (`line 10.0.0.1 a` in /etc/hosts), left in place"]
     );
     let _ = node.apply("site");
     assert_eq!(notes(&node.noop("site")), [""; 0]);
@@ -362,7 +364,10 @@ fn dropped_line_is_noted_beside_other_lines() {
     let _ = node.apply("site");
     node.compile("site", &with_keep(&[line("a")]));
     let plan = node.noop("site");
-    assert_eq!(notes(&plan), ["no longer declared: line.b (`line b` in /etc/hosts), kept"]);
+    assert_eq!(
+        notes(&plan),
+        ["no longer declared: line.b (`line b` in /etc/hosts), left in place"]
+    );
     assert!(
         plan.notes.iter().any(|note| note
             .hint

@@ -106,7 +106,7 @@ fn paths_and_gates_cannot_be_secret() {
             .unwrap_err(),
     );
     assert!(
-        message.contains("use a value without secrets") && !message.contains("--target"),
+        message.contains("use a value that is not sensitive") && !message.contains("--target"),
         "{message}"
     );
 }

@@ -120,7 +120,7 @@ fn certificate_is_renewed_and_replaced() {
         "another object has the same name: its `fingerprint` is not the recorded one",
     );
     node.compile(&without);
-    assert_contains(&node.site("apply").exits_with(3), "certificate.web is kept");
+    assert_contains(&node.site("apply").exits_with(3), "certificate.web is stuck");
     assert_eq!((fingerprint(&node), exist(&node)), (theirs.clone(), [true; 3]), "it stays");
     let _ = node.run(&["release", "site", "path:/etc/ssl/private/web.key"]).success();
     node.compile(&site("www.example.org", 90));

@@ -303,7 +303,12 @@ http.server.HTTPServer(("127.0.0.1", 8500), Handler).serve_forever()
 fn declared_type_talks_to_a_server_with_its_token() {
     let node = ServiceTestMachine::systemd_with("python3");
     let text = include_bytes!("../../docs/examples/modules/consul_key.type.hcl");
-    let site = ClientFixture::new(node, "consul_key", text, r#""header http://127.0.0.1:8500""#);
+    let site = ClientFixture::new(
+        node,
+        "consul_key",
+        text,
+        r#""header http://127.0.0.1:8500 x-consul-token""#,
+    );
     site.node.machine.write("/root/server.py", KEY_SERVER);
     site.start("python3 /root/server.py", 8500);
     let apply = |more: &str| {
@@ -358,7 +363,7 @@ fn removal_keeps_what_a_foreign_module_may_mistake() {
     let _ = apply(&site, &(mark("a", "a") + &others)).exits_with(2);
     assert_eq!(marks(&site), "a c d\n");
 
-    assert_contains(&apply(&site, &(mark("e", "A") + &others)), "another spelling");
+    assert_contains(&apply(&site, &(mark("e", "A") + &others)), "`mark.e` may declare it now");
     let edited = MARK.replace("lower(self.name)", "lower(\"${self.name}\")");
     let site = ClientFixture::new(site.node, "mark", edited.as_bytes(), r#""plain""#);
     assert_contains(
@@ -369,7 +374,7 @@ fn removal_keeps_what_a_foreign_module_may_mistake() {
 }
 
 #[test]
-fn removal_keeps_foreign_object_with_a_secret() {
+fn removal_needs_no_secret_of_the_creation() {
     let text = MARK
         .replace("\"text\" {}", "\"text\" { as = \"plain\" }")
         .replace(", TEXT = self.text", "")
@@ -386,13 +391,185 @@ fn removal_keeps_foreign_object_with_a_secret() {
     let header = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
     let declared = resource("mark", "a", r#"name = "a"; text = secret("password")"#);
     let _ = site.run("apply", &(header.to_owned() + &declared)).exits_with(2);
-    assert_contains(&site.run("apply", header), "it has a secret");
     // The module has read the secret back from its object.
     assert_eq!(
         site.node.machine.shell(&format!("grep -rl {PASSWORD} /var/lib/runtime || true")),
         ""
     );
-    assert!(site.node.machine.has("/srv/marks/a"));
+    site.node.machine.shell("rm /etc/runtime/secrets/password");
+    site.node.compile(header);
+    let _ = site.node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]).success();
+    assert!(!site.node.machine.has("/srv/marks/a"));
+}
+
+/// Keeps each account in a file with its password, and its quota in another. Only `admin` can use `/api`.
+const ACCOUNT_SERVER: &str = r#"
+import base64, http.server, pathlib
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        user, password = base64.b64decode(self.headers["Authorization"][6:]).decode().split(":")
+        known, file = pathlib.Path("/srv/user-" + user), pathlib.Path("/srv/" + "-".join(self.path.split("/")[2:]))
+        status, body = 200, b""
+        if not known.exists() or known.read_text().strip() != password: status = 401
+        elif self.path == "/whoami": pass
+        elif user != "admin": status = 403
+        elif self.command == "PUT": file.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
+        elif not file.exists(): status = 404
+        elif self.command == "DELETE": file.unlink()
+        elif "quota" in self.path: body = file.read_bytes()
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(body)
+    do_PUT = do_DELETE = do_GET
+http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever()
+"#;
+
+const ACCOUNT: &str = r#"
+type "account" {
+  edition = 1
+  summary = "An account of a server."
+  attribute "name" { identity = true }  # Name of the account.
+  attribute "quota" { default = "1" }   # Its quota.
+  attribute "password" { as = "plain" } # Its password.
+  attribute "admin" { as = "header" }   # Password of the administrator.
+  http {
+    origin   = "http://127.0.0.1:8080"
+    user     = "admin"
+    password = self.admin
+  }
+  get {
+    path  = "/api/user/${self.name}"
+    found = status == 404 ? null : {}
+  }
+  get {
+    path  = "/api/quota/${self.name}"
+    found = { quota = body }
+  }
+  get {
+    path     = "/whoami"
+    user     = self.name
+    password = self.password
+    accept   = [200, 401]
+    found    = { password = status == 200 }
+  }
+  STEPS
+  delete {
+    method = "DELETE"
+    path   = "/api/user/${self.name}"
+  }
+}
+"#;
+
+#[test]
+fn account_with_two_secrets_lives_and_leaves() {
+    let put = |verb: &str, what: &str, attribute: &str| {
+        format!(
+            "{verb} {{\nmethod = \"PUT\"\npath = \"/api/{what}/${{self.name}}\"\nbody = self.{attribute}\n}}\n"
+        )
+    };
+    let steps = ["create", "update"]
+        .map(|verb| put(verb, "user", "password") + &put(verb, "quota", "quota"));
+    let text = ACCOUNT.replace("STEPS", &steps.concat());
+    let site = ClientFixture::new(
+        ServiceTestMachine::systemd_with("python3"),
+        "account",
+        text.as_bytes(),
+        r#""plain""#,
+    );
+    let machine = &site.node.machine;
+    machine.write("/root/server.py", ACCOUNT_SERVER);
+    site.start("python3 /root/server.py", 8080);
+    machine.shell(
+        r#"umask 077; echo top-secret | tee /srv/user-admin > /etc/runtime/secrets/admin
+        printf 'secret "admin" {\nowners = ["site"]\nmodules = ["account"]\nas = ["header http://127.0.0.1:8080"]\n}\n' >> /etc/runtime/policy.hcl"#,
+    );
+    let header = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
+    let account = |name: &str| {
+        resource(
+            "account",
+            name,
+            &format!(r#"name = "{name}"; password = secret("password"); admin = secret("admin")"#),
+        )
+    };
+    let both = format!("{header}{}{}", account("ann"), account("bob"));
+
+    // A row that lacks the second step refuses the change before the first.
+    let policy = machine.read("/etc/runtime/policy.hcl");
+    machine.write(
+        "/etc/runtime/policy.hcl",
+        policy.replace(
+            "PUT http://127.0.0.1:8080/api/quota/",
+            "PUT http://127.0.0.1:8080/api/other/",
+        ),
+    );
+    for command in ["plan", "apply"] {
+        assert_contains(
+            &site.run(command, &both).exits_with(1),
+            "/api/quota/**`, which the policy does not grant",
+        );
+    }
+    assert!(!machine.has("/srv/user-ann"));
+    machine.write("/etc/runtime/policy.hcl", policy);
+    let _ = site.run("apply", &both).exits_with(2);
+    let _ = site.run("apply", &both).exits_with(0);
+    machine.shell("echo other > /srv/user-ann; printf 9 > /srv/quota-bob");
+    let _ = site.run("apply", &both).exits_with(2);
+    assert_eq!([machine.read("/srv/user-ann"), machine.read("/srv/quota-bob")], [PASSWORD, "1"]);
+
+    let absent =
+        resource("account", "ann", r#"name = "ann"; admin = secret("admin"); ensure = "absent""#);
+    machine.shell("echo other > /srv/user-bob");
+    let _ = site.run("apply", &format!("{header}{absent}{}", account("bob"))).exits_with(2);
+    assert!(!machine.has("/srv/user-ann"));
+
+    // The last resource leaves, so only the node has the administrator's password.
+    let apply = || site.node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]);
+    site.node.compile(header);
+    machine.shell("rm /etc/runtime/secrets/password; mv /etc/runtime/secrets/admin /root");
+    assert_contains(&apply().exits_with(3), "neither the node nor a declared resource has");
+    machine.shell("mv /root/admin /etc/runtime/secrets");
+    let _ = apply().success();
+    machine.shell("! test -e /srv/user-bob && ! grep -r top-secret /var/lib/runtime");
+}
+
+#[test]
+fn declared_type_writes_only_the_directory_of_its_resource() {
+    let guide = include_str!("../../docs/declared-types.md");
+    let text = &guide[guide.find("type \"acl\"").unwrap()..];
+    let text = text.split("```").next().unwrap();
+    let site = ClientFixture::new(
+        ServiceTestMachine::without_init_with("acl"),
+        "acl",
+        text.as_bytes(),
+        r#""plain""#,
+    );
+    let machine = &site.node.machine;
+    assert_contains(&site.node.run(&["module", "inspect", "/root/site/acl.wasm"]), "contained");
+    machine.shell("install -m 2755 /bin/true /srv/unrelated");
+    let acl = |user: &str, rest: &str| {
+        resource(
+            "acl",
+            user,
+            &format!(
+                r#"path = "/srv/shared"; user = "{user}"; {rest}; meta {{; require = [file.shared]; }}"#
+            ),
+        )
+    };
+    let files = resource("file", "shared", r#"path = "/srv/shared"; ensure = "directory""#)
+        + &resource("file", "inner", r#"path = "/srv/shared/note"; content = "a""#)
+        + &acl("daemon", r#"rights = "r-x""#);
+    let can_write = || {
+        machine.run(&["runuser", "-u", "nobody", "--", "test", "-w", "/srv/shared"]).code == Some(0)
+    };
+    let open = files.clone() + &acl("nobody", r#"rights = "rwx""#);
+    let _ = site.run("plan", &open).exits_with(2);
+    let _ = site.run("apply", &open).exits_with(2);
+    let _ = site.run("apply", &open).exits_with(0);
+    assert!(can_write());
+    let _ = site
+        .run("apply", &(files + &acl("nobody", r#"rights = "rwx"; ensure = "absent""#)))
+        .exits_with(2);
+    assert!(!can_write());
 }
 
 #[test]

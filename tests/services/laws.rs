@@ -197,7 +197,8 @@ fn check_removal(
         .difference(&before)
         .filter(|path| !path.starts_with("/home/") && !path.contains(".~"))
         .collect();
-    let is_named = removal.stdout.contains("kept") || manifest.contains("resource \"package\"");
+    let is_named = ["left in place", "stuck"].iter().any(|fate| removal.stdout.contains(fate))
+        || manifest.contains("resource \"package\"");
     violations.extend(
         (code == Some(2) && !left.is_empty() && !is_named)
             .then(|| format!("{left:?} are left: {case}")),

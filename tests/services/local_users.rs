@@ -587,6 +587,6 @@ fn undo_of_a_mode_opens_no_later_secret() {
     let secret = r#"; content = sensitive("hunter2")"#;
     let inner = resource("file", "c", &format!(r#"path = "/etc/app/c"; mode = "0644"{secret}"#));
     let _ = node.manifest("apply", &(file(secret) + &directory + &inner)).success();
-    assert_contains(&node.run(&["undo", run]).exits_with(3), "2 kept");
+    assert_contains(&node.run(&["undo", run]).exits_with(3), "2 stuck");
     assert_eq!(mallory(&node, "grep -ls hunter2 /etc/a /etc/app/c"), "");
 }

@@ -119,8 +119,10 @@ fn foreign_object_stays_until_it_is_adopted() {
         "another object has the same name",
     );
     assert_contains(&site.apply("size = 9").success(), "has taken the place of the recorded one");
-    assert_contains(&site.apply("size = 9").success(), "no run of this node created the object");
-    assert!(!site.apply("size = 9; meta { replace = false }").success().stdout.contains("warning"));
+    assert_contains(&site.apply("size = 9").success(), "no run changes or deletes that object");
+    for change in [r#"size = 9; label = "x""#, r#"size = 9; ensure = "absent""#] {
+        assert_contains(&site.apply(change).exits_with(1), "adopt = true");
+    }
     assert_contains(&site.apply("size = 5").exits_with(1), "adopt = true");
     assert_contains(&site.apply("size = 5; meta { adopt = true }").success(), "replaced");
 
@@ -138,8 +140,9 @@ fn rules_follow_inputs() {
     let _ = site.apply("size = 10").success();
     let mut id = site.id("one/a");
     site.node.machine.shell("sed -i 's/\"size\":10/\"size\":20/' /srv/one/a");
-    assert_contains(&site.apply("size = 10").exits_with(1), "a bucket cannot shrink");
-    assert_contains(&site.apply("size = 15").exits_with(1), "only since somebody has changed it");
+    for size in ["size = 10", "size = 15"] {
+        assert_contains(&site.apply(size).exits_with(1), "only since somebody has changed it");
+    }
     for (attributes, replaces) in [
         ("", false),
         (r#"parent = "q""#, true),
@@ -218,12 +221,12 @@ fn deletion_has_the_current_credential() {
         let _ = site.run("apply", &all[..count]).success();
         assert_eq!(site.list().split(' ').count(), count);
     }
+    assert_contains(&site.run("plan", &[]).success(), "bucket.a will be deleted");
+    site.node.machine.shell("mv /etc/runtime/secrets/token /root/secret");
     for command in ["plan", "apply"] {
-        assert_contains(
-            &site.run(command, &[]).exits_with(3),
-            "its deletion needs a sensitive value",
-        );
+        assert_contains(&site.run(command, &[]).exits_with(3), "neither the node nor a declared");
     }
+    site.node.machine.shell("mv /root/secret /etc/runtime/secrets/token");
     site.node
         .machine
         .shell("sed -i 's/\"label\":null/\"label\":\"by hand\"/' /srv/one/a; rm /srv/logins");

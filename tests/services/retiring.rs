@@ -10,6 +10,14 @@ fn apply(node: &ServiceTestMachine, manifest: &str) -> testkit::machine::Machine
     node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"])
 }
 
+/// Returns true if sshd accepts the key in `/root` for the user.
+fn logs_in(node: &ServiceTestMachine, name: &str, key: &str) -> bool {
+    let ssh = format!(
+        "ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/{key} {name}@a true"
+    );
+    node.machine.run(&["sh", "-c", &ssh]).code == Some(0)
+}
+
 #[test]
 fn application_leaves_in_one_run() {
     let node = ServiceTestMachine::systemd();
@@ -40,7 +48,7 @@ fn application_leaves_in_one_run() {
     let retired = apply(&node, &stays).success();
     for text in [
         "stop and disable app.service",
-        "kept because it holds `/srv/app/",
+        "left in place because it holds `/srv/app/",
         "no longer declared: exec.once",
     ] {
         assert_contains(&retired, text);
@@ -79,12 +87,7 @@ fn leaver_cannot_log_in() {
             ),
         )
     };
-    let logs_in = |name: &str, key: &str| {
-        let ssh = format!(
-            "ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/{key} {name}@a true"
-        );
-        node.machine.run(&["sh", "-c", &ssh]).code == Some(0)
-    };
+    let logs_in = |name: &str, key: &str| logs_in(&node, name, key);
     let _ = apply(&node, &(person("ann", true) + &person("eve", true) + &person("joe", false)))
         .success();
     node.machine.shell(
@@ -117,6 +120,129 @@ fn leaver_cannot_log_in() {
     for command in ["apply", "plan"] {
         assert_contains(&node.site(command), "the account is locked and has expired");
     }
+}
+
+#[test]
+fn leaver_of_adopted_server_is_stuck_until_locked() {
+    let node = ServiceTestMachine::without_init_with("openssh-server sudo");
+    let key = node.machine.shell(
+        "for name in key own; do ssh-keygen -qN '' -t ed25519 -f /root/$name; done
+         for name in ann eve joe; do useradd -m $name; install -D -o $name -m 600 /root/key.pub /home/$name/.ssh/authorized_keys; done
+         echo eve:secret-word | chpasswd; cat /root/own.pub >> /home/joe/.ssh/authorized_keys; cat /root/key.pub",
+    );
+    let person = |name: &str| {
+        let keys =
+            format!(r#"user = "{name}"; keys = ["{}"]; exclusive = {}"#, key.trim(), name != "joe");
+        resource("user", name, &format!(r#"name = "{name}""#)) + &resource("ssh_key", name, &keys)
+    };
+    let _ = apply(&node, &["ann", "eve", "joe"].map(person).concat()).success();
+    assert!(["ann", "eve", "joe"].iter().all(|name| logs_in(&node, name, "key")));
+
+    let left = apply(&node, "").exits_with(3);
+    assert!(!["ann", "eve", "joe"].iter().any(|name| logs_in(&node, name, "key")), "{left}");
+    assert_contains(&left, "no longer declared: user.ann (ann), left in place");
+    // Eve has a password, and Joe a key of his own.
+    let plan = node.site("plan").exits_with(3);
+    assert!(!plan.stdout.contains("user.ann") && logs_in(&node, "joe", "own"), "{plan}");
+    assert_contains(&plan, "runtime release site user:eve");
+    assert_contains(&plan, "usermod --lock --expiredate 1 joe");
+    node.machine.shell("usermod --lock --expiredate 1 joe");
+    let _ = node.run(&["release", "site", "user:eve"]).success();
+    let _ = apply(&node, "").success();
+    assert!(!logs_in(&node, "joe", "own"));
+    node.machine.shell("id ann && id eve && id joe");
+}
+
+#[test]
+fn run_keeps_last_way_in_of_its_login() {
+    let node = ServiceTestMachine::without_init_with("openssh-server sudo");
+    let keys = node.machine.shell(
+        "for name in key own; do ssh-keygen -qN '' -t ed25519 -f /root/$name; done; useradd -u 1500 ops
+         install -D -m 600 /root/key.pub /root/.ssh/authorized_keys; cat /root/key.pub /root/own.pub",
+    );
+    let root = |index: usize| {
+        resource(
+            "ssh_key",
+            "root",
+            &format!(r#"user = "root"; keys = ["{}"]"#, keys.lines().nth(index).unwrap()),
+        )
+    };
+    let rule = resource(
+        "file",
+        "ops",
+        r#"path = "/etc/sudoers.d/ops"; content = "ops ALL=(ALL) NOPASSWD: ALL\n"; mode = "0440""#,
+    );
+    let others =
+        ["a", "b", "c"].map(|name| resource("file", name, &format!(r#"path = "/srv/{name}""#)));
+    let plain_apply = |manifest: &str| {
+        node.compile(&format!("{HEADER}{}{}{manifest}", others[0], others[1]));
+        node.run(&["apply", "/root/site/site.wasm.tar"])
+    };
+    let _ = plain_apply(&(root(0) + &rule + &others[2])).success();
+
+    let refused = plain_apply(&rule).exits_with(4);
+    assert_contains(&refused, "the last SSH key from `root`");
+    assert_contains(&refused, "--allow-removals");
+    assert_contains(&node.site("plan"), "an apply is refused");
+    assert!(logs_in(&node, "root", "key") && node.machine.has("/srv/c"));
+
+    let _ = plain_apply(&(root(1) + &rule)).success();
+    assert!(logs_in(&node, "root", "own") && !logs_in(&node, "root", "key"));
+
+    node.compile(&format!("{HEADER}{}{}{}", others[0], others[1], root(1)));
+    let as_ops = format!(
+        "runuser -u ops -- sudo {} apply /root/site/site.wasm.tar",
+        node.machine.shell("command -v runtime").trim()
+    );
+    assert_contains(
+        &node.machine.run(&["sh", "-c", &as_ops]).exits_with(4),
+        "the last rule of sudo from `ops`",
+    );
+    let _ = apply(&node, "").success();
+    assert!(!logs_in(&node, "root", "own") && !node.machine.has("/etc/sudoers.d/ops"));
+}
+
+#[test]
+fn undo_runs_without_the_secret_of_its_command() {
+    let node = ServiceTestMachine::without_init_with("apache2-utils");
+    node.machine.shell("touch /srv/logins; umask 077; mkdir -p /etc/runtime/secrets; echo secret-word > /etc/runtime/secrets/word");
+    let policy = "builtins { allow = [\"*\"] }\nsecret \"word\" {\nowners = [\"site\"]\nmodules = [\"exec\"]\n}\n";
+    node.machine.write("/etc/runtime/policy.hcl", policy);
+    let login = |name: &str, undo: &str| {
+        resource("user", name, &format!(r#"name = "{name}""#))
+            + &resource(
+                "exec",
+                name,
+                &format!(
+                    r#"command = ["/usr/bin/htpasswd", "-i", "/srv/logins", "{name}"]; stdin = secret("word"); environment = {{ WORD = secret("word") }}
+                unless = ["/bin/grep", "-q", "^{name}:", "/srv/logins"]; undo = {undo}; meta {{; require = [user.{name}]; }}"#
+                ),
+            )
+    };
+    let needs_secret = |name| {
+        format!(
+            r#"["/bin/sh", "-c", "htpasswd -vb /srv/logins {name} $WORD && htpasswd -D /srv/logins {name}"]"#
+        )
+    };
+    let [ann, eve] = ["ann", "eve"].map(|name| login(name, &needs_secret(name)));
+    let bob = login("bob", r#"["/usr/bin/htpasswd", "-D", "/srv/logins", "bob"]"#);
+    let logs_in = |name| {
+        node.machine.run(&["htpasswd", "-vb", "/srv/logins", name, "secret-word"]).code == Some(0)
+    };
+    let _ = apply(&node, &format!("{ann}{bob}{eve}")).success();
+    assert!(logs_in("ann") && logs_in("bob") && logs_in("eve"));
+
+    let _ = apply(&node, &format!("{bob}{eve}")).success();
+    assert!(!logs_in("ann"));
+    node.machine.shell("rm /etc/runtime/secrets/word");
+    let left = apply(&node, "").exits_with(3);
+    assert!(!logs_in("bob") && logs_in("eve"), "{left}");
+    // The user of a login that stays is not deleted under it.
+    node.machine.shell("! id ann && ! id bob && id eve");
+    assert_contains(&left, "runtime release site resource:exec.eve");
+    let _ = node.run(&["release", "site", "resource:exec.eve"]).success();
+    let _ = apply(&node, "").success();
+    node.machine.shell("! id eve");
 }
 
 #[test]
@@ -254,6 +380,15 @@ fn mounted_tmpfs_and_earlier_entry_stay() {
         let _ = apply(&node, "").success();
         node.machine.shell(&format!("test -e /srv/{source}/row && grep /srv/{source} /etc/fstab"));
     }
+    // An entry that is not mounted was there before, too.
+    node.machine.shell("mkdir /srv/idle; echo 'tmpfs /srv/idle tmpfs defaults 0 0' >> /etc/fstab");
+    let _ = apply(
+        &node,
+        &resource("mount", "idle", r#"path = "/srv/idle"; device = "tmpfs"; fstype = "tmpfs""#),
+    )
+    .success();
+    let _ = apply(&node, "").success();
+    node.machine.shell("findmnt --fstab /srv/idle");
 }
 
 #[test]
@@ -371,7 +506,7 @@ fn access_ends_or_is_named() {
     };
     assert_contains(
         &evolve(&node, "true", &[user("old", r#""sudo""#), user("old", "")], "true"),
-        "user.a (member of sudo)",
+        "the user stays in the group `sudo`",
     );
     assert_contains(&apply(&node, &user("new", "")).success(), "`/home/u` passes to no other user");
     node.machine.shell("! id old && test $(stat -c %U /home/u) = root");
@@ -451,7 +586,7 @@ fn object_that_others_need_stays() {
     let manifests = [resource("user", "a", r#"name = "u""#) + &owned, owned];
     assert_contains(
         &evolve(&node, "true", &manifests, "id u").exits_with(3),
-        "`file.a` still names it",
+        "`file.a` still needs it",
     );
 
     let file =
@@ -557,7 +692,7 @@ fn changed_object_with_a_secret_stays() {
         let _ = apply(&node, &manifest).success();
         node.machine.shell(&format!("sleep 0.05; {by_hand}"));
         let _ = between.map(|manifest| apply(&node, &manifest).success());
-        assert_contains(&apply(&node, ""), "kept");
+        assert_contains(&apply(&node, "").exits_with(3), "is stuck");
         node.machine.shell(proof);
         let _ = node.run(&["release", "site"]);
     }

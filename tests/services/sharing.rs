@@ -174,7 +174,7 @@ fn object_survives_a_change_of_its_type() {
     apply_deleting(&node, &[old("a"), old("b")]);
     apply_deleting(&node, &[old("a"), old("b"), setting("b")]);
     let applied = apply_deleting(&node, &[setting("a"), setting("b"), tree]);
-    assert!(applied.contains("kept because `setting.a` may declare it now"), "{applied}");
+    assert!(applied.contains("left in place because `setting.a` may declare it now"), "{applied}");
     assert_eq!(node.machine.shell("cd /srv; cat a.ini b.ini a/f; test ! -e b"), "k=1\nk=1\na");
 }
 
@@ -207,7 +207,9 @@ fn deletion_spares_what_others_have_written() {
         ],
     );
     node.machine.shell("cd /srv; sleep 0.1; echo data | tee log changed");
-    apply_deleting(&node, &[resource("file", "other", r#"path = "/root/other""#)]);
+    node.compile("manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n");
+    let removal = node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]);
+    assert_contains(&removal.exits_with(3), "6 deleted, 1 stuck");
     let left = node.machine.shell(
         "cd /srv; find . -path ./servers -prune -o -type f -size +0 -print | sort | xargs; cat ini",
     );

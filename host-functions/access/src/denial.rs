@@ -379,7 +379,7 @@ impl fmt::Display for DenialRule {
             DenialRule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
             DenialRule::SecretFile { .. } => f.write_str("the file holds a secret"),
             DenialRule::SecretExposed => f.write_str(
-                "the file holds a secret that policy limits, or that was moved here, so it gets no more readers: remove or replace it",
+                "the file holds a secret that policy limits, or that was moved here, so it gets no more readers: list them in `accounts` and `mode` of the `secret` row, or remove or replace the file",
             ),
             DenialRule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
             DenialRule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),

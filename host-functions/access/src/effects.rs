@@ -5,6 +5,9 @@ use super::grant::Access;
 use super::objects::{ANY, Domain, is_exclusive};
 use super::path::is_beneath;
 
+/// Qualifier of an effect on a user, which extends the effects in `/home/NAME` to the real home.
+pub const HOME_QUALIFIER: &str = "home";
+
 /// Domain of effects on files. Their keys are absolute paths.
 pub const PATH: &str = "path";
 
@@ -78,7 +81,7 @@ impl PermittedEffect {
     pub fn in_home(effects: &[Self], user: &str, home: &str) -> Vec<Self> {
         let follows_home = |effect: &Self| {
             effect.permits_object(Domain::User, "read", user)
-                && effect.qualifier.as_deref() == Some("home")
+                && effect.qualifier.as_deref() == Some(HOME_QUALIFIER)
         };
         let usual = format!("/home/{user}");
         let moved = |effect: &Self| {

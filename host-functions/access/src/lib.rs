@@ -32,7 +32,7 @@ pub use audit::{AccessVerdict, AuditRecord, AuditTrail};
 pub use authorize::authorize;
 pub use code_places::{is_for_data, needs_code};
 pub use denial::{Denial, DenialRule};
-pub use effects::{MAKE_DIRECTORY, PATH, PATH_ACTIONS, PermittedEffect};
+pub use effects::{HOME_QUALIFIER, MAKE_DIRECTORY, PATH, PATH_ACTIONS, PermittedEffect};
 pub use gate::{ClosedGate, IntentGate};
 pub use grant::{
     Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, GrantedLimits,

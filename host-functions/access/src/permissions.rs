@@ -54,6 +54,8 @@ pub struct SecretLimit {
     pub accounts: Option<BTreeSet<String>>,
     /// Allowed forms, for each secret. A slot may combine secrets, so it needs a form in all.
     pub forms: Vec<AllowedForms>,
+    /// Replaces `forms` for the slots whose value is one whole secret.
+    pub forms_by_slot: BTreeMap<String, Vec<AllowedForms>>,
     /// Patterns of the files that may hold each secret, by its name. `None` allows all.
     pub paths: BTreeMap<String, Option<Vec<PathPattern>>>,
 }
@@ -84,7 +86,13 @@ impl SecretLimit {
             }
         }
         let paths = self.paths.into_iter().chain(other.paths).collect();
-        Self { mode: self.mode & other.mode, accounts, forms, paths }
+        Self {
+            mode: self.mode & other.mode,
+            accounts,
+            forms,
+            paths,
+            forms_by_slot: BTreeMap::new(),
+        }
     }
 
     /// Returns the limit of a file for which policy has both rows.
@@ -99,6 +107,7 @@ impl SecretLimit {
             *own = own.take().zip(patterns).map(|(own, patterns)| [own, patterns].concat());
         }
         Self {
+            forms_by_slot: BTreeMap::new(),
             paths,
             forms: vec![AllowedForms { listed, has_open_row }],
             mode: self.mode | other.mode,
@@ -127,7 +136,10 @@ impl Permissions {
     /// Returns true if policy lets the value in `slot` leave the host in this form. The forms of a
     /// derived slot were checked when it was made.
     pub fn allows_form(&self, slot: &str, form: &SecretForm) -> bool {
-        let mut secrets = self.secret_limit.iter().flat_map(|limit| &limit.forms);
+        let mut secrets = self
+            .secret_limit
+            .iter()
+            .flat_map(|limit| limit.forms_by_slot.get(slot).unwrap_or(&limit.forms));
         self.is_derived(slot) || secrets.all(|forms| forms.allows(form, self.grant.builtin))
     }
 

@@ -66,14 +66,38 @@ pub enum SecretForm {
     Plain,
     /// A hash of the value.
     Hash(HashScheme),
-    /// The value in an authentication header to this origin.
-    Header(String),
+    /// The value in one header of HTTP requests.
+    Header {
+        /// The server that gets the requests.
+        origin: String,
+        /// Name of the header, in lower case.
+        name: String,
+    },
+}
+
+/// The header of a form that names none.
+const DEFAULT_HEADER: &str = "authorization";
+
+impl SecretForm {
+    /// Returns the form of a secret in the header `name` of a request to `origin`.
+    pub fn header(origin: String, name: &str) -> Self {
+        Self::Header { origin, name: name.to_ascii_lowercase() }
+    }
+
+    /// Parses `ORIGIN` or `ORIGIN NAME`.
+    fn parse_header(text: &str) -> Option<Self> {
+        let (origin, name) = text.split_once(' ').unwrap_or((text, DEFAULT_HEADER));
+        let origin = parse_origin(origin).filter(|origin| !origin.contains('*'))?;
+        let is_name = !name.is_empty()
+            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        is_name.then(|| Self::header(origin, name))
+    }
 }
 
 /// Error for text that names no form.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is no form of a secret: expected `plain`, `header ORIGIN` or one of `{schemes}`",
+    "`{0}` is no form of a secret: expected `plain`, `header ORIGIN [NAME]` or one of `{schemes}`",
     schemes = HashScheme::ALL.map(HashScheme::as_str).join("`, `")
 )]
 pub struct SecretFormError(String);
@@ -83,7 +107,7 @@ impl FromStr for SecretForm {
 
     fn from_str(text: &str) -> Result<Self, SecretFormError> {
         let form = match text.strip_prefix("header ") {
-            Some(origin) => parse_origin(origin).filter(|it| !it.contains('*')).map(Self::Header),
+            Some(header) => Self::parse_header(header),
             None if text == "plain" => Some(Self::Plain),
             None => HashScheme::parse(text).map(Self::Hash),
         };
@@ -96,7 +120,8 @@ impl fmt::Display for SecretForm {
         match self {
             Self::Plain => f.write_str("plain"),
             Self::Hash(scheme) => f.write_str(scheme.as_str()),
-            Self::Header(origin) => write!(f, "header {origin}"),
+            Self::Header { origin, name } if name == DEFAULT_HEADER => write!(f, "header {origin}"),
+            Self::Header { origin, name } => write!(f, "header {origin} {name}"),
         }
     }
 }

@@ -14,15 +14,20 @@ use crate::bindings::runtime::host::files::{
     Content as WitContent, Detail as WitDetail, Host as _, HostObject as _, HostStaged as _,
 };
 use crate::bindings::runtime::host::log::{Host as _, Level as WitLevel};
-use crate::bindings::runtime::host::packages::{
-    Detail as PackageDetail, Host as _, Manager as WitManager,
-};
+use crate::bindings::runtime::host::packages::{Detail as PackageDetail, Host as _};
 use crate::bindings::runtime::host::processes::Host as _;
-use crate::bindings::runtime::host::provider_types::{Interrupted, OperationReason, ProviderError};
+use crate::bindings::runtime::host::results::{
+    InterruptedOperation, LifecycleError, OperationReason,
+};
 use crate::bindings::runtime::host::systemd::Host as _;
 use crate::bindings::runtime::host::{
-    accounts, archives, assets, files, http, kernel, openrc, packages, processes, providers,
-    secrets, systemd, types,
+    accounts, assets, http, packages, processes, providers, secrets, systemd, types,
+};
+use crate::bindings::runtime::unstable::{
+    archives,
+    backups::Host as _,
+    kernel, openrc,
+    permissions::{self, Host as _},
 };
 use crate::error::HostCallError;
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
@@ -30,10 +35,11 @@ use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_o
 /// Returns the functions of the WIT, as `INTERFACE#FUNCTION`.
 pub(crate) fn functions_of_the_wit() -> BTreeSet<String> {
     let mut resolve = wit_parser::Resolve::default();
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../wit/deps/host");
-    let (package, _) = resolve.push_dir(directory).unwrap();
-    let interfaces = &resolve.packages[package].interfaces;
-    let names = interfaces.iter().flat_map(|(interface, id)| {
+    for package in ["host", "unstable"] {
+        resolve.push_dir(format!("{}/../wit/deps/{package}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    }
+    let interfaces = resolve.packages.iter().flat_map(|(_, package)| &package.interfaces);
+    let names = interfaces.flat_map(|(interface, id)| {
         resolve.interfaces[*id]
             .functions
             .keys()
@@ -58,13 +64,14 @@ fn program() -> processes::Command {
         withhold: false,
         sockets: Vec::new(),
         confined: false,
-        more: Vec::new(),
+        others_may_write: false,
         writes: Vec::new(),
+        more: Vec::new(),
     }
 }
 
 fn text(text: &str) -> types::Text {
-    types::Text { parts: vec![types::TextPart::Plain(text.into())], more: Vec::new() }
+    types::Text { parts: vec![types::TextPart::Plain(text.into())] }
 }
 
 fn http_request() -> http::Request {
@@ -99,7 +106,6 @@ fn new_user() -> accounts::NewUser {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: false,
-        more: Vec::new(),
     }
 }
 
@@ -116,45 +122,35 @@ fn user_change() -> accounts::UserChange {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: Some(true),
-        more: Vec::new(),
     }
 }
 
 fn new_group() -> accounts::NewGroup {
-    accounts::NewGroup { id: None, system: false, members: vec![], more: Vec::new() }
+    accounts::NewGroup { id: None, system: false, members: vec![] }
 }
 
 fn group_change() -> accounts::GroupChange {
-    accounts::GroupChange { id: Some(7), members: None, more: Vec::new() }
+    accounts::GroupChange { id: Some(7), members: None }
 }
 
 const KEEP: packages::ConfigurationFiles = packages::ConfigurationFiles::Keep;
 
 fn package() -> packages::Subject {
-    packages::Subject { name: "demo".into(), architecture: None, more: Vec::new() }
+    packages::Subject { name: "demo".into(), architecture: None }
 }
 
 fn installation() -> packages::Change {
-    packages::Change {
-        subject: package(),
-        kind: packages::ChangeKind::Install(None),
-        more: Vec::new(),
-    }
+    packages::Change { subject: package(), kind: packages::ChangeKind::Install(None) }
 }
 
 fn removal() -> packages::Transaction {
-    let changes = vec![packages::Change {
-        subject: package(),
-        kind: packages::ChangeKind::Remove,
-        more: Vec::new(),
-    }];
+    let changes = vec![packages::Change { subject: package(), kind: packages::ChangeKind::Remove }];
     packages::Transaction {
         changes,
         configuration_files: KEEP,
         change_held: false,
         recommends: None,
         start_services: true,
-        more: Vec::new(),
     }
 }
 
@@ -165,7 +161,6 @@ fn archive() -> archives::Archive {
         include: vec![],
         owner: None,
         group: None,
-        more: Vec::new(),
     }
 }
 
@@ -178,16 +173,12 @@ fn now<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-fn is_provider_denied<T>(answer: wasmtime::Result<Result<T, ProviderError>>) -> bool {
-    matches!(answer, Ok(Err(ProviderError::Denied(_))))
+fn is_provider_denied<T>(answer: wasmtime::Result<Result<T, LifecycleError>>) -> bool {
+    matches!(answer, Ok(Err(LifecycleError::Denied(_))))
 }
 
-fn interrupted() -> Interrupted {
-    Interrupted {
-        staging_name: STAGING.into(),
-        reason: OperationReason::Converge,
-        more: Vec::new(),
-    }
+fn interrupted() -> InterruptedOperation {
+    InterruptedOperation { staging_name: STAGING.into(), reason: OperationReason::Converge }
 }
 
 /// Calls the generated host method of each function. The map holds true for each denied call.
@@ -227,11 +218,11 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ),
         ("files#[method]object.remove", is_denied(context.remove(object(), true))),
         (
-            "files#compare-permissions",
+            "permissions#compare-permissions",
             is_denied(context.compare_permissions(b"/f".to_vec(), permissions())),
         ),
         (
-            "files#set-permissions",
+            "permissions#set-permissions",
             is_denied(context.set_permissions(b"/f".to_vec(), permissions())),
         ),
         ("files#discard-staged", is_denied(context.discard_staged(b"/f".to_vec(), STAGING.into()))),
@@ -284,22 +275,22 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
             "packages#query",
             is_denied(packages::Host::query(
                 context,
-                WitManager::Apt,
+                "apt".into(),
                 vec![package()],
                 PackageDetail::empty(),
             )),
         ),
-        ("packages#index", is_denied(context.index(WitManager::Apt))),
+        ("packages#index", is_denied(context.index("apt".into()))),
         (
             "packages#compare-versions",
-            is_denied(context.compare_versions(WitManager::Apt, "1".into(), "2".into())),
+            is_denied(context.compare_versions("apt".into(), "1".into(), "2".into())),
         ),
-        ("packages#apply", is_denied(packages::Host::apply(context, WitManager::Apt, removal()))),
+        ("packages#apply", is_denied(packages::Host::apply(context, "apt".into(), removal()))),
         (
             "packages#install-file",
-            is_denied(context.install_file(WitManager::Apt, digest(), installation(), KEEP, true)),
+            is_denied(context.install_file("apt".into(), digest(), installation(), KEEP, true)),
         ),
-        ("packages#refresh-index", is_denied(context.refresh_index(WitManager::Apt))),
+        ("packages#refresh-index", is_denied(context.refresh_index("apt".into()))),
         // Without an error in the WIT, a refusal is a trap.
         ("facts#get", context.get("os".into()).is_err()),
         ("systemd#identity", is_denied(systemd::Host::identity(context, unit()))),
@@ -375,15 +366,8 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
     ])
 }
 
-fn permissions() -> files::Permissions {
-    files::Permissions {
-        owner: None,
-        group: None,
-        remove: 0,
-        add: 0o600,
-        add_execute: 0,
-        more: Vec::new(),
-    }
+fn permissions() -> permissions::Permissions {
+    permissions::Permissions { owner: None, group: None, remove: 0, add: 0o600, add_execute: 0 }
 }
 
 /// Stages a file, then replaces the permissions and the phase, and tries to commit it.
@@ -407,7 +391,7 @@ fn refusals(permissions: Permissions, phase: Phase) -> BTreeSet<String> {
     let ([keeping, commit], mut attempt) = staged_without_rights(permissions, phase);
     let mut denied_by_call = every_method(&mut attempt);
     denied_by_call.insert("files#[method]staged.commit", commit);
-    denied_by_call.insert("files#[method]staged.commit-keeping", keeping);
+    denied_by_call.insert("backups#commit-keeping", keeping);
     let tried: BTreeSet<String> = denied_by_call.keys().map(|name| (*name).to_owned()).collect();
     assert_eq!(tried, functions_of_the_wit(), "each function is tried");
     let records = attempt.context.node().audit().records();

@@ -12,7 +12,6 @@ use super::name::check_name;
 use super::{AccountKind, MAX_ACCOUNT_NAME_BYTES, check_lookup, manage, requests};
 use crate::bindings::runtime::host::accounts;
 use crate::context::HostContext;
-use crate::contract::supported;
 use crate::error::HostCallError;
 use crate::trace::Call;
 
@@ -130,7 +129,7 @@ impl accounts::Host for HostContext {
         name: String,
         group: accounts::NewGroup,
     ) -> Result<(), HostCallError> {
-        let accounts::NewGroup { id, system, members, .. } = supported(group)?;
+        let accounts::NewGroup { id, system, members } = group;
         let group = NewGroup { id, system, members };
         check_name(&name)?;
         group.check()?;
@@ -149,7 +148,7 @@ impl accounts::Host for HostContext {
         name: String,
         change: accounts::GroupChange,
     ) -> Result<(), HostCallError> {
-        let accounts::GroupChange { id, members, .. } = supported(change)?;
+        let accounts::GroupChange { id, members } = change;
         let change = GroupChange { id, members };
         check_name(&name)?;
         change.check()?;
@@ -331,8 +330,7 @@ impl TryFrom<accounts::NewUser> for NewUser {
             ages,
             password,
             locked,
-            ..
-        } = supported(user)?;
+        } = user;
         let password = password.map(parse_secret).transpose()?;
         let ages = ages.into();
         Ok(Self {
@@ -368,8 +366,7 @@ impl TryFrom<accounts::UserChange> for UserChange {
             ages,
             password,
             locked,
-            ..
-        } = supported(change)?;
+        } = change;
         let expires = expires.map(|expiry| match expiry {
             accounts::Expiry::Never => None,
             accounts::Expiry::Day(day) => Some(day),
@@ -384,25 +381,14 @@ impl From<User> for accounts::User {
     fn from(user: User) -> Self {
         let User { id, group, group_name, groups, directory_groups, comment, home, shell, local } =
             user;
-        Self {
-            id,
-            group,
-            group_name,
-            groups,
-            directory_groups,
-            comment,
-            home,
-            shell,
-            local,
-            more: Vec::new(),
-        }
+        Self { id, group, group_name, groups, directory_groups, comment, home, shell, local }
     }
 }
 
 impl From<Group> for accounts::Group {
     fn from(group: Group) -> Self {
         let Group { id, members, hidden_members, local } = group;
-        Self { id, members, hidden_members, local, more: Vec::new() }
+        Self { id, members, hidden_members, local }
     }
 }
 
@@ -414,7 +400,7 @@ impl From<Login> for accounts::Login {
             super::Password::Unusable => accounts::Password::Unusable,
             super::Password::Hash => accounts::Password::Hash,
         };
-        Self { password, locked, has_lock_mark, expires, ages: ages.into(), more: Vec::new() }
+        Self { password, locked, has_lock_mark, expires, ages: ages.into() }
     }
 }
 
@@ -428,6 +414,6 @@ impl From<accounts::PasswordAges> for PasswordAges {
 impl From<PasswordAges> for accounts::PasswordAges {
     fn from(ages: PasswordAges) -> Self {
         let PasswordAges { minimum, maximum, warning, inactive } = ages;
-        Self { minimum, maximum, warning, inactive, more: Vec::new() }
+        Self { minimum, maximum, warning, inactive }
     }
 }

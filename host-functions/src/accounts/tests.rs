@@ -54,7 +54,6 @@ fn new_user() -> accounts::NewUser {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: false,
-        more: Vec::new(),
     }
 }
 
@@ -71,7 +70,6 @@ fn change() -> accounts::UserChange {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: None,
-        more: Vec::new(),
     }
 }
 
@@ -116,7 +114,7 @@ fn invalid_account_arguments_are_rejected() {
         assert_error!(
             context.create_group(
                 name.into(),
-                accounts::NewGroup { id: None, system: false, members: vec![], more: Vec::new() }
+                accounts::NewGroup { id: None, system: false, members: vec![] }
             ),
             HostCallError::InvalidArgument(_)
         );
@@ -141,13 +139,12 @@ fn preconditions_are_checked_before_tools() {
     let mut attempt = attempt();
     let context = &mut attempt.context;
     assert_error!(context.create_user("web".into(), new_user()), HostCallError::AlreadyExists);
-    let group = accounts::NewGroup { id: None, system: false, members: vec![], more: Vec::new() };
+    let group = accounts::NewGroup { id: None, system: false, members: vec![] };
     assert_error!(context.create_group("web".into(), group), HostCallError::AlreadyExists);
     let lock =
         accounts::UserChange { locked: Some(true), shell: Some("/bin/sh".into()), ..change() };
     assert_error!(context.change_user("web".into(), lock), HostCallError::Unsupported(_));
-    let members =
-        accounts::GroupChange { id: None, members: Some(vec!["nobody".into()]), more: Vec::new() };
+    let members = accounts::GroupChange { id: None, members: Some(vec!["nobody".into()]) };
     assert_error!(context.change_group("web".into(), members), HostCallError::InvalidArgument(_));
 }
 

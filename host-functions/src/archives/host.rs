@@ -3,9 +3,8 @@
 use host_access::{AssetNameError, Attributes, NodePath};
 
 use super::{Archive, requests};
-use crate::bindings::runtime::host::archives;
+use crate::bindings::runtime::unstable::archives;
 use crate::context::HostContext;
-use crate::contract::supported;
 use crate::error::HostCallError;
 
 impl archives::Host for HostContext {
@@ -20,14 +19,7 @@ impl archives::Host for HostContext {
         self.authorize(&request)?;
         let super::Comparison { members, missing, changed, obsolete, fingerprint } =
             self.compare_archive(&request, &path, &archive, &recorded)?;
-        Ok(archives::Comparison {
-            members,
-            missing,
-            changed,
-            obsolete,
-            fingerprint,
-            more: Vec::new(),
-        })
+        Ok(archives::Comparison { members, missing, changed, obsolete, fingerprint })
     }
 
     fn observe(
@@ -40,7 +32,7 @@ impl archives::Host for HostContext {
         self.authorize(&request)?;
         let super::Observation { missing, fingerprint } =
             self.observe_members(&request, &path, &members)?;
-        Ok(archives::Observation { missing, fingerprint, more: Vec::new() })
+        Ok(archives::Observation { missing, fingerprint })
     }
 
     fn unpack(
@@ -83,7 +75,7 @@ impl TryFrom<archives::Archive> for Archive {
     type Error = HostCallError;
 
     fn try_from(archive: archives::Archive) -> Result<Self, HostCallError> {
-        let archives::Archive { asset, strip, include, owner, group, .. } = supported(archive)?;
+        let archives::Archive { asset, strip, include, owner, group } = archive;
         crate::files::attributes::check_attributes(Attributes { owner, group, mode: None })?;
         let asset = asset
             .parse()

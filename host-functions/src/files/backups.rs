@@ -31,7 +31,7 @@ use crate::tree::identity::{FileIdentity, StatFingerprint};
 use crate::undo::Extent;
 
 impl HostContext {
-    /// Implements `staged.commit-keeping`. The caller has authorized the request.
+    /// Implements `backups.commit-keeping`. The caller has authorized the request.
     pub(super) fn commit_staged_keeping(
         &mut self,
         request: &AccessRequest,

@@ -10,8 +10,8 @@ use super::permissions::{PermissionChange, PermissionDifferences};
 use super::symlink::check_target;
 use super::{Detail, FileContent, FileHandle, Observation, Staged, requests};
 use crate::bindings::runtime::host::files;
+use crate::bindings::runtime::unstable::{backups, permissions};
 use crate::context::HostContext;
-use crate::contract::supported;
 use crate::error::HostCallError;
 use crate::trace::Call;
 
@@ -26,24 +26,34 @@ impl files::Host for HostContext {
         self.authorize(&request)?;
         self.discard(&request, &path, &staging_name)
     }
+}
 
+impl backups::Host for HostContext {
+    fn commit_keeping(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
+        let request = requests::commit_keeping(&self.table.get(&staged)?.path);
+        self.authorize(&request)?;
+        self.run_commit(&staged, |context, staged| context.commit_staged_keeping(&request, staged))
+    }
+}
+
+impl permissions::Host for HostContext {
     fn compare_permissions(
         &mut self,
         directory: Vec<u8>,
-        change: files::Permissions,
-    ) -> Result<files::Differing, HostCallError> {
+        change: permissions::Permissions,
+    ) -> Result<permissions::Differing, HostCallError> {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let request = requests::compare_permissions(&path);
         self.authorize(&request)?;
         let PermissionDifferences { count, first } =
             self.walk_permissions(&request, &path, change, false)?;
-        Ok(files::Differing { count, first, more: Vec::new() })
+        Ok(permissions::Differing { count, first })
     }
 
     fn set_permissions(
         &mut self,
         directory: Vec<u8>,
-        change: files::Permissions,
+        change: permissions::Permissions,
     ) -> Result<(), HostCallError> {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let mode = Some(change.add | change.add_execute).filter(|mode| *mode != 0);
@@ -56,11 +66,11 @@ impl files::Host for HostContext {
     }
 }
 
-impl TryFrom<files::Permissions> for PermissionChange {
+impl TryFrom<permissions::Permissions> for PermissionChange {
     type Error = HostCallError;
 
-    fn try_from(from: files::Permissions) -> Result<Self, HostCallError> {
-        let files::Permissions { owner, group, remove, add, add_execute, .. } = supported(from)?;
+    fn try_from(from: permissions::Permissions) -> Result<Self, HostCallError> {
+        let permissions::Permissions { owner, group, remove, add, add_execute } = from;
         if (remove | (add & !0o2000) | add_execute) > 0o777 {
             return Err(HostCallError::invalid("permission bits must be from 0 to 0o777"));
         }
@@ -209,12 +219,6 @@ impl files::HostStaged for HostContext {
         self.run_commit(&staged, |context, staged| context.commit_staged(&request, staged))
     }
 
-    fn commit_keeping(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
-        let request = requests::commit_keeping(&self.table.get(&staged)?.path);
-        self.authorize(&request)?;
-        self.run_commit(&staged, |context, staged| context.commit_staged_keeping(&request, staged))
-    }
-
     fn drop(&mut self, staged: Resource<Staged>) -> wasmtime::Result<()> {
         let undone = self.table.delete(staged)?.undo();
         // Removing the staged file restores the old state, unless something else has changed
@@ -347,7 +351,7 @@ impl HostContext {
 }
 
 fn validated_attributes(attributes: files::Attributes) -> Result<Attributes, HostCallError> {
-    let attributes = Attributes::from(supported(attributes)?);
+    let attributes = Attributes::from(attributes);
     super::attributes::check_attributes(attributes)?;
     Ok(attributes)
 }

@@ -1,6 +1,5 @@
 //! Handles on paths, and the objects observed through them.
 
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use host_access::{AssetName, NodePath};
@@ -98,15 +97,6 @@ pub enum ContentName {
     Asset(AssetName),
     /// The content may be a sensitive value, so the guest learns nothing about it.
     Hidden,
-}
-
-impl fmt::Display for ContentName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Asset(name) => name.fmt(f),
-            Self::Hidden => f.write_str("hidden"),
-        }
-    }
 }
 
 impl FileKind {

@@ -82,7 +82,7 @@ pub(crate) fn remove(path: &NodePath, recursive: bool) -> AccessRequest {
 
 pub(crate) fn compare_permissions(path: &NodePath) -> AccessRequest {
     path_request(
-        "files.compare-permissions",
+        "permissions.compare-permissions",
         Operation::Content,
         path,
         PathOperation::ReadDirectory,
@@ -90,7 +90,7 @@ pub(crate) fn compare_permissions(path: &NodePath) -> AccessRequest {
 }
 
 pub(crate) fn set_permissions(path: &NodePath, attributes: Attributes) -> AccessRequest {
-    change_request("files.set-permissions", path, PathOperation::RemoveTree)
+    change_request("permissions.set-permissions", path, PathOperation::RemoveTree)
         .needs(Permission::Attributes(attributes))
 }
 
@@ -99,7 +99,7 @@ pub(crate) fn commit(path: &NodePath) -> AccessRequest {
 }
 
 pub(crate) fn commit_keeping(path: &NodePath) -> AccessRequest {
-    change_request("files.staged.commit-keeping", path, PathOperation::Replace)
+    change_request("backups.commit-keeping", path, PathOperation::Replace)
         .needs(Permission::Backups { path: path.clone() })
 }
 

@@ -113,7 +113,9 @@ impl HostContext {
             && self.node().secret_files().at(self.node().root(), resolved).is_some();
         let changes_ownership = !is_own && ownership(stat, desired).is_some();
         let is_widened = gained & !widest != 0;
-        if changes_ownership || is_widened {
+        if (changes_ownership || is_widened)
+            && !self.policy_names_readers(resolved, stat, desired)?
+        {
             Err(self.deny(request, DenialRule::SecretExposed))
         } else {
             Ok(())
@@ -203,6 +205,29 @@ impl HostContext {
             .map_or(Ok(()), |rule| Err(self.deny(request, rule)))
     }
 
+    /// Returns true if the `secret` rows of today's policy list the accounts and the mode that a marked
+    /// file would get. A row without `accounts` names nobody.
+    fn policy_names_readers(
+        &self,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+        desired: Attributes,
+    ) -> Result<bool, HostCallError> {
+        let files = self.node().secret_files();
+        let Some(mark) = files.at(self.node().root(), resolved) else { return Ok(false) };
+        let limits: Option<Vec<_>> =
+            mark.secrets.iter().map(|name| files.current_limit(name, &mark.path)).collect();
+        let limit = limits.and_then(|limits| limits.into_iter().reduce(SecretLimit::intersection));
+        let Some(limit) = limit.filter(|limit| limit.accounts.is_some()) else { return Ok(false) };
+        let future = Attributes {
+            owner: desired.owner.or(Some(stat.st_uid)),
+            group: desired.group.or(Some(stat.st_gid)),
+            mode: desired.mode.or(Some(stat.st_mode)),
+        };
+        let names_accounts = resolved.handle()?.is_some_and(|(file, _)| has_named_entries(file));
+        Ok(self.broken_rule_of(limit, future, names_accounts)?.is_none())
+    }
+
     /// Notes a file that has the resource's secret already, and more readers than policy allows.
     pub(super) fn note_exposed_secret(
         &mut self,
@@ -248,11 +273,16 @@ impl HostContext {
         attributes: Attributes,
         names_accounts: bool,
     ) -> Result<Option<DenialRule>, HostCallError> {
-        let Some(SecretLimit { mode: widest, accounts, .. }) =
-            self.permissions().secret_limit.clone()
-        else {
-            return Ok(None);
-        };
+        let limit = self.permissions().secret_limit.clone();
+        limit.map_or(Ok(None), |limit| self.broken_rule_of(limit, attributes, names_accounts))
+    }
+
+    fn broken_rule_of(
+        &self,
+        SecretLimit { mode: widest, accounts, .. }: SecretLimit,
+        attributes: Attributes,
+        names_accounts: bool,
+    ) -> Result<Option<DenialRule>, HostCallError> {
         if attributes.mode.is_some_and(|mode| mode & 0o777 & !widest != 0) {
             return Ok(Some(DenialRule::SecretMode { widest }));
         }

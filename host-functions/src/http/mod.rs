@@ -24,8 +24,9 @@ use crate::bindings::runtime::host::http::Response;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::known_secrets::MIN_SECRET_BYTES;
-use crate::network::{TcpServer, another_root_error};
+use crate::network::another_root_error;
 use crate::secrets::text::GuestText;
+use crate::tcp_server::TcpServer;
 use crate::tree::resolve::{self, PathTarget};
 
 /// Maximum size of a response's body, in bytes.
@@ -176,13 +177,7 @@ impl HostContext {
                 "the response has more than {limit} bytes"
             )));
         }
-        Ok(Response {
-            status: response.status().as_u16(),
-            headers,
-            body,
-            withheld,
-            more: Vec::new(),
-        })
+        Ok(Response { status: response.status().as_u16(), headers, body, withheld })
     }
 
     /// Returns true if `answer` has a secret of `request`, also with the escapes of JSON or a URL.

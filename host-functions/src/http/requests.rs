@@ -4,17 +4,6 @@ use host_access::{AccessRequest, Operation, PathOperation, Permission, SecretFor
 
 use super::HttpRequest;
 
-/// Headers that may carry a secret in the form `header ORIGIN`.
-const AUTHENTICATION_HEADERS: [&str; 7] = [
-    "api-key",
-    "authorization",
-    "private-token",
-    "x-api-key",
-    "x-auth-token",
-    "x-consul-token",
-    "x-vault-token",
-];
-
 pub(crate) fn read(request: &HttpRequest) -> AccessRequest {
     http_request("http.read", Operation::Content, "read", request)
 }
@@ -31,10 +20,7 @@ fn http_request(
 ) -> AccessRequest {
     let HttpRequest { target, headers, body, ca_file, .. } = request;
     let in_headers = headers.iter().flat_map(|(name, value)| {
-        value.permissions(&match AUTHENTICATION_HEADERS.contains(&name.as_str()) {
-            true => SecretForm::Header(target.origin.clone()),
-            false => SecretForm::Plain,
-        })
+        value.permissions(&SecretForm::header(target.origin.clone(), name.as_str()))
     });
     let ca_file =
         ca_file.clone().map(|path| Permission::Path { path, operation: PathOperation::Read });

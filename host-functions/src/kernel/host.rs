@@ -3,7 +3,7 @@
 use host_access::NodePath;
 
 use super::{ParameterName, firewall, mounts, requests};
-use crate::bindings::runtime::host::kernel;
+use crate::bindings::runtime::unstable::kernel;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::trace::Call;
@@ -47,7 +47,6 @@ impl kernel::Host for HostContext {
             filesystem: mount.kind,
             options: mount.options,
             is_from_source,
-            more: Vec::new(),
         }))
     }
 

@@ -4,7 +4,7 @@ use host_access::AccessRequest;
 use host_access::text::{escape, truncate};
 
 use super::{OpenrcChange, OpenrcError, OpenrcState, Service, ServiceName, requests};
-use crate::bindings::runtime::host::openrc as wit;
+use crate::bindings::runtime::unstable::openrc as wit;
 use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::undo::{Extent, ObjectName, UndoAction};
@@ -12,8 +12,7 @@ use crate::undo::{Extent, ObjectName, UndoAction};
 /// Maximum size of an invalid name in an error text, in bytes.
 const MAX_DISPLAY_NAME_BYTES: usize = 80;
 
-/// Error output of the tool, if it failed.
-type ChangeResult = Result<Option<String>, HostCallError>;
+type ChangeResult = Result<wit::ScriptResult, HostCallError>;
 
 impl wit::Host for HostContext {
     fn status(&mut self, name: String) -> Result<Option<wit::Service>, HostCallError> {
@@ -82,7 +81,7 @@ impl HostContext {
         let result = self.node().openrc().change(&change, &name, self.deadline());
         // Scripts of the service may have changed packages.
         self.node().packages().invalidate();
-        Ok(result.map_err(to_host_error)?.map(|text| escape(&text)))
+        Ok(result.map_err(to_host_error)?.map_or(Ok(()), |text| Err(escape(&text))))
     }
 }
 
@@ -105,7 +104,7 @@ fn to_wit(service: Service) -> wit::Service {
         OpenrcState::Inactive => wit::State::Inactive,
         OpenrcState::Crashed => wit::State::Crashed,
     };
-    wit::Service { state, runlevels: service.runlevels, more: Vec::new() }
+    wit::Service { state, runlevels: service.runlevels }
 }
 
 pub(super) fn to_host_error(error: OpenrcError) -> HostCallError {

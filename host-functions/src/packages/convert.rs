@@ -7,16 +7,16 @@ use super::{
     Transaction,
 };
 use crate::bindings::runtime::host::packages;
+use crate::error::HostCallError;
 
-impl From<packages::Manager> for PackageManager {
-    fn from(manager: packages::Manager) -> Self {
-        match manager {
-            packages::Manager::Apt => PackageManager::Apt,
-            packages::Manager::Dnf => PackageManager::Dnf,
-            packages::Manager::Zypper => PackageManager::Zypper,
-            packages::Manager::Pacman => PackageManager::Pacman,
-            packages::Manager::Apk => PackageManager::Apk,
-        }
+impl TryFrom<packages::Manager> for PackageManager {
+    type Error = HostCallError;
+
+    fn try_from(name: packages::Manager) -> Result<Self, HostCallError> {
+        let known = Self::ALL.into_iter().find(|manager| manager.name() == name);
+        known.ok_or_else(|| {
+            HostCallError::Unsupported("this program does not know the package manager".to_owned())
+        })
     }
 }
 

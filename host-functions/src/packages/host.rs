@@ -19,7 +19,6 @@ use super::{
 };
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
-use crate::contract::supported;
 use crate::error::HostCallError;
 use crate::node::Node;
 use crate::trace::Call;
@@ -37,8 +36,7 @@ impl packages::Host for HostContext {
         subjects: Vec<packages::Subject>,
         detail: packages::Detail,
     ) -> Result<Vec<packages::Observation>, HostCallError> {
-        let subjects = supported(subjects)?;
-        let manager = PackageManager::from(manager);
+        let manager = PackageManager::try_from(manager)?;
         check_count("query", subjects.len())?;
         let subjects: Vec<PackageName> = subjects.into_iter().map(PackageName::from).collect();
         let (offers, similar) = (
@@ -49,7 +47,7 @@ impl packages::Host for HostContext {
     }
 
     fn index(&mut self, manager: packages::Manager) -> Result<packages::IndexState, HostCallError> {
-        let manager = PackageManager::from(manager);
+        let manager = PackageManager::try_from(manager)?;
         self.authorize(&requests::index(manager))?;
         let (index, root) = (manager.driver().index(), self.node().root());
         let in_run = self.node().packages().fetched(manager);
@@ -63,7 +61,6 @@ impl packages::Host for HostContext {
                 index.sources_changed_at(root).is_ok_and(|changed| changed > fetched)
             }),
             fetched_in_run: in_run.is_some(),
-            more: Vec::new(),
         })
     }
 
@@ -73,7 +70,7 @@ impl packages::Host for HostContext {
         left: String,
         right: String,
     ) -> Result<packages::Order, HostCallError> {
-        self.compare_versions_traced(manager.into(), &left, &right)
+        self.compare_versions_traced(manager.try_into()?, &left, &right)
     }
 
     fn apply(
@@ -81,8 +78,7 @@ impl packages::Host for HostContext {
         manager: packages::Manager,
         transaction: packages::Transaction,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
-        let transaction = supported(transaction)?;
-        let manager = PackageManager::from(manager);
+        let manager = PackageManager::try_from(manager)?;
         check_count("transaction", transaction.changes.len())?;
         let transaction = Transaction::from(transaction);
         let request = requests::apply(&transaction);
@@ -104,8 +100,7 @@ impl packages::Host for HostContext {
         configuration_files: packages::ConfigurationFiles,
         start_services: bool,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
-        let change = supported(change)?;
-        let manager = PackageManager::from(manager);
+        let manager = PackageManager::try_from(manager)?;
         let asset: AssetName = asset
             .parse()
             .map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
@@ -155,7 +150,7 @@ impl packages::Host for HostContext {
     }
 
     fn refresh_index(&mut self, manager: packages::Manager) -> Result<(), HostCallError> {
-        let manager = PackageManager::from(manager);
+        let manager = PackageManager::try_from(manager)?;
         self.authorize(&requests::refresh_index(manager))?;
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
@@ -435,7 +430,6 @@ fn observations(
             candidate: offer.candidate,
             offered,
             similar: most_similar(&subject.name, names),
-            more: Vec::new(),
         }
     };
     subjects.iter().enumerate().map(observation).collect()
@@ -444,6 +438,6 @@ fn observations(
 impl From<Changed> for packages::Changed {
     fn from(changed: Changed) -> Self {
         let Changed { name, architecture, before, after, requested } = changed;
-        Self { name, architecture, before, after, requested, more: Vec::new() }
+        Self { name, architecture, before, after, requested }
     }
 }

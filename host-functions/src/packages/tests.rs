@@ -19,11 +19,12 @@ use test_machine::repositories::{self, Manager as Repository};
 use test_machine::{Machine, Setup, System};
 
 use crate::bindings::runtime::host::packages::{
-    self, Change, ChangeKind, Changed, Detail, Host as _, Manager, State, Subject,
+    self, Change, ChangeKind, Changed, Detail, Host as _, State, Subject,
 };
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::node::Node;
+use crate::packages::PackageManager as Manager;
 use crate::testing::{TestAssets, TestGate, all_permissions, attempt_on};
 
 /// Runs one step in a machine.
@@ -116,11 +117,11 @@ fn missing_manager_is_unsupported() {
 }
 
 fn subject(name: &str) -> Subject {
-    Subject { name: name.into(), architecture: None, more: Vec::new() }
+    Subject { name: name.into(), architecture: None }
 }
 
 fn change(name: &str, kind: ChangeKind) -> Change {
-    Change { subject: subject(name), kind, more: Vec::new() }
+    Change { subject: subject(name), kind }
 }
 
 /// Creates an attempt in the apply phase on this machine. Its effects name these packages with
@@ -157,7 +158,6 @@ fn transaction(changes: Vec<Change>) -> packages::Transaction {
         change_held: false,
         recommends: None,
         start_services: true,
-        more: Vec::new(),
     }
 }
 
@@ -182,7 +182,10 @@ fn version(upstream: &str) -> String {
 }
 
 fn find(context: &mut HostContext, name: &str) -> packages::Observation {
-    context.query(manager(), vec![subject(name)], Detail::CANDIDATE).unwrap().remove(0)
+    context
+        .query(manager().name().into(), vec![subject(name)], Detail::CANDIDATE)
+        .unwrap()
+        .remove(0)
 }
 
 fn summary(changed: &[Changed]) -> Vec<(String, Option<String>, Option<String>, bool)> {

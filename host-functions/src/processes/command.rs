@@ -8,8 +8,8 @@ use host_access::{EnvironmentVariable, MAX_ARGUMENTS, NodePath};
 use serde::{Deserialize, Serialize};
 
 use crate::error::HostCallError;
-use crate::network::TcpServer;
 use crate::secrets::text::GuestText;
+use crate::tcp_server::TcpServer;
 
 /// Umask of a program if its command sets none.
 pub(super) const DEFAULT_UMASK: u32 = 0o022;
@@ -60,6 +60,9 @@ pub struct Command {
     pub servers: Vec<TcpServer>,
     /// Directories that a confined program may write. `None` if `run` does not confine it.
     pub writes: Option<Vec<NodePath>>,
+    /// True if other users may change the directories in `writes`.
+    #[serde(default)]
+    pub others_may_write: bool,
 }
 
 impl Command {
@@ -80,6 +83,7 @@ impl Command {
             sockets: Vec::new(),
             servers: Vec::new(),
             writes: None,
+            others_may_write: false,
         }
     }
 

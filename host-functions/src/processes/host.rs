@@ -6,6 +6,7 @@ use host_access::text::{escape, truncate};
 use host_access::{NodePath, ProgramInputs, TCP};
 
 use super::command::Command;
+use super::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK};
 use super::native::{PrivateCopy, ProcessReport, ProcessStatus};
 use super::requests;
 use crate::accounts::AccountKind;
@@ -13,8 +14,8 @@ use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
 use crate::contract::supported;
 use crate::error::HostCallError;
-use crate::network::TcpServer;
 use crate::secrets::text::GuestText;
+use crate::tcp_server::TcpServer;
 use crate::trace::Call;
 use crate::undo::UndoAction;
 
@@ -103,6 +104,7 @@ impl HostContext {
                 .map(|it| TcpServer::parse(&it[TCP.len()..]))
                 .collect::<Result<_, _>>()?,
             writes: from.confined.then(|| paths(from.writes)).transpose()?,
+            others_may_write: from.others_may_write,
         };
         command.check()?;
         Ok(command)
@@ -199,8 +201,17 @@ impl HostContext {
             cut: report.cut && !withheld,
             withheld,
             left_processes: report.left_processes,
-            blocked: report.blocked.clone(),
-            more: Vec::new(),
+            blocked: report.blocked.iter().map(|name| unreachable(name)).collect(),
         })
+    }
+}
+
+/// Converts an entry of the report's `blocked`.
+fn unreachable(name: &str) -> wit::Unreachable {
+    match name {
+        BLOCKED_NETWORK => wit::Unreachable::Network,
+        BLOCKED_NAMESPACES => wit::Unreachable::Namespaces,
+        "/proc" => wit::Unreachable::Processes,
+        socket => wit::Unreachable::Socket(socket.to_owned()),
     }
 }

@@ -22,5 +22,5 @@ pub use reveal::RevealedOutput;
 pub use start::check_health;
 pub use validate::ValidatorResult;
 
-pub use crate::network::TcpServer;
 pub use crate::secrets::text::{GuestText, SecretPart};
+pub use crate::tcp_server::TcpServer;

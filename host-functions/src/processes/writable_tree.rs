@@ -38,7 +38,7 @@ impl HostContext {
             return Ok(());
         };
         let upwards = std::iter::successors(Some(&path[..]), |path| Some(split(path)?.0));
-        for (height, path) in upwards.enumerate() {
+        for (height, path) in upwards.enumerate().skip(usize::from(command.others_may_write)) {
             let stat = match open_directory(root, path)? {
                 PathTarget::Opened { fd, .. } => rustix::fs::fstat(&fd).ok().map(|stat| (fd, stat)),
                 _ => None,

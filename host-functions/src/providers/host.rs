@@ -4,23 +4,22 @@ use host_access::text::truncate;
 use host_access::{AccessRequest, Phase};
 
 use super::{AttemptState, MAX_STATE_BYTES, ProviderCall, ProviderReply, requests};
-use crate::bindings::runtime::host::provider_types::{
-    self, Complaint, EffectClass, Failure, Interrupted, Outcome, ProviderError,
-};
 use crate::bindings::runtime::host::providers;
+use crate::bindings::runtime::host::results::{
+    self, Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, Outcome,
+};
 use crate::context::HostContext;
-use crate::contract::supported;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::trace::{Call, Trace};
 
-type Answer<T> = wasmtime::Result<Result<T, ProviderError>>;
+type Answer<T> = wasmtime::Result<Result<T, LifecycleError>>;
 
-impl provider_types::Host for HostContext {}
+impl results::Host for HostContext {}
 
 impl providers::Host for HostContext {
     async fn selected(&mut self) -> Result<providers::Provider, HostCallError> {
         let super::ProviderSelection { name, schema_version } = self.selected_traced()?;
-        Ok(providers::Provider { name, schema_version, more: Vec::new() })
+        Ok(providers::Provider { name, schema_version })
     }
 
     async fn inspect(&mut self, desired: String) -> Answer<String> {
@@ -43,11 +42,7 @@ impl providers::Host for HostContext {
         self.outcome(requests::perform(&action), ProviderCall::Perform { action, desired }).await
     }
 
-    async fn recover(&mut self, desired: String, operation: Interrupted) -> Answer<()> {
-        let operation = match supported(operation) {
-            Ok(operation) => operation,
-            Err(error) => return to_provider_error(error).map(Err),
-        };
+    async fn recover(&mut self, desired: String, operation: InterruptedOperation) -> Answer<()> {
         let answer = self
             .call_provider(&requests::recover(), ProviderCall::Recover { desired, operation })
             .await?;
@@ -177,19 +172,18 @@ fn check_size(call: &ProviderCall) -> Result<(), HostCallError> {
 
 /// Converts an error of the host to the error that the resource type receives. Nothing has changed
 /// at this point.
-fn to_provider_error(error: HostCallError) -> wasmtime::Result<ProviderError> {
+fn to_provider_error(error: HostCallError) -> wasmtime::Result<LifecycleError> {
     if let HostCallError::Trap(error) = error {
         return Err(error);
     }
     let denied = matches!(error, HostCallError::Denied(_));
-    let complaint = Complaint {
+    let diagnostic = Diagnostic {
         attribute: None,
         message: truncate(error.to_string(), MAX_ERROR_TEXT_BYTES),
         hint: None,
-        more: Vec::new(),
     };
-    let failure = Failure { effect_class: EffectClass::BeforeChange, complaint, more: Vec::new() };
-    Ok(if denied { ProviderError::Denied(failure) } else { ProviderError::Failed(failure) })
+    let failure = Failure { effect_class: EffectClass::BeforeChange, diagnostic };
+    Ok(if denied { LifecycleError::Denied(failure) } else { LifecycleError::Failed(failure) })
 }
 
 #[cfg(test)]
@@ -231,6 +225,8 @@ mod tests {
                         written.map_or_else(|error| error.to_string(), |()| "written".to_owned()),
                     );
                     ProviderReply::Outcome(Outcome {
+                        outputs: None,
+                        unchanged: false,
                         executed: false,
                         handled_refresh: false,
                         output,
@@ -305,31 +301,30 @@ mod tests {
         attempt.context.set_phase(Phase::Check);
         assert!(matches!(
             now(attempt.context.apply("{}".into(), "{}".into())).unwrap(),
-            Err(ProviderError::Denied(_))
+            Err(LifecycleError::Denied(_))
         ));
         assert_eq!(now(attempt.context.read("{}".into())).unwrap().unwrap(), "{}");
         attempt.context.set_phase(Phase::Inspect);
         assert!(matches!(
             now(attempt.context.read("{}".into())).unwrap(),
-            Err(ProviderError::Denied(_))
+            Err(LifecycleError::Denied(_))
         ));
         attempt.context.set_phase(Phase::Apply);
         attempt.gate.0.store(false, Ordering::SeqCst);
         assert!(
             matches!(
                 now(attempt.context.refresh("{}".into())).unwrap(),
-                Err(ProviderError::Denied(_))
+                Err(LifecycleError::Denied(_))
             ),
             "no intent"
         );
-        let operation = Interrupted {
+        let operation = InterruptedOperation {
             staging_name: STAGING.into(),
-            reason: provider_types::OperationReason::Converge,
-            more: Vec::new(),
+            reason: results::OperationReason::Converge,
         };
         assert!(matches!(
             now(attempt.context.recover("{}".into(), operation)).unwrap(),
-            Err(ProviderError::Denied(_))
+            Err(LifecycleError::Denied(_))
         ));
     }
 
@@ -337,13 +332,13 @@ mod tests {
     fn oversized_state_is_rejected() {
         let mut attempt = attempt("/srv");
         let huge = "x".repeat(MAX_STATE_BYTES + 1);
-        let Err(ProviderError::Failed(failure)) = now(attempt.context.read(huge)).unwrap() else {
+        let Err(LifecycleError::Failed(failure)) = now(attempt.context.read(huge)).unwrap() else {
             panic!()
         };
         assert!(
-            failure.complaint.message.contains("limit of 4194304"),
+            failure.diagnostic.message.contains("limit of 4194304"),
             "{}",
-            failure.complaint.message
+            failure.diagnostic.message
         );
         let (_, provider) =
             (now(attempt.context.read("{}".into())), now(attempt.context.selected()).unwrap());
@@ -354,6 +349,6 @@ mod tests {
         ));
         let answer: Result<Arc<str>, _> =
             now(attempt.context.read("{}".into())).unwrap().map(Into::into);
-        assert!(matches!(answer, Err(ProviderError::Failed(_))), "it is not entered twice");
+        assert!(matches!(answer, Err(LifecycleError::Failed(_))), "it is not entered twice");
     }
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use host_access::{IntentGate, Phase};
 
-use crate::bindings::runtime::host::provider_types::{Interrupted, Outcome, ProviderError};
+use crate::bindings::runtime::host::results::{InterruptedOperation, LifecycleError, Outcome};
 use crate::context::HostContext;
 use crate::tree::staging::StagingName;
 
@@ -38,7 +38,7 @@ pub enum ProviderCall {
     Apply { desired: String, current: String },
     Refresh { desired: String },
     Perform { action: String, desired: String },
-    Recover { desired: String, operation: Interrupted },
+    Recover { desired: String, operation: InterruptedOperation },
 }
 
 /// Successful result of a provider call.
@@ -68,7 +68,7 @@ pub struct AttemptState {
 
 /// Answer of a provider. The outer error ends the attempt: the provider trapped or exceeded a
 /// limit.
-pub type ProviderAnswer = wasmtime::Result<Result<ProviderReply, ProviderError>>;
+pub type ProviderAnswer = wasmtime::Result<Result<ProviderReply, LifecycleError>>;
 
 /// Running provider of one attempt. The engine implements it.
 pub trait SelectedProvider: Send {

@@ -6,14 +6,14 @@ use super::text::GuestText;
 use super::{MAX_COMPARISONS, count_use, hashes, requests};
 use crate::bindings::runtime::host::{secrets, types};
 use crate::context::HostContext;
-use crate::contract::supported;
 use crate::error::HostCallError;
 
 impl secrets::Host for HostContext {
     fn matches(&mut self, slot: String, stored: Vec<u8>) -> Result<bool, HostCallError> {
         self.authorize(&requests::matches(&slot))?;
         count_use(&mut self.secret_usage.comparisons, MAX_COMPARISONS, "comparisons of a secret")?;
-        let password = self.secret_value(&slot)?;
+        // Only a deletion has a slot without a value, and its `check` must still find the object.
+        let Ok(password) = self.secret_value(&slot) else { return Ok(false) };
         let is_allowed =
             |scheme: &HashScheme| self.permissions().allows_form(&slot, &SecretForm::Hash(*scheme));
         let scheme = hashes::scheme_of(&stored).filter(is_allowed);
@@ -28,7 +28,7 @@ impl secrets::Host for HostContext {
     }
 
     fn join(&mut self, text: types::Text) -> Result<String, HostCallError> {
-        let text = GuestText::try_from(supported(text)?)?;
+        let text = GuestText::try_from(text)?;
         self.authorize(&requests::join(&text))?;
         self.derive_slot(true, |host| host.resolve_text(&text))
     }

@@ -60,7 +60,9 @@ impl HostContext {
     pub(crate) fn secret_value(&self, slot: &str) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         self.assets().secret(slot).ok_or_else(|| {
             let slot = escape(&truncate(slot, 200));
-            HostCallError::Other(format!("the sensitive slot `{slot}` has no value"))
+            HostCallError::Other(format!(
+                "neither the node nor a declared resource has the secret `{slot}`"
+            ))
         })
     }
 

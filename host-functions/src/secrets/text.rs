@@ -15,6 +15,9 @@ use crate::processes::MAX_TEXT_BYTES;
 /// Maximum number of parts of a text.
 const MAX_PARTS: usize = 256;
 
+/// Maximum length of the text before a sensitive value that is encoded with it.
+const MAX_PREFIX_BYTES: usize = 256;
+
 /// Bytes that have a meaning in some part of a URL.
 const URL_RESERVED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -33,6 +36,8 @@ pub enum GuestText {
 pub struct SecretPart {
     slot: String,
     encoding: SecretEncoding,
+    /// Text that is encoded together with the value.
+    prefix: String,
 }
 
 /// Notation of a sensitive value. The contract describes each.
@@ -44,7 +49,6 @@ enum SecretEncoding {
     Json,
     Url,
     Base64,
-    Basic { user: String },
     Sql,
     Mysql,
 }
@@ -53,7 +57,11 @@ impl GuestText {
     /// Creates the text that is exactly the value in `slot`.
     #[cfg(test)]
     pub(crate) fn secret(slot: &str) -> Self {
-        let part = SecretPart { slot: slot.to_owned(), encoding: SecretEncoding::Raw };
+        let part = SecretPart {
+            slot: slot.to_owned(),
+            encoding: SecretEncoding::Raw,
+            prefix: String::new(),
+        };
         Self::Sensitive(vec![(String::new(), part)], String::new())
     }
 
@@ -106,9 +114,14 @@ impl TryFrom<types::Text> for GuestText {
         for part in text.parts {
             match part {
                 types::TextPart::Plain(text) => plain += &text,
-                types::TextPart::Secret(types::SecretPart { slot, encoding, .. }) => {
+                types::TextPart::Secret(types::SecretPart { slot, encoding, prefix }) => {
+                    if prefix.len() > MAX_PREFIX_BYTES {
+                        let limit = format!("a prefix has at most {MAX_PREFIX_BYTES} bytes");
+                        return Err(HostCallError::TooLarge(limit));
+                    }
                     let encoding = SecretEncoding::parse(&encoding)?;
-                    secrets.push((std::mem::take(&mut plain), SecretPart { slot, encoding }));
+                    secrets
+                        .push((std::mem::take(&mut plain), SecretPart { slot, encoding, prefix }));
                 }
             }
         }
@@ -127,12 +140,7 @@ impl SecretEncoding {
             "base64" => Self::Base64,
             "sql" => Self::Sql,
             "mysql" => Self::Mysql,
-            _ => match name.strip_prefix("basic:").filter(|user| user.len() <= 256) {
-                Some(user) => Self::Basic { user: user.to_owned() },
-                None => {
-                    return Err(HostCallError::invalid("this program does not know the encoding"));
-                }
-            },
+            _ => return Err(HostCallError::invalid("this program does not know the encoding")),
         })
     }
 
@@ -163,9 +171,6 @@ impl SecretEncoding {
             Self::Json => serde_json::to_vec(&String::from_utf8_lossy(value)).unwrap_or_default(),
             Self::Url => percent_encode(value, URL_RESERVED).to_string().into_bytes(),
             Self::Base64 => STANDARD.encode(value).into_bytes(),
-            Self::Basic { user } => STANDARD
-                .encode(Zeroizing::new([user.as_bytes(), b":", value].concat()))
-                .into_bytes(),
             Self::Sql => quoted(b"'"),
             Self::Mysql => quoted(b"'\\"),
         })
@@ -191,7 +196,8 @@ impl HostContext {
     ) -> Result<Vec<Zeroizing<Vec<u8>>>, HostCallError> {
         let (mut size, mut values) = (text.declared_size(), Vec::new());
         for (_, part) in text.parts().0 {
-            let value = part.encoding.encode(&self.secret_value(&part.slot)?);
+            let value = [part.prefix.as_bytes(), &self.secret_value(&part.slot)?].concat();
+            let value = part.encoding.encode(&Zeroizing::new(value));
             if let Some(rule) = part.encoding.broken_rule(&value) {
                 return Err(HostCallError::invalid(format!("the sensitive value {rule}")));
             }
@@ -221,7 +227,6 @@ mod tests {
             ("json", r#""a'\\\" é""#),
             ("url", "a%27%5C%22%20%C3%A9"),
             ("base64", "YSdcIiDDqQ=="),
-            ("basic:me", "bWU6YSdcIiDDqQ=="),
             ("sql", r#"'a''\" é'"#),
             ("mysql", r#"'a''\\" é'"#),
         ] {

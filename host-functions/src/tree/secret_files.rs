@@ -47,12 +47,16 @@ pub struct SecretFile {
 /// Function that stores all marks durably.
 pub type SaveSecretFiles = Box<dyn Fn(&[SecretFile]) -> io::Result<()> + Send + Sync>;
 
+/// Function that returns the limit of the policy for a secret, by its name, in the file at a path.
+pub type LimitOfSecretFile = Box<dyn Fn(&str, &[u8]) -> Option<SecretLimit> + Send + Sync>;
+
 /// All marks of a node.
 #[derive(Default)]
 pub struct SecretFiles {
     /// Marks by the last name of their path, since most files are looked up by it.
     marks: RwLock<BTreeMap<Vec<u8>, Vec<Mark>>>,
     save: OnceLock<SaveSecretFiles>,
+    policy: OnceLock<LimitOfSecretFile>,
 }
 
 struct Mark {
@@ -70,6 +74,15 @@ enum MarkState {
 }
 
 impl SecretFiles {
+    /// Lets marked files get the readers that the policy allows now. A mark has the limit of its own day.
+    pub fn set_policy(&self, limit_of: LimitOfSecretFile) {
+        let _ = self.policy.set(limit_of);
+    }
+
+    pub(crate) fn current_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit> {
+        self.policy.get()?(secret, path)
+    }
+
     /// Marks files.
     pub fn add(&self, files: impl IntoIterator<Item = SecretFile>) -> io::Result<()> {
         self.update(|marks| {

@@ -92,12 +92,12 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
 }
 
 fn plain(text: &str) -> Text {
-    Text { parts: vec![TextPart::Plain(text.into())], more: Vec::new() }
+    Text { parts: vec![TextPart::Plain(text.into())] }
 }
 
 fn sensitive(slot: &str) -> Text {
-    let part = SecretPart { slot: slot.into(), encoding: "raw".into(), more: Vec::new() };
-    Text { parts: vec![TextPart::Secret(part)], more: Vec::new() }
+    let part = SecretPart { slot: slot.into(), encoding: "raw".into(), prefix: String::new() };
+    Text { parts: vec![TextPart::Secret(part)] }
 }
 
 fn command(program: &str, arguments: &[&str]) -> Command {
@@ -115,8 +115,9 @@ fn command(program: &str, arguments: &[&str]) -> Command {
         withhold: false,
         sockets: Vec::new(),
         confined: false,
-        more: Vec::new(),
+        others_may_write: false,
         writes: Vec::new(),
+        more: Vec::new(),
     }
 }
 

@@ -21,6 +21,7 @@ struct Alternative {
     #[attribute(identity)]
     name: String,
     /// Absolute path of the chosen file. A package must have added it to the group.
+    #[attribute(role = NeededPath)]
     target: String,
 }
 

@@ -31,9 +31,9 @@ pub struct Attributes {
     pub include: Option<Vec<String>>,
     /// Owner of the files: a user name or a numeric id. Names are looked up on the node. New files
     /// belong to the user of the run (root) by default.
-    #[attribute(exported)]
+    #[attribute(exported, role = Owner)]
     pub owner: Option<Principal>,
     /// Group of the files: a name or a numeric id.
-    #[attribute(exported)]
+    #[attribute(exported, role = Group)]
     pub group: Option<Principal>,
 }

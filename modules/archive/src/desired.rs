@@ -19,18 +19,17 @@ const MAX_INCLUDE_NAMES: usize = 1_000;
 
 /// Files of an archive, or their absence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Desired {
     pub path: String,
     /// `None` if the files must be absent.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(flatten)]
     pub source: Option<Source>,
 }
 
 /// The archive, and which of its files to unpack.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Source {
+    #[serde(rename = "source")]
     pub asset: Asset,
     pub strip: u32,
     /// `None` unpacks everything.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use runtime_sdk::archives::{self, Comparison};
+use runtime_sdk::unstable::archives::{self, Comparison};
 use runtime_sdk::{
     Action, Change, CheckResult, Context, Diagnostic, HostCall as _, HostError,
     InterruptedOperation, Needed, NodeResult, Outcome, Principal, Progress, Reading, Verification,
@@ -173,7 +173,6 @@ fn archive(source: &Source, (owner, group): Applied) -> archives::Archive {
         include: include.clone().unwrap_or_default(),
         owner,
         group,
-        more: Vec::new(),
     }
 }
 

@@ -78,13 +78,16 @@ pub struct Desired {
     #[attribute(default = false)]
     pub create: bool,
     /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    #[attribute(role = Owner)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Principal>,
     /// Group of the file: a name or a numeric id. If omitted, it stays.
+    #[attribute(role = Group)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<Principal>,
     /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
     /// value gets 0600.
+    #[attribute(role = Mode)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
     /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
@@ -144,9 +147,12 @@ impl Definition for Block {
                 Diagnostic::at("content", "`content` contains a marker of the block").into()
             );
         }
-        Self::ownership(desired).semantics(
-            Self::file(desired).semantics(claimed_part(&desired.name, &desired.comment))?,
-        )
+        let mut semantics =
+            Self::file(desired).semantics(claimed_part(&desired.name, &desired.comment))?;
+        if let (Presence::Present, Some(content)) = (desired.ensure, &desired.content) {
+            semantics.access = runtime_sdk::Access::of_lines(&desired.path, content.as_str());
+        }
+        Self::ownership(desired).semantics(semantics)
     }
 
     fn relationships(

@@ -22,7 +22,7 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     let attributes = |mode| {
         let owner = desired.owner.as_ref().map(|owner| owner.find_user("owner")).transpose()?;
         let group = desired.group.as_ref().map(|group| group.find_group("group")).transpose()?;
-        NodeResult::Ok(Attributes { owner, group, mode: Some(mode), more: Vec::new() })
+        NodeResult::Ok(Attributes { owner, group, mode: Some(mode) })
     };
     let [of_certificate, of_key] = [attributes(checked.modes[0])?, attributes(checked.modes[1])?];
     if !checked.has_key {
@@ -82,17 +82,15 @@ fn write(
     let handle = open(path, progress)?;
     let staged = progress.harmless(
         &format!("write `{path}`"),
-        handle.stage(&Content::Inline(text.into_bytes()), &attributes),
+        handle.stage(&Content::Inline(text.into_bytes()), attributes),
     )?;
     progress.whole(&format!("write `{path}`"), staged.commit())
 }
 
 fn set(path: &str, attributes: Attributes, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(path, progress)?;
-    progress.stepwise(
-        &format!("set the owner and mode of `{path}`"),
-        handle.set_attributes(&attributes),
-    )
+    progress
+        .stepwise(&format!("set the owner and mode of `{path}`"), handle.set_attributes(attributes))
 }
 
 fn remove(path: &str, progress: &mut Progress) -> NodeResult<()> {

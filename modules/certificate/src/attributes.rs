@@ -39,13 +39,16 @@ pub struct Attributes {
     pub authority: bool,
     /// Absolute path of the certificate that signs this one. If omitted, it signs itself. Requires
     /// `issuer_key` and OpenSSL 3.
-    #[attribute(identity)]
+    #[attribute(identity, role = NeededPath)]
     pub issuer: Option<AbsolutePath>,
     /// Absolute path of the private key that belongs to `issuer`.
+    #[attribute(role = NeededPath)]
     pub issuer_key: Option<AbsolutePath>,
     /// Owner of both files: a name or a numeric id.
+    #[attribute(role = Owner)]
     pub owner: Option<Principal>,
     /// Group of both files: a name or a numeric id. It can read the private key.
+    #[attribute(role = Group)]
     pub group: Option<Principal>,
 }
 

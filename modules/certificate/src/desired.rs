@@ -5,7 +5,7 @@ use std::time::Duration;
 use runtime_sdk::path::{self, AbsolutePath};
 use runtime_sdk::{
     Compiled, DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Presence, Principal,
-    Program, Semantics, TestedState,
+    Semantics, TestedState,
 };
 use serde::{Deserialize, Serialize};
 
@@ -168,7 +168,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
             .file_attributes(owner.as_ref(), group.as_ref(), None);
     Ok(openssl::all_commands(desired)
         .iter()
-        .fold(semantics, |semantics, command| semantics.program(Program::new(false, command))))
+        .fold(semantics, |semantics, command| semantics.query(command.clone())))
 }
 
 /// Returns the desired state as manifest tests see it.

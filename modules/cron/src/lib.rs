@@ -9,11 +9,12 @@ use jiff::civil::DateTime;
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
 use runtime_sdk::text_file::{observe, read_text, reveal};
+use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Effect, FileName, FileText, Footprint, FoundFile, HostCall as _,
     InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, TestedState, Value, kernel, owned_files,
+    Semantics, StateType, Value, owned_files,
 };
 use schedule::Schedule;
 use serde::{Deserialize, Serialize};
@@ -30,58 +31,55 @@ pub struct Cron;
 
 runtime_sdk::export_resource_type!(Cron);
 
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
+/// Desired state of a job.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
+#[serde(deny_unknown_fields)]
+pub struct Desired {
     /// Name of the file in `/etc/cron.d`.
     #[attribute(identity, exported)]
     pub name: FileName,
     /// When the command runs: minute, hour, day of month, month and day of week, such as
     /// `30 2 * * *`. Or a word such as `@daily`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,
     /// Command line for `/bin/sh`. A `%` needs no backslash.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
     /// User who runs the command.
-    #[attribute(default = "root")]
+    #[attribute(default = "root", role = NeededUser)]
     pub user: AccountName,
     /// Environment variables, such as `MAILTO`. cron itself sets only a short `PATH`. Each value
     /// may be sensitive: only root can then read the file. cron cannot pass on a line break, a `"`
     /// or a space at the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<BTreeMap<String, FileText>>,
     /// `absent` removes the file.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
 }
 
-/// Desired state of a job.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Desired {
-    pub name: FileName,
-    /// `None` if the file must not exist.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub job: Option<Job>,
-}
+impl Desired {
+    /// Returns the job, or `None` if the file must not exist.
+    fn job(&self) -> Option<&Self> {
+        (self.ensure == Presence::Present).then_some(self)
+    }
 
-/// A command and its schedule.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Job {
-    pub schedule: Schedule,
-    pub command: String,
-    pub user: AccountName,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub environment: Option<BTreeMap<String, FileText>>,
-}
+    fn schedule_text(&self) -> &str {
+        self.schedule.as_ref().map_or("", Schedule::as_str)
+    }
 
-impl Job {
+    fn command_text(&self) -> &str {
+        self.command.as_deref().unwrap_or_default()
+    }
+
     fn check(&self) -> Result<(), Diagnostic> {
-        self.schedule.check()?;
-        if !self.user.is_valid() {
-            return Err(AccountName::refusal("user"));
-        }
-        if self.command.trim().is_empty()
-            || self.command.contains(char::is_control)
+        let missing = |name| {
+            Diagnostic::at(name, format!("the job needs `{name}`, or `ensure = \"absent\"`"))
+        };
+        self.schedule.as_ref().ok_or_else(|| missing("schedule"))?.check()?;
+        self.command.as_ref().ok_or_else(|| missing("command"))?;
+        if self.command_text().trim().is_empty()
+            || self.command_text().contains(char::is_control)
             || self.line().len() > MAX_LINE_BYTES
         {
             return Err(Diagnostic::at(
@@ -90,7 +88,7 @@ impl Job {
             )
             .hint("put a long command into a script"));
         }
-        if self.command.contains("\\%") {
+        if self.command_text().contains("\\%") {
             return Err(Diagnostic::at(
                 "command",
                 "`command` has `\\%`, which cron cannot pass on",
@@ -121,9 +119,9 @@ impl Job {
     fn line(&self) -> String {
         format!(
             "{} {} {}\n",
-            self.schedule.as_str(),
+            self.schedule_text(),
             self.user.0,
-            self.command.trim().replace('%', "\\%")
+            self.command_text().trim().replace('%', "\\%")
         )
     }
 
@@ -143,9 +141,9 @@ impl Job {
             && !line.starts_with('#')
             && !rest.replace("\\%", "").contains('%');
         let found = [
-            ("schedule", words[..fields].join(" "), self.schedule.as_str()),
+            ("schedule", words[..fields].join(" "), self.schedule_text()),
             ("user", words[fields].to_owned(), &self.user.0),
-            ("command", rest.trim().replace("\\%", "%"), self.command.trim()),
+            ("command", rest.trim().replace("\\%", "%"), self.command_text().trim()),
         ];
         let differing = found
             .into_iter()
@@ -163,19 +161,13 @@ impl Job {
             .map(|(name, value)| format!("{name}=\"{}\"\n", value.as_str()));
         variables.chain([self.line()]).collect()
     }
-}
 
-impl Desired {
     fn file(&self) -> NodeResult<[OwnedFile; 1]> {
         let revealed = reveal(self)?;
-        let job = revealed.as_ref().unwrap_or(self).job.as_ref();
-        job.map(Job::check).transpose().map_err(unchanged)?;
-        let file = OwnedFile::text(path(&self.name), "command", job.map(Job::text));
+        let job = revealed.as_ref().unwrap_or(self).job();
+        job.map(Desired::check).transpose().map_err(unchanged)?;
+        let file = OwnedFile::text(path(&self.name), "command", job.map(Desired::text));
         Ok([if revealed.is_some() { OwnedFile { mode: 0o600, ..file } } else { file }])
-    }
-
-    fn ensure(&self) -> Presence {
-        if self.job.is_some() { Presence::Present } else { Presence::Absent }
     }
 }
 
@@ -192,7 +184,7 @@ impl Definition for Cron {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A command that cron runs on a schedule.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -210,51 +202,25 @@ impl Definition for Cron {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(footprint(&Attributes::name(parameters)?))
+        Ok(footprint(&Desired::name(parameters)?))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let name = Attributes::name(parameters)?;
-        if Attributes::ensure(parameters)? == Presence::Absent {
-            return Ok(Compiled::new(Desired { name, job: None }));
-        }
-        let missing = |attribute| {
-            Diagnostic::at(
-                attribute,
-                format!("the job needs `{attribute}`, or `ensure = \"absent\"`"),
-            )
-        };
-        let job = Job {
-            schedule: Attributes::schedule(parameters)?.ok_or_else(|| missing("schedule"))?,
-            command: Attributes::command(parameters)?.ok_or_else(|| missing("command"))?,
-            user: Attributes::user(parameters)?,
-            environment: Attributes::environment(parameters)?,
-        };
-        job.check()?;
-        Ok(Compiled::new(Desired { name, job: Some(job) }))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.name.check("name")?;
-        desired.job.iter().try_for_each(Job::check)?;
+        if !desired.user.is_valid() {
+            return Err(AccountName::refusal("user").into());
+        }
+        desired.job().into_iter().try_for_each(Desired::check)?;
         let semantics = Semantics::new(footprint(&desired.name), TIMEOUT);
         Ok(semantics
             .capability("files.read")
             .capability("files.write")
             .capability("files.secrets")
             .capability("accounts.read"))
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let job = desired.job.as_ref();
-        TestedState::new(&serde_json::json!({
-            "name": desired.name,
-            "ensure": desired.ensure(),
-            "schedule": job.map(|job| &job.schedule),
-            "command": job.map(|job| &job.command),
-            "user": job.map(|job| &job.user),
-            "environment": job.map(|job| &job.environment),
-        }))
     }
 }
 
@@ -290,19 +256,18 @@ impl StateType for Cron {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let obstacle = desired.job.as_ref().map(|job| job.user.obstacle()).transpose()?.flatten();
+        let obstacle = desired.job().map(|job| job.user.obstacle()).transpose()?.flatten();
         let files = owned_files::read(&desired.file()?)?;
         let has_secret = desired
-            .job
-            .iter()
+            .job()
+            .into_iter()
             .flat_map(|job| job.environment.iter().flatten())
             .any(|(_, value)| value.is_sensitive());
         let text =
             if files[0].is_desired || has_secret { None } else { read_text(&path(&desired.name))? };
-        let found =
-            desired.job.as_ref().zip(text).and_then(|(job, text)| job.differing_attributes(&text));
+        let found = desired.job().zip(text).and_then(|(job, text)| job.differing_attributes(&text));
         let ignored =
-            if desired.job.is_some() { owner_mismatch(&path(&desired.name))? } else { None };
+            if desired.job().is_some() { owner_mismatch(&path(&desired.name))? } else { None };
         // Only a change shows the next run. A check that reads the time cannot be traced.
         let has_changes = !owned_files::changes(&desired.file()?, &files)?.is_empty();
         let now =
@@ -319,8 +284,10 @@ impl StateType for Cron {
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.file()?, &state.files)?;
         owned_files::note_found(&mut changes, state.found.clone())?;
-        if let (false, Some(job), Some(now)) = (changes.is_empty(), &desired.job, state.now) {
-            let next = job.schedule.next(now).map_or_else(
+        if let (false, Some(schedule), Some(now)) =
+            (changes.is_empty(), desired.job().and(desired.schedule.as_ref()), state.now)
+        {
+            let next = schedule.next(now).map_or_else(
                 || "at the next boot".to_owned(),
                 |next| next.strftime("%F %R").to_string(),
             );
@@ -346,7 +313,7 @@ impl StateType for Cron {
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        owned_files::action(desired.ensure(), &state.files)
+        owned_files::action(desired.ensure, &state.files)
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
@@ -407,7 +374,7 @@ mod tests {
     #[test]
     fn file_has_variables_and_escaped_command() {
         let declaration = backup().set("environment", json!({ "MAILTO": "ops@example.org" }));
-        let job = testing::compile::<Cron>(&declaration, testing::any_digest).unwrap().job.unwrap();
+        let job = testing::compile::<Cron>(&declaration, testing::any_digest).unwrap();
         assert_eq!(
             job.text(),
             "MAILTO=\"ops@example.org\"\n30 2 * * * root /usr/bin/backup +\\%F\n"

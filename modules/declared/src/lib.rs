@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use runtime_sdk::bindings::exports::runtime::module::definition::Description;
 use runtime_sdk::simple::*;
 use runtime_sdk::values::secret_slot;
-use runtime_sdk::{Attribute, Attributes, DefinitionResult, Parameters};
+use runtime_sdk::{Action, Attribute, Attributes, DefinitionResult, Parameters};
 use serde_json::json;
 
 use self::outline::{DeclaredAttribute, DeclaredStep, evaluate, outline};
@@ -39,7 +39,10 @@ impl Attributes for Declared {
             outline().attribute(name).ok_or_else(|| runtime_sdk::attributes::not_exported(name))?;
         let value = parameters.value(name)?.or(attribute.default.clone()).unwrap_or_default();
         let text = value.to_string();
-        require(!value.is_null() || !attribute.is_required, name, "is missing")?;
+        let is_deletion = || parameters.value("ensure").is_ok_and(|it| it == Some("absent".into()));
+        let is_optional =
+            !attribute.is_required || (attribute.is_only_for_presence() && is_deletion());
+        require(!value.is_null() || is_optional, name, "is missing")?;
         require(
             value.is_null() || attribute.descriptor().kind().accepts(&value),
             name,
@@ -87,18 +90,31 @@ impl Declared {
         Secret::from_value(name, self.0.get(name)?.clone()).ok()
     }
 
-    /// Returns the value of `found`.
-    fn find(&self) -> Result<Value> {
-        let step = outline().steps("get").next().ok_or_else(|| Error::new("`get` is missing"))?;
-        let mut variables = step.query(self, &json!({ "self": self.visible() }))?;
-        variables["self"] = self.visible();
-        let found = evaluate(step.found.unwrap_or_default(), &variables)?;
-        require(
-            found.is_null() || found.is_object(),
-            "found",
-            "must be an object, or null if there is none",
-        )?;
-        Ok(found)
+    /// Returns the members of `found` from the first `count` blocks `get`. The first block decides whether
+    /// the object exists.
+    fn find(&self, count: usize) -> Result<Value> {
+        let mut all = Value::Null;
+        for step in outline().steps("get").take(count) {
+            let known = json!({ "self": self.visible(), "found": all });
+            if !step.applies(&known)? {
+                continue;
+            }
+            let mut variables = step.query(self, &known)?;
+            (variables["self"], variables["found"]) = (self.visible(), all.clone());
+            match evaluate(step.found.unwrap_or_default(), &variables)? {
+                Value::Null if all.is_null() => break,
+                Value::Object(members) if all.is_null() => all = members.into(),
+                Value::Object(members) => {
+                    members.into_iter().for_each(|(name, value)| all[name] = value)
+                }
+                _ => {
+                    return Err(Error::new(
+                        "`found` must be an object; in the first `get`, null says that there is no object",
+                    ));
+                }
+            }
+        }
+        Ok(all)
     }
 
     fn change(&self, verb: &str, found: Value) -> Result<()> {
@@ -122,8 +138,17 @@ impl Simple for Declared {
     const NEEDS: &[Need] = &[];
 
     fn needs() -> &'static [Need] {
-        let forms = outline().attributes.iter().filter_map(DeclaredAttribute::need);
+        let forms = outline().attributes.iter().flat_map(DeclaredAttribute::needs);
         outline().steps.iter().flat_map(DeclaredStep::needs).chain(forms).collect::<Vec<_>>().leak()
+    }
+
+    fn needs_of(action: Action) -> Vec<Need> {
+        let verb = match action {
+            Action::Create => "create",
+            Action::Update | Action::Replace => "update",
+            Action::Delete => "delete",
+        };
+        outline().steps(verb).flat_map(DeclaredStep::needs).collect()
     }
 
     fn amend(description: &mut Description) {
@@ -156,11 +181,11 @@ impl Simple for Declared {
     }
 
     fn exists(&self) -> Result<bool> {
-        Ok(!self.find()?.is_null())
+        Ok(!self.find(1)?.is_null())
     }
 
     fn get(&self) -> Result<Option<Self>> {
-        let Value::Object(mut found) = self.find()? else { return Ok(None) };
+        let Value::Object(mut found) = self.find(usize::MAX)? else { return Ok(None) };
         let mut values = self.0.clone();
         for attribute in outline().attributes.iter().filter(|it| !it.identity) {
             let (name, secret) = (&*attribute.name, self.secret(&attribute.name));
@@ -184,12 +209,19 @@ impl Simple for Declared {
                         .hint(hint)
                         .into());
                 }
+                // The type has tried the secret, for example with a login.
+                (Some(_), Some(Value::Bool(is_accepted))) => is_accepted,
                 (Some(_), Some(hash)) if attribute.scheme().is_some() => {
                     secret.if_matches(hash.as_str())?.is_some()
                 }
                 // A credential is no part of the object.
                 (Some(form), _) if form == "header" => true,
-                (Some(_), _) => secret.if_unchanged()?.is_some(),
+                (Some(_), _) => {
+                    runtime_sdk::log::info(&format!(
+                        "`{name}` is compared with the last run, and not with the system: a change there goes unnoticed"
+                    ));
+                    secret.if_unchanged()?.is_some()
+                }
             };
             if !is_same {
                 values.insert(name, Value::Null);
@@ -204,11 +236,11 @@ impl Simple for Declared {
             Some(_) if outline().steps("update").next().is_none() => {
                 Err(Error::new("the object differs, and its type has no `update`"))
             }
-            Some(_) => self.change("update", self.find()?),
+            Some(_) => self.change("update", self.find(usize::MAX)?),
         }
     }
 
     fn delete(&self) -> Result<()> {
-        self.change("delete", self.find()?)
+        self.change("delete", self.find(1)?)
     }
 }

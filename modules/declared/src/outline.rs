@@ -51,6 +51,8 @@ pub struct DeclaredStep {
     pub found: Option<u32>,
     /// Exit codes or statuses of `get` that are answers.
     pub accept: Option<Vec<u16>>,
+    /// Sensitive attributes that the step reads.
+    pub secrets: Vec<String>,
     pub program: Option<ProgramStep>,
     pub request: Option<RequestStep>,
 }
@@ -70,8 +72,16 @@ pub struct ProgramStep {
     pub connect: Option<String>,
     pub unreachable: Option<String>,
     pub reads: Vec<String>,
-    pub writes: Option<String>,
+    pub writes: Option<WrittenDirectory>,
+    pub others_may_write: bool,
     pub unconfined: bool,
+}
+
+#[derive(Deserialize)]
+pub struct WrittenDirectory {
+    pub directory: String,
+    /// Attribute that names a directory beneath `directory`. The program then writes only that one.
+    pub attribute: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -83,6 +93,8 @@ pub struct RequestStep {
     pub base: String,
     pub path: u32,
     pub headers: Vec<NamedText>,
+    /// Names of the headers with a secret.
+    pub secret_headers: Vec<String>,
     pub body: Option<u32>,
     pub user: Option<u32>,
     pub password: Option<u32>,
@@ -124,7 +136,11 @@ fn type_of(kind: &Value) -> Type {
 impl DeclaredAttribute {
     pub fn descriptor(&self) -> Attribute {
         let attribute = Attribute::new(&self.name, type_of(&self.kind)).doc(&self.doc);
-        let attribute = if self.is_required { attribute.required() } else { attribute.nullable() };
+        let attribute = if self.is_required && !self.is_only_for_presence() {
+            attribute.required()
+        } else {
+            attribute.nullable()
+        };
         match (self.default.iter().cloned().fold(attribute, Attribute::default_value), &self.form) {
             (attribute, Some(_)) => attribute.sensitive(),
             (attribute, None) if self.identity => attribute.identity().exported(),
@@ -136,13 +152,24 @@ impl DeclaredAttribute {
         Scheme::ALL.into_iter().find(|scheme| Some(scheme.as_str()) == self.form.as_deref())
     }
 
-    /// Returns the request for the form of a sensitive attribute.
-    pub fn need(&self) -> Option<Need> {
-        let request = outline().steps.first().and_then(|step| step.request.as_ref());
-        Some(match (self.form.as_deref()?, self.scheme(), request) {
-            (_, Some(scheme), _) => Need::hash(scheme),
-            ("header", _, Some(request)) => Need::header(&request.origin),
-            _ => Need::PLAIN_SECRET,
-        })
+    /// Returns true for a secret that a deletion does not need, such as the password of the account itself.
+    pub fn is_only_for_presence(&self) -> bool {
+        let mut steps = outline().steps("get").take(1).chain(outline().steps("delete"));
+        self.form.is_some() && !steps.any(|step| step.secrets.contains(&self.name))
+    }
+
+    /// Returns the requests for the form of a sensitive attribute.
+    pub fn needs(&'static self) -> Vec<Need> {
+        let steps = outline().steps.iter().filter(|step| step.secrets.contains(&self.name));
+        let requests = steps.filter_map(|step| step.request.as_ref());
+        let headers = requests
+            .flat_map(|it| it.secret_headers.iter().map(|name| Need::header(&it.origin, name)));
+        let needs: Vec<Need> = match (self.form.as_deref(), self.scheme()) {
+            (None, _) => Vec::new(),
+            (_, Some(scheme)) => vec![Need::hash(scheme)],
+            (Some("header"), _) => headers.collect(),
+            _ => vec![Need::PLAIN_SECRET],
+        };
+        needs.into_iter().map(|need| need.of(&self.name)).collect()
     }
 }

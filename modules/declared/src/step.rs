@@ -5,7 +5,7 @@ use runtime_sdk::simple::*;
 use serde_json::json;
 
 use crate::Declared;
-use crate::outline::{DeclaredStep, ProgramStep, RequestStep, evaluate, outline};
+use crate::outline::{DeclaredStep, ProgramStep, RequestStep, WrittenDirectory, evaluate, outline};
 
 /// Stands before and after the name of a sensitive attribute, in the values of expressions.
 pub const SECRET_MARK: char = '\u{E000}';
@@ -103,6 +103,26 @@ fn leak(texts: impl Iterator<Item = String>) -> &'static [&'static str] {
     texts.map(|text| &*text.leak()).collect::<Vec<_>>().leak()
 }
 
+impl WrittenDirectory {
+    fn scope(&self) -> &'static str {
+        format!("{}/**", self.directory).leak()
+    }
+
+    fn need(&'static self) -> Need {
+        match &self.attribute {
+            Some(attribute) => Need::directory(self.scope(), attribute),
+            None => Need::shared_directory(&self.directory),
+        }
+    }
+
+    fn path<'d>(&'d self, declared: &'d Declared) -> &'d str {
+        self.attribute
+            .as_ref()
+            .and_then(|name| declared.0[&**name].as_str())
+            .unwrap_or(&self.directory)
+    }
+}
+
 impl ProgramStep {
     fn tool(&'static self) -> Tool {
         let variables =
@@ -110,10 +130,7 @@ impl ProgramStep {
         let mut tool = Tool::new(leak(self.line.iter().cloned())).environment(leak(variables));
         tool = self.user.iter().fold(tool, |tool, user| tool.user(user));
         tool = self.connect.iter().fold(tool, |tool, server| tool.connect(server));
-        tool = self
-            .writes
-            .iter()
-            .fold(tool, |tool, directory| tool.writes(format!("{directory}/**").leak()));
+        tool = self.writes.iter().fold(tool, |tool, writes| tool.writes(writes.scope()));
         tool = self.unreachable.iter().fold(tool, |tool, text| tool.unreachable(text));
         tool = self.stdin.iter().fold(tool, |tool, _| tool.stdin());
         if self.unconfined { tool.unconfined() } else { tool }
@@ -201,9 +218,9 @@ impl DeclaredStep {
                 reads.chain([program.tool().only_queries().need()]).collect()
             }
             (Some(program), _, false) => {
-                let directory = program.writes.as_deref().filter(|_| self.verb == "create");
+                let directory = program.writes.as_ref().filter(|_| self.verb == "create");
                 directory
-                    .map(Need::shared_directory)
+                    .map(WrittenDirectory::need)
                     .into_iter()
                     .chain([program.tool().only_runs().need()])
                     .collect()
@@ -252,7 +269,10 @@ impl DeclaredStep {
     pub fn run(&'static self, declared: &Declared, variables: &Value) -> Result<()> {
         if let Some(program) = &self.program {
             let directory = program.writes.iter().filter(|_| !program.unconfined);
-            directory.fold(program.call(declared, variables)?, |call, it| call.writes(it)).run()?;
+            let call = directory.fold(program.call(declared, variables)?, |call, it| {
+                call.writes(it.path(declared))
+            });
+            if program.others_may_write { call.others_may_write() } else { call }.run()?;
         }
         self.request.iter().try_for_each(|request| request.request(declared, variables)?.change())
     }

@@ -75,8 +75,10 @@ pub struct Attributes {
     pub directory: Option<AbsolutePath>,
     /// User that runs the command and its guards, with all groups of that user: a name or a numeric
     /// id. Names are looked up on the node.
+    #[attribute(role = NeededUser)]
     pub user: Option<Principal>,
     /// Group that replaces the user's primary group: a name or a numeric id.
+    #[attribute(role = NeededGroup)]
     pub group: Option<Principal>,
     /// Umask of the command, in octal digits: permission bits that new files do not get. Default:
     /// `0022`.

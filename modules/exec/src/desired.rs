@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::{AttributeType, Diagnostic, Effect, Footprint, Presence, Principal, Type, Value};
+use runtime_sdk::{
+    AttributeType, Diagnostic, Effect, Footprint, Presence, Principal, Qualifier, Type, Value,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::umask::Umask;
@@ -132,7 +134,7 @@ impl Desired {
 /// Returns the footprint: any program, the sockets of guards, and the path in `creates`. Policy
 /// restricts it further by program and arguments.
 pub fn footprint(creates: Option<&str>, sockets: &[String], parallel: bool) -> Footprint {
-    let qualifier = parallel.then(|| "parallel".to_owned());
+    let qualifier = parallel.then_some(Qualifier::Parallel);
     let footprint =
         Footprint::empty().effect(Effect { qualifier, ..Effect::program("*", &["query", "run"]) });
     let footprint = sockets.iter().fold(footprint, |footprint, socket| {

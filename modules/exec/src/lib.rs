@@ -11,6 +11,8 @@ mod compile;
 
 mod desired;
 
+mod effect;
+
 mod guard;
 
 mod program;
@@ -61,6 +63,10 @@ impl Definition for Exec {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         validate::validate(desired)
+    }
+
+    fn absent_state(recorded: Desired, lost_secrets: &[String]) -> DefinitionResult<Desired> {
+        undo::absent_state(recorded, lost_secrets)
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {

@@ -1,7 +1,8 @@
 //! Converts a desired state to the programs that the host runs.
 
+use runtime_sdk::Semantics;
 use runtime_sdk::processes::{Command, OUTPUT_LIMIT};
-use runtime_sdk::{HostError, NodeResult, Principal, Program};
+use runtime_sdk::{HostError, NodeResult, Principal};
 
 use crate::desired::Desired;
 use crate::word::Word;
@@ -79,27 +80,21 @@ pub fn undo(desired: &Desired, ids: Ids) -> Option<Command> {
     })
 }
 
-/// Returns the command, its guards and its undo, for policy.
-pub fn declared_programs(desired: &Desired) -> Vec<Program> {
+/// Adds the command, its guards and its undo, for policy.
+pub fn declare_commands(semantics: &mut Semantics, desired: &Desired) {
     let nobody = Ids { user: None, group: None };
-    let guards = [&desired.unless, &desired.only_if].into_iter().flatten();
-    let guards = guards.map(|words| Program::new(false, &guard(words, desired, nobody)));
     let name = |account: &Option<Principal>| {
         account.as_ref().map(|account| match account {
             Principal::Name(name) => name.clone(),
             Principal::Id(id) => id.to_string(),
         })
     };
-    let programs = guards.chain([Program::new(true, &command(desired, nobody))]);
-    let programs =
-        programs.chain(undo(desired, nobody).map(|command| Program::new(true, &command)));
-    programs
-        .map(|program| Program {
-            user: name(&desired.user),
-            group: name(&desired.group),
-            ..program
-        })
-        .collect()
+    let with_accounts =
+        |command| Command { user: name(&desired.user), group: name(&desired.group), ..command };
+    let guards = [&desired.unless, &desired.only_if].into_iter().flatten();
+    semantics.queries.extend(guards.map(|words| with_accounts(guard(words, desired, nobody))));
+    let runs = [command(desired, nobody)].into_iter().chain(undo(desired, nobody));
+    semantics.runs.extend(runs.map(with_accounts));
 }
 
 /// Explains why a program did not start, as the end of a sentence.

@@ -1,13 +1,16 @@
 //! `ensure = "absent"`: runs `undo` in place of the command.
 
+use std::collections::BTreeMap;
+
 use runtime_sdk::{
-    Action, Change, CheckResult, Needed, NodeResult, Presence, Prior, Reading, Verification, json,
+    Action, Change, CheckResult, DefinitionResult, Diagnostic, Needed, NodeResult, Presence, Prior,
+    Reading, Sensitive, Verification, json,
 };
 
 use crate::desired::Desired;
 use crate::guard::{self, RunDecision};
 use crate::program::Ids;
-use crate::word;
+use crate::word::{self, Word};
 use crate::work::{Applied, Work};
 
 /// Returns the state whose command runs for `desired`.
@@ -27,6 +30,39 @@ pub fn effective_state(desired: &Desired) -> Desired {
         },
         _ => desired.clone(),
     }
+}
+
+/// Returns the state that runs the `undo` of `recorded`, without the secrets that only the command needs.
+pub fn absent_state(mut recorded: Desired, lost_secrets: &[String]) -> DefinitionResult<Desired> {
+    let is_lost = |word: &Word| matches!(&word.0, Sensitive::Slot(slot) if lost_secrets.iter().any(|lost| lost == slot.as_str()));
+    let undo = recorded.undo.clone().unwrap_or_default();
+    let environment = recorded.environment.take().unwrap_or_default();
+    let (lost, environment): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        environment.into_iter().partition(|(_, value)| is_lost(value));
+    // A script would take a missing variable for an empty text.
+    let names_lost = |text: &str| lost.keys().any(|name| text.contains(name));
+    if undo.iter().any(|word| is_lost(word) || word.plain().is_some_and(names_lost)) {
+        let reason = "its `undo` needs a secret that neither the node nor a declared resource has";
+        return Err(Diagnostic::new(reason).into());
+    }
+    // Without its secret, the guard would fail, and say that there is nothing to undo.
+    let unless =
+        recorded.unless.take().filter(|guard| lost.is_empty() && !guard.iter().any(is_lost));
+    Ok(Desired {
+        ensure: Presence::Absent,
+        command: undo,
+        shell: false,
+        stdin: None,
+        only_if: None,
+        failed_if: None,
+        changed_if: None,
+        always: unless.is_none() && recorded.creates.is_none(),
+        refresh_only: false,
+        sockets: if unless.is_some() { recorded.sockets.clone() } else { Vec::new() },
+        environment: Some(environment).filter(|variables| !variables.is_empty()),
+        unless,
+        ..recorded
+    })
 }
 
 /// Asks `creates` and `unless` if the command has had its effect. `None` without these guards.

@@ -7,7 +7,7 @@ use runtime_sdk::{DefinitionResult, Diagnostic, Presence, Principal, Semantics, 
 
 use crate::desired::{ChangedIf, Desired, footprint};
 use crate::word::Word;
-use crate::{program, undo};
+use crate::{effect, program, undo};
 
 /// Extra time for guards and observation, beside the command itself.
 const GUARD_TIME_ALLOWANCE: Duration = Duration::from_secs(120);
@@ -42,9 +42,8 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     {
         semantics = semantics.capability("accounts.read");
     }
-    for program in program::declared_programs(&undo::effective_state(desired)) {
-        semantics = semantics.program(program);
-    }
+    program::declare_commands(&mut semantics, &undo::effective_state(desired));
+    semantics.command_effect = Some(effect::of(desired));
     semantics.accepts_refresh = true;
     semantics.only_refreshed = desired.refresh_only && is_present;
     Ok(semantics)
@@ -280,7 +279,7 @@ mod tests {
             semantics.accepts_refresh
                 && !semantics.sensitive
                 && semantics.assets.is_empty()
-                && semantics.claims.is_empty()
+                && semantics.footprint.claims.is_empty()
         );
     }
 

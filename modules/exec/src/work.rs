@@ -161,7 +161,6 @@ pub fn recover(desired: &Desired) -> NodeResult<()> {
         return Err(LifecycleError::Failed(Failure {
             effect_class: EffectClass::PartialChange,
             diagnostic,
-            more: Vec::new(),
         }));
     }
     log::info("the interrupted command was killed; it runs again if it is still needed");
@@ -233,7 +232,7 @@ fn start_error(program: &str, error: &HostError, tries: u32) -> LifecycleError {
         "cannot run the command: {}",
         program::describe_start_failure(program, error)
     ));
-    let failure = Failure { effect_class, diagnostic, more: Vec::new() };
+    let failure = Failure { effect_class, diagnostic };
     match error {
         HostError::Denied(_) => LifecycleError::Denied(failure),
         _ => LifecycleError::Failed(failure),
@@ -250,7 +249,6 @@ fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> Lifecycl
         return LifecycleError::Failed(Failure {
             effect_class: EffectClass::UnknownOutcome,
             diagnostic,
-            more: Vec::new(),
         });
     }
     let codes = desired.success_codes().iter().map(u8::to_string).collect::<Vec<_>>().join(" or ");
@@ -267,11 +265,7 @@ fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> Lifecycl
         Some(words) => diagnostic.hint(words),
         None => diagnostic,
     };
-    LifecycleError::Failed(Failure {
-        effect_class: EffectClass::UnknownOutcome,
-        diagnostic,
-        more: Vec::new(),
-    })
+    LifecycleError::Failed(Failure { effect_class: EffectClass::UnknownOutcome, diagnostic })
 }
 
 /// Returns the path in `creates` if it exists. After a failure it proves nothing, but the next run
@@ -342,7 +336,6 @@ mod tests {
             withheld: false,
             left_processes: false,
             blocked: Vec::new(),
-            more: Vec::new(),
         }
     }
 

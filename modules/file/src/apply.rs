@@ -87,7 +87,6 @@ fn attributes(desired: &Desired, state: &State) -> Attributes {
         owner: state.owner,
         group: state.group,
         mode: desired.mode.map(|mode| mode.bits()),
-        more: Vec::new(),
     }
 }
 
@@ -126,14 +125,14 @@ fn make_parents(
     let is_in_own =
         above.is_some_and(|above| above.owner != 0 && Some(above.owner) == declared.owner);
     let attributes = if is_in_own {
-        Attributes { mode: None, ..declared.clone() }
+        Attributes { mode: None, ..*declared }
     } else {
-        Attributes { owner: None, group: None, mode: None, more: Vec::new() }
+        Attributes { owner: None, group: None, mode: None }
     };
     for directory in missing {
         let handle = progress
             .harmless("inspect a parent directory", files::Object::open(directory.as_bytes()))?;
-        match handle.make_directory(&attributes) {
+        match handle.make_directory(attributes) {
             // Another resource created it in the meantime.
             Err(HostError::AlreadyExists) => {}
             result => progress.stepwise("create a parent directory", result)?,
@@ -153,17 +152,17 @@ fn perform(
         FileStep::Remove { recursive } => remove(handle, recursive, progress),
         FileStep::Write { in_place } => write(handle, desired, attributes, in_place, progress),
         FileStep::MakeDirectory => {
-            let result = map_missing_parent(handle.make_directory(attributes), progress)?;
+            let result = map_missing_parent(handle.make_directory(*attributes), progress)?;
             progress.stepwise("create the directory", result)
         }
         FileStep::MakeSymlink => {
             let target = desired.target.as_deref().unwrap_or_default();
             let result =
-                map_missing_parent(handle.make_symlink(target.as_bytes(), attributes), progress)?;
+                map_missing_parent(handle.make_symlink(target.as_bytes(), *attributes), progress)?;
             progress.stepwise("create the symbolic link", result)
         }
         FileStep::SetAttributes => {
-            progress.stepwise("set owner, group and mode", handle.set_attributes(attributes))
+            progress.stepwise("set owner, group and mode", handle.set_attributes(*attributes))
         }
     }
 }
@@ -183,9 +182,13 @@ fn write(
     if in_place {
         return write_in_place(handle, &content, attributes, progress);
     }
-    let result = map_missing_parent(handle.stage(&content, attributes), progress)?;
+    let result = map_missing_parent(handle.stage(&content, *attributes), progress)?;
     let staged = progress.harmless("write the new file", result)?;
-    let committed = if desired.backup > 0 { staged.commit_keeping() } else { staged.commit() };
+    let committed = if desired.backup > 0 {
+        runtime_sdk::unstable::backups::commit_keeping(&staged)
+    } else {
+        staged.commit()
+    };
     progress.whole("rename the new file to its path", committed)
 }
 
@@ -195,7 +198,7 @@ fn write_in_place(
     attributes: &Attributes,
     progress: &mut Progress,
 ) -> NodeResult<()> {
-    progress.stepwise("overwrite the file in place", handle.write_in_place(content, attributes))
+    progress.stepwise("overwrite the file in place", handle.write_in_place(content, *attributes))
 }
 
 /// Removes the object, and observes the path again so that the handle expects nothing there.

@@ -44,24 +44,25 @@ pub struct Attributes {
     #[attribute(default = false)]
     pub if_exists: bool,
     /// Content of the file, as text. Cannot be combined with `source`.
+    #[attribute(role = Content)]
     pub content: Option<String>,
     /// File with the content: a path beneath the manifest's directory, or an `https` URL. Cannot be
     /// combined with `content`.
-    #[attribute(source)]
+    #[attribute(source, role = Content)]
     pub source: Option<String>,
     /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a
     /// pin from `runtime fetch`.
     #[attribute(checksum_of = "source")]
     pub checksum: Option<String>,
     /// Owner of the object: a user name or a numeric id. Names are looked up on the node.
-    #[attribute(exported)]
+    #[attribute(exported, role = Owner)]
     pub owner: Option<Principal>,
     /// Group of the object: a name or a numeric id. Names are looked up on the node.
-    #[attribute(exported)]
+    #[attribute(exported, role = Group)]
     pub group: Option<Principal>,
     /// Permissions: octal, as `0644` or `644`, or symbolic for all three classes, as `u=rw,go=r`.
     /// Other resources read the value as four octal digits.
-    #[attribute(exported)]
+    #[attribute(exported, role = Mode)]
     pub mode: Option<Mode>,
     /// Method of replacing existing content. `atomic` puts a complete new file in place. `in-place`
     /// overwrites the existing file, so readers may briefly see a mixture. A mounted file is always
@@ -80,7 +81,7 @@ pub struct Attributes {
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
     /// Destination of a symbolic link, stored exactly as written.
-    #[attribute(exported)]
+    #[attribute(exported, role = LinkTarget)]
     pub target: Option<Target>,
 }
 

@@ -139,12 +139,6 @@ fn content_change(
 ) -> NodeResult<Option<Change>> {
     let Some(name) = desired.content_name() else { return Ok(None) };
     let before = object.and_then(|object| object.digest.as_deref());
-    if object.is_some() && before.is_none() {
-        return Err(unchanged(Diagnostic::at(
-            "content",
-            "the host returned no digest of the file",
-        )));
-    }
     if before == Some(name) {
         return Ok(None);
     }
@@ -165,7 +159,8 @@ fn content_change(
         false => "",
     };
     let reason = format!("the content differs{backup_note}{in_place}");
-    let change = Change::new("content", before.map(Value::from), Some(Value::from(name)), reason)?;
+    let change =
+        Change::new("content", Some(json!(before.unwrap_or("hidden"))), Some(json!(name)), reason)?;
     Ok(Some(change.content(path.as_bytes(), Content::Asset(name.to_owned()))))
 }
 
@@ -368,9 +363,10 @@ mod tests {
     }
 
     #[test]
-    fn missing_digest_is_an_error() {
+    fn hidden_content_counts_as_different() {
         let declared = desired(Ensure::File).with_content("a");
-        assert!(changes(&declared, &state(Some(object(Kind::File)))).is_err());
+        let changes = changes(&declared, &state(Some(object(Kind::File)))).unwrap();
+        assert_eq!(changes[0].before.as_deref(), Some(r#""hidden""#));
     }
 
     #[test]

@@ -78,6 +78,11 @@ impl Definition for File {
         validate::validate(desired)
     }
 
+    fn absent_state(recorded: Desired, _: &[String]) -> DefinitionResult<Desired> {
+        runtime_sdk::Access::require_deletable(&recorded.path)?;
+        Err(runtime_sdk::DefinitionError::Unsupported("the path is enough".to_owned()))
+    }
+
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         compile::test_view(desired)
     }

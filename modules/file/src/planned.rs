@@ -30,14 +30,7 @@ pub fn objects(desired: &Desired, state: &State) -> Vec<PlannedObject> {
 }
 
 fn object(path: &str, kind: PlannedKind) -> PlannedObject {
-    PlannedObject {
-        path: path.into(),
-        kind,
-        owner: None,
-        group: None,
-        mode: None,
-        more: Vec::new(),
-    }
+    PlannedObject { path: path.into(), kind, owner: None, group: None, mode: None }
 }
 
 /// Returns the command in `validate`, with the path of the file in place of `{}`.

@@ -41,8 +41,8 @@ pub struct Object {
     pub mode: Option<Mode>,
     /// Destination of a symbolic link.
     pub target: Option<Bytes>,
-    /// Name of the file's content, if the content is managed: a digest, the slot of the sensitive
-    /// value that it equals, or `hidden`.
+    /// Name of the file's content, if the content is managed: a digest, or the slot of the
+    /// sensitive value that it equals. `None` if the content is hidden from the module.
     pub digest: Option<String>,
     /// Obstacles to a change, and properties that a change removes.
     #[serde(skip)]
@@ -225,7 +225,6 @@ mod tests {
             target: None,
             digest: None,
             obstacles: Obstacles::empty(),
-            more: Vec::new(),
         }
     }
 

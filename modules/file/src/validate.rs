@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use runtime_sdk::{DefinitionResult, Diagnostic, Ensure as _, Principal, Semantics, path, readers};
+use runtime_sdk::{
+    Access, DefinitionResult, Diagnostic, Ensure as _, Principal, Semantics, path, readers,
+};
 
 use crate::desired::{Desired, Ensure};
 use crate::links;
@@ -39,11 +41,11 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         .clone()
         .or_else(|| readers::validator(&desired.path).filter(|_| desired.ensure == Ensure::File))
     {
-        semantics =
-            semantics.capability("processes.query").program(program.semantics(&desired.path));
+        semantics = semantics.capability("processes.query").query(program.query(&desired.path));
     }
     if let Some(name) = desired.content_name() {
         semantics = semantics.asset(name);
+        semantics.access = Access::of_file(&desired.path);
     }
     Ok(semantics)
 }
@@ -223,8 +225,8 @@ mod tests {
                 && !semantics.accepts_refresh
                 && semantics.prerequisites.is_empty()
         );
-        assert_eq!(semantics.affected_paths, [b"/a".to_vec()]);
-        assert!(semantics.claims.is_empty(), "the host derives them from the effects");
+        assert_eq!(semantics.footprint.affected_paths, [b"/a".to_vec()]);
+        assert!(semantics.footprint.claims.is_empty(), "the host derives them from the effects");
     }
 
     #[test]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use runtime_sdk::{
     DefinitionResult, Diagnostic, Effect, FileName, Footprint, OwnedFile, Presence, Semantics,
-    TestedState,
 };
 use serde::{Deserialize, Serialize};
 
@@ -15,16 +14,23 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub const TABLE_DIRECTORY: &str = "/etc/nftables.d";
 
 /// Desired state of a table.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
+    /// Name of the table in the family `inet`.
+    #[attribute(identity, exported)]
     pub name: FileName,
-    /// `None` if the table must not exist.
+    /// Content of the table, in the language of `nft`: chains with their rules, and sets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<String>,
-    /// Seconds in which somebody must confirm a change. The host reads this field.
+    /// Seconds in which somebody must confirm a run that changes the table, as with
+    /// `apply --confirm`. Otherwise the node takes the whole run back. `--on` confirms it with a
+    /// new login.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub confirm: Option<u32>,
+    /// `absent` removes the table.
+    #[attribute(ensure, identity, exported)]
+    pub ensure: Presence,
 }
 
 /// Returns the paths of the table and of its unit.
@@ -47,8 +53,19 @@ pub fn footprint(name: &FileName) -> Footprint {
 }
 
 impl Desired {
+    /// Returns the rules, or `None` if the table must not exist.
+    pub fn wanted_rules(&self) -> Option<&str> {
+        self.rules.as_deref().filter(|_| self.ensure == Presence::Present)
+    }
+
     pub fn check(&self) -> Result<(), Diagnostic> {
         self.name.check("name")?;
+        if self.ensure == Presence::Present && self.rules.is_none() {
+            return Err(Diagnostic::at(
+                "rules",
+                "the table needs `rules`, or `ensure = \"absent\"`",
+            ));
+        }
         if !self.name.0.starts_with(|first: char| first.is_ascii_alphabetic()) {
             return Err(Diagnostic::at("name", "`name` must start with a letter"));
         }
@@ -62,10 +79,6 @@ impl Desired {
             return Err(Diagnostic::at("confirm", "`confirm` must be from 5 to 3600 seconds"));
         }
         Ok(())
-    }
-
-    pub fn ensure(&self) -> Presence {
-        if self.rules.is_some() { Presence::Present } else { Presence::Absent }
     }
 
     /// Returns a script for `nft` that replaces the whole table in one step. Deleting needs an
@@ -82,7 +95,7 @@ impl Desired {
     /// flushed all rules.
     pub fn files(&self) -> [OwnedFile; 2] {
         let [table, unit] = paths(&self.name);
-        let service = self.rules.as_ref().map(|_| {
+        let service = self.wanted_rules().map(|_| {
             format!(
                 "[Unit]\nDescription=Firewall table {}\nDefaultDependencies=no\nWants=network-pre.target\n\
                  After=local-fs.target nftables.service\nPartOf=nftables.service\nReloadPropagatedFrom=nftables.service\n\
@@ -92,7 +105,7 @@ impl Desired {
                 self.name.0
             )
         });
-        let text = self.rules.as_ref().map(|rules| self.script(rules));
+        let text = self.wanted_rules().map(|rules| self.script(rules));
         [OwnedFile::text(unit, "ensure", service), OwnedFile::text(table, "rules", text)]
     }
 
@@ -103,17 +116,10 @@ impl Desired {
         let semantics = capabilities
             .into_iter()
             .fold(Semantics::new(footprint(&self.name), TIMEOUT), Semantics::capability);
-        Ok(semantics.capability(if self.rules.is_some() {
+        Ok(semantics.capability(if self.ensure == Presence::Present {
             "systemd.enable"
         } else {
             "systemd.disable"
         }))
-    }
-
-    pub fn test_view(&self) -> DefinitionResult<TestedState> {
-        let Self { name, rules, confirm } = self;
-        TestedState::new(
-            &serde_json::json!({ "name": name, "ensure": self.ensure(), "rules": rules, "confirm": confirm }),
-        )
     }
 }

@@ -9,11 +9,11 @@ use desired::{Desired, TABLE_DIRECTORY};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::systemd::{self, FileState};
 use runtime_sdk::text_file::UNCHANGED;
+use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
-    FileName, Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult,
-    Outcome, Parameters, Presence, Progress, Semantics, StateType, TestedState, Value, kernel,
-    owned_files,
+    Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome,
+    Parameters, Progress, Semantics, StateType, Value, owned_files,
 };
 use serde::Serialize;
 
@@ -21,29 +21,12 @@ pub struct Firewall;
 
 runtime_sdk::export_resource_type!(Firewall);
 
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
-    /// Name of the table in the family `inet`.
-    #[attribute(identity, exported)]
-    pub name: FileName,
-    /// Content of the table, in the language of `nft`: chains with their rules, and sets.
-    pub rules: Option<String>,
-    /// Seconds in which somebody must confirm a run that changes the table, as with
-    /// `apply --confirm`. Otherwise the node takes the whole run back. `--on` confirms it with a
-    /// new login.
-    pub confirm: Option<u32>,
-    /// `absent` removes the table.
-    #[attribute(ensure, identity, exported)]
-    pub ensure: Presence,
-}
-
 impl Definition for Firewall {
     const TYPE: &'static str = "firewall";
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A table of firewall rules, now and after a reboot.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -75,34 +58,15 @@ impl Definition for Firewall {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(desired::footprint(&Attributes::name(parameters)?))
+        Ok(desired::footprint(&Desired::name(parameters)?))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let (rules, ensure) = (Attributes::rules(parameters)?, Attributes::ensure(parameters)?);
-        if ensure == Presence::Present && rules.is_none() {
-            return Err(Diagnostic::at(
-                "rules",
-                "the table needs `rules`, or `ensure = \"absent\"`",
-            )
-            .into());
-        }
-        let rules = rules.filter(|_| ensure == Presence::Present);
-        let desired = Desired {
-            name: Attributes::name(parameters)?,
-            rules,
-            confirm: Attributes::confirm(parameters)?,
-        };
-        desired.check()?;
-        Ok(Compiled::new(desired))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-        desired.semantics()
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        desired.test_view()
+        Ok(Semantics { confirm_within_s: desired.confirm, ..desired.semantics()? })
     }
 }
 
@@ -132,7 +96,7 @@ pub struct LiveTable {
 impl LiveTable {
     fn read(desired: &Desired, rules: Option<String>) -> NodeResult<Self> {
         let name = &desired.name.0;
-        let declared = match &desired.rules {
+        let declared = match desired.wanted_rules() {
             None => None,
             Some(rules) => Some(match kernel::try_firewall(name, rules) {
                 Err(HostError::InvalidArgument(message)) => {
@@ -180,7 +144,7 @@ impl StateType for Firewall {
                 // The host cannot try the rules, but still checks that they stay within their
                 // table.
                 if let Some(Err(HostError::InvalidArgument(why))) =
-                    desired.rules.as_ref().map(|rules| kernel::try_firewall(&desired.name.0, rules))
+                    desired.wanted_rules().map(|rules| kernel::try_firewall(&desired.name.0, rules))
                 {
                     return Err(unchanged(Diagnostic::at("rules", why)));
                 }
@@ -211,14 +175,15 @@ impl StateType for Firewall {
                 "other rules are in force",
             )?);
         }
-        if live.is_enabled.is_some_and(|is_enabled| is_enabled != desired.rules.is_some()) {
+        if live.is_enabled.is_some_and(|is_enabled| is_enabled != desired.wanted_rules().is_some())
+        {
             changes.push(Change::new("ensure", None, None, "the table is not loaded at boot")?);
         }
         Ok(changes)
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        match owned_files::action(desired.ensure(), &state.files) {
+        match owned_files::action(desired.ensure, &state.files) {
             // A table that somebody has loaded is not one that a later run may delete.
             Action::Create if state.live.as_ref().is_some_and(|live| live.rules.is_some()) => {
                 Action::Update
@@ -229,7 +194,7 @@ impl StateType for Firewall {
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (name, mut progress) = (&desired.name, Progress::new());
-        if !state.has_nft && desired.rules.is_some() {
+        if !state.has_nft && desired.wanted_rules().is_some() {
             let hint = "declare the package `nftables`";
             return Err(unchanged(
                 Diagnostic::new("`nft` is not installed on this node").hint(hint),
@@ -237,7 +202,7 @@ impl StateType for Firewall {
         }
         let live = state.live.as_ref();
         let is_enabled = live.and_then(|live| live.is_enabled);
-        if desired.rules.is_none() && is_enabled == Some(true) {
+        if desired.wanted_rules().is_none() && is_enabled == Some(true) {
             progress.stepwise("stop the unit of the table", systemd::stop(&desired::unit(name)))?;
             progress.stepwise("disable the table", systemd::disable(&desired::unit(name)))?;
         }
@@ -246,10 +211,10 @@ impl StateType for Firewall {
         if live.is_some_and(|live| live.rules != live.declared) {
             progress.whole(
                 "replace the table",
-                kernel::set_firewall(&name.0, desired.rules.as_deref()),
+                kernel::set_firewall(&name.0, desired.wanted_rules()),
             )?;
         }
-        if desired.rules.is_some() && is_enabled.is_some() {
+        if desired.wanted_rules().is_some() && is_enabled.is_some() {
             progress.stepwise("load the table at boot", systemd::enable(&desired::unit(name)))?;
             progress
                 .stepwise("start the unit of the table", systemd::start(&desired::unit(name)))?;

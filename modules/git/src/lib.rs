@@ -50,7 +50,7 @@ struct Checkout {
     #[attribute(default = "HEAD")]
     revision: String,
     /// User that runs git and owns the files.
-    #[attribute(default = "root")]
+    #[attribute(default = "root", role = NeededUser)]
     user: String,
     /// Absolute path of the private key for ssh.
     key: Option<String>,

@@ -32,7 +32,6 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
                     .as_deref()
                     .map(names)
                     .filter(|names| found.members.as_ref() != Some(names)),
-                more: Vec::new(),
             };
             match change {
                 GroupChange { id: None, members: None, .. } => Ok(()),
@@ -45,7 +44,7 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
 
 fn new_group(desired: &Desired) -> NewGroup {
     let members = desired.members.as_deref().map(names).unwrap_or_default();
-    NewGroup { id: desired.gid.map(|gid| gid.0), system: desired.system, members, more: Vec::new() }
+    NewGroup { id: desired.gid.map(|gid| gid.0), system: desired.system, members }
 }
 
 fn names(members: &[AccountName]) -> Vec<String> {

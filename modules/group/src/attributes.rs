@@ -22,7 +22,7 @@ pub struct Attributes {
     /// Complete list of the group's members. An empty list removes all members. Users that have
     /// this group as their primary group need not be listed. If `members` is set, no `user`
     /// resource can name this group in `groups`.
-    #[attribute(identity)]
+    #[attribute(identity, role = NeededUser)]
     pub members: Option<Vec<AccountName>>,
 }
 

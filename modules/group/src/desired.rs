@@ -46,12 +46,9 @@ impl Identity {
         };
         let mut footprint = Footprint::empty().effect(Effect::group(&self.name.0, actions));
         if self.members.is_some() {
-            footprint.claims.push(Claim {
-                domain: "group".into(),
-                key: self.name.0.clone().into(),
-                qualifier: "*".into(),
-                more: Vec::new(),
-            });
+            footprint
+                .claims
+                .push(Claim::new("group", self.name.0.clone()).part(runtime_sdk::Part::All));
             // Read access makes the users visible to `order`, which derives the order from these
             // effects.
             footprint.effects.extend(
@@ -216,7 +213,7 @@ mod tests {
             |declaration: Declaration| testing::footprint::<Group>(&declaration).unwrap();
         assert!(footprint(group()).claims.is_empty(), "the host derives the one of the group");
         let whole = footprint(group().set("members", json!(["a"])));
-        assert_eq!(whole.claims[0].qualifier, "*", "every membership");
+        assert_eq!(whole.claims[0].part, Some(runtime_sdk::Part::All), "every membership");
         assert_eq!(whole.effects[1], Effect::user("a", &["read"]));
         let deferred = group().deferred("gid");
         assert_eq!(

@@ -84,9 +84,7 @@ pub fn conflicts(group: &[(ResourceId, Desired)]) -> Vec<Conflict> {
     }
     let message = |gid: AccountId| format!("more than one group has the id {}", gid.0);
     let shared = by_id.into_iter().filter(|(_, resources)| resources.len() > 1);
-    shared
-        .map(|(gid, resources)| Conflict { resources, message: message(gid), more: Vec::new() })
-        .collect()
+    shared.map(|(gid, resources)| Conflict { resources, message: message(gid) }).collect()
 }
 
 #[cfg(test)]

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use runtime_sdk::processes::Command;
 use runtime_sdk::text_file::Lines;
-use runtime_sdk::{
-    DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Program, Semantics,
-};
+use runtime_sdk::{DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Semantics};
 use serde::{Deserialize, Serialize};
 
 use crate::Attributes;
@@ -188,7 +186,7 @@ impl Desired {
         }
         if self.entries.is_some() {
             footprint = footprint
-                .effect(Effect::edit_path("/etc/hosts", &format!("block {}", self.block_name())))
+                .effect(Effect::edit_path("/etc/hosts", format!("block {}", self.block_name())))
                 .affects("/etc/hosts");
         }
         footprint
@@ -290,9 +288,7 @@ impl Desired {
         let semantics =
             if self.timezone.is_some() { semantics.capability("files.links") } else { semantics };
         let semantics = match self.needs_installed_locale() {
-            true => semantics
-                .capability("processes.query")
-                .program(Program::new(false, &list_locales())),
+            true => semantics.capability("processes.query").query(list_locales()),
             false => semantics,
         };
         if self.hostname.is_none() {

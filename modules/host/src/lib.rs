@@ -8,10 +8,11 @@ use desired::{Desired, HOSTNAME_SYSCTL, HostFile, LOCALE_FILES, LOCALTIME, ZONEI
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::text_file::UNCHANGED;
+use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
     Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters,
-    Progress, Semantics, StateType, TextFile, kernel, owned_files, processes,
+    Progress, Semantics, StateType, TextFile, owned_files, processes,
 };
 use serde::Serialize;
 
@@ -274,8 +275,8 @@ impl StateType for Host {
             let object =
                 progress.harmless("open the time zone", Object::open(LOCALTIME.as_bytes()))?;
             progress.harmless("read the time zone", object.observe(Detail::empty()))?;
-            let linked = object
-                .make_symlink(format!("..{ZONEINFO_DIRECTORY}/{zone}").as_bytes(), &UNCHANGED);
+            let linked =
+                object.make_symlink(format!("..{ZONEINFO_DIRECTORY}/{zone}").as_bytes(), UNCHANGED);
             progress.stepwise("change the time zone", linked)?;
         }
         if let Some(name) = desired.hostname.as_ref().filter(|_| !state.hostname) {

@@ -34,7 +34,7 @@ struct KeyPair {
     #[attribute(default = "ed25519")]
     algorithm: Algorithm,
     /// User that owns both files.
-    #[attribute(default = "root")]
+    #[attribute(default = "root", role = Owner)]
     owner: String,
     /// Text after the public key. Without it, the file keeps its own.
     comment: Option<String>,

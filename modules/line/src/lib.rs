@@ -6,9 +6,9 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
-    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
-    Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId,
-    Semantics, TextFile, TextFileType, Type, ValidationProgram, Value,
+    Access, Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult,
+    Diagnostic, Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal,
+    ResourceId, Semantics, TextFile, TextFileType, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
 
@@ -81,13 +81,16 @@ pub struct Desired {
     #[attribute(default = false)]
     pub create: bool,
     /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    #[attribute(role = Owner)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Principal>,
     /// Group of the file: a name or a numeric id. If omitted, it stays.
+    #[attribute(role = Group)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<Principal>,
     /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
     /// value gets 0600.
+    #[attribute(role = Mode)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
     /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
@@ -190,11 +193,12 @@ impl Definition for Line {
             )
             .into());
         }
-        Self::ownership(desired).semantics(Self::file(desired).semantics(part_name(
-            &desired.line,
-            desired.pattern.as_deref(),
-            desired.after.as_ref(),
-        ))?)
+        let part = part_name(&desired.line, desired.pattern.as_deref(), desired.after.as_ref());
+        let mut semantics = Self::file(desired).semantics(part)?;
+        if desired.ensure == Presence::Present {
+            semantics.access = Access::of_lines(&desired.path, desired.line.as_str());
+        }
+        Self::ownership(desired).semantics(semantics)
     }
 
     fn relationships(
@@ -268,6 +272,14 @@ impl TextFileType for Line {
         found.iter().rev().for_each(|index| drop(lines.list.remove(*index)));
         place.into_iter().for_each(|index| lines.list.insert(index, line.to_owned()));
         Ok(lines.text(text))
+    }
+
+    /// Somebody else has added a copy of the line, and `absent` would remove both.
+    fn reason_to_stay(desired: &Desired, text: &str) -> Option<String> {
+        let (lines, line) = (Lines::of(text).list, desired.line.as_str());
+        let copies = lines[desired.section_range(&lines)].iter().filter(|other| *other == line);
+        (copies.count() > 1 && Access::of_lines(&desired.path, line).is_none())
+            .then(|| format!("`{}` has the line once more", desired.path.0))
     }
 
     fn declares(desired: &Desired, assignment: &Assignment) -> bool {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use runtime_sdk::processes::Command;
 use runtime_sdk::{
-    DefinitionResult, Diagnostic, Effect, Facilities, Footprint, Presence, Program, Semantics,
-    TestedState, TextFile, path,
+    DefinitionResult, Diagnostic, Effect, Facilities, Footprint, Presence, Semantics, TestedState,
+    TextFile, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -354,9 +354,7 @@ impl Desired {
         };
         let semantics =
             Semantics { needs: self.facilities(), ..semantics.capability("processes.run") };
-        Ok(commands
-            .iter()
-            .fold(semantics, |semantics, command| semantics.program(Program::new(true, command))))
+        Ok(commands.iter().fold(semantics, |semantics, command| semantics.run(command.clone())))
     }
 
     fn facilities(&self) -> Facilities {
@@ -424,7 +422,7 @@ mod tests {
 
     #[test]
     fn remount_names_every_flag() {
-        let line = Program::new(true, &data(&["noexec"]).remount("/srv")).line;
-        assert_eq!(line[2].as_deref(), Some("remount,noexec,rw,suid,dev,noexec,atime,diratime"));
+        let options = data(&["noexec"]).remount("/srv").arguments[1].to_plain();
+        assert_eq!(options.as_deref(), Some("remount,noexec,rw,suid,dev,noexec,atime,diratime"));
     }
 }

@@ -6,11 +6,12 @@ use desired::{Desired, Entry, FSTAB_PATH};
 use runtime_sdk::files::{Object, Observation};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::text_file::{self, UNCHANGED};
+use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult,
     Outcome, Parameters, Presence, Progress, ResourceId, Semantics, StateType, TestedState,
-    TextFile, kernel, owned_files,
+    TextFile, owned_files,
 };
 use serde::Serialize;
 
@@ -147,6 +148,9 @@ pub struct State {
     #[serde(skip)]
     has_other_options: bool,
     entry: bool,
+    /// True if the table has any entry for the mount point.
+    #[serde(skip)]
+    had_entry: bool,
     mounted: Option<MountedFileSystem>,
     /// True if the directory contains files that a mount would hide.
     #[serde(skip)]
@@ -248,6 +252,7 @@ impl StateType for Mount {
         let plain = desired.without_aliases(text, is_same)?;
         let (edited, has_other_options) = (desired.edit(&plain), desired.changes_options(&plain));
         let entry = edited == text;
+        let had_entry = Desired { entry: None, ..desired.clone() }.edit(&plain) != plain;
         let has_files = displaces_files
             && desired.path != "/"
             && desired.mounted().is_some()
@@ -272,6 +277,7 @@ impl StateType for Mount {
             edited,
             has_other_options,
             entry,
+            had_entry,
             mounted,
             has_files,
             is_offline,
@@ -336,6 +342,8 @@ impl StateType for Mount {
         match (desired.ensure(), &state.mounted) {
             (Presence::Absent, _) => Action::Delete,
             (Presence::Present, Some(_)) => Action::Update,
+            // A removal must leave an entry in place that was there before.
+            (Presence::Present, None) if state.had_entry => Action::Update,
             (Presence::Present, None) => Action::Create,
         }
     }
@@ -429,6 +437,7 @@ mod tests {
                 edited: String::new(),
                 has_other_options: false,
                 entry: true,
+                had_entry: true,
                 mounted,
                 has_files: false,
                 is_offline: false,

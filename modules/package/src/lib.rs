@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use attributes::Attributes;
 use package_provider::{Desired, Observation, REFRESH_INDEX};
+use package_provider::{Ensure, WhenHeld};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
-    Action, Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Diagnostic,
-    Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading,
+    Action, Capability, Change, CheckResult, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading,
     ResourceType, Semantics, Value, Verification, json, selected_provider,
 };
 
@@ -52,6 +53,19 @@ impl Definition for Package {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
         Ok(Semantics::new(desired.footprint(), TIMEOUT).prerequisite(REFRESH_INDEX))
+    }
+
+    fn absent_state(recorded: Desired, _: &[String]) -> DefinitionResult<Desired> {
+        // The declaration's own hold must not stop the deletion.
+        let when_held = if recorded.hold == Some(true) { WhenHeld::Change } else { WhenHeld::Fail };
+        Ok(Desired {
+            ensure: Ensure::Absent,
+            version: None,
+            hold: None,
+            when_held,
+            allow_downgrade: false,
+            ..recorded
+        })
     }
 }
 
@@ -116,7 +130,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
                 "the package index is fetched first, and may contain another version".to_owned()
             }
         };
-        let mut needed = Needed::new(action(desired, &found), changes, found);
+        let mut needed = needed(desired, changes, found);
         needed.incomplete_preview = Some(preview);
         needed.prerequisite = Some(REFRESH_INDEX.to_owned());
         return Ok(CheckResult::NeedsApply(needed));
@@ -135,7 +149,19 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
             ..Reading::default()
         }));
     }
-    Ok(CheckResult::NeedsApply(Needed::new(action(desired, &found), changes, found)))
+    Ok(CheckResult::NeedsApply(needed(desired, changes, found)))
+}
+
+fn needed(desired: &Desired, changes: Vec<Change>, found: Observation) -> Needed<Observation> {
+    let action = action(desired, &found);
+    let loses_version = action == Action::Delete
+        || (action == Action::Update && changes.iter().any(|change| change.attribute != "hold"));
+    let reason =
+        "the earlier version returns only with `--packages`, and only while a repository has it";
+    Needed {
+        irreversible: loses_version.then(|| reason.to_owned()),
+        ..Needed::new(action, changes, found)
+    }
 }
 
 fn not_offered_message(desired: &Desired) -> String {

@@ -7,7 +7,6 @@
 
 use package_provider::{Desired, NativeManager, OfferedOptions, Provider};
 use runtime_sdk::Diagnostic;
-use runtime_sdk::packages::Manager;
 
 /// Specific part of the provider.
 pub struct Apt;
@@ -17,7 +16,7 @@ runtime_sdk::export_provider!(Provider<Apt>);
 impl NativeManager for Apt {
     const NAME: &'static str = "apt";
     const SUMMARY: &'static str = "Packages of dpkg and apt-get, on Debian and derived systems.";
-    const MANAGER: Manager = Manager::Apt;
+    const MANAGER: &str = "apt";
     const SYSTEMS: &'static [&'static str] = &["debian", "ubuntu"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("aarch64", "arm64"), ("noarch", "all"), ("i686", "i386")];

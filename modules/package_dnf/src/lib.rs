@@ -7,7 +7,6 @@
 
 use package_provider::{Desired, NativeManager, OfferedOptions, Provider, cannot};
 use runtime_sdk::Diagnostic;
-use runtime_sdk::packages::Manager;
 
 /// Specific part of the provider.
 pub struct Dnf;
@@ -18,7 +17,7 @@ impl NativeManager for Dnf {
     const NAME: &'static str = "dnf";
     const SUMMARY: &'static str =
         "Packages of rpm and dnf, on Fedora, Red Hat and derived systems.";
-    const MANAGER: Manager = Manager::Dnf;
+    const MANAGER: &str = "dnf";
     const SYSTEMS: &'static [&'static str] =
         &["fedora", "rhel", "centos", "rocky", "almalinux", "amzn"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =

@@ -113,8 +113,7 @@ impl Desired {
             domain: "package".into(),
             key: self.name.clone().into(),
             actions,
-            qualifier: self.version.clone(),
-            more: Vec::new(),
+            qualifier: self.version.clone().map(runtime_sdk::Qualifier::Version),
         };
         Footprint::empty().effect(effect)
     }

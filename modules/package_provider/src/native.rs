@@ -6,9 +6,8 @@
 
 use std::marker::PhantomData;
 
-use runtime_sdk::packages::Manager;
 use runtime_sdk::provider::{
-    Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
+    OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
 };
 use runtime_sdk::{
     Asset, AssetRef, Attribute, Capability, Compiled, DefinitionResult, Diagnostic, Footprint,
@@ -28,7 +27,7 @@ pub trait NativeManager: 'static {
     /// Summary of the provider, in one sentence.
     const SUMMARY: &'static str;
 
-    const MANAGER: Manager;
+    const MANAGER: &'static str;
 
     /// Supported systems, by the `ID` in os-release.
     const SYSTEMS: &'static [&'static str];
@@ -152,7 +151,7 @@ impl<N: NativeManager> ProviderLifecycle for Provider<N> {
     fn recover(
         _desired: &Desired,
         _options: &Options,
-        _operation: &Interrupted,
+        _operation: &runtime_sdk::InterruptedOperation,
         _context: &ProviderContext,
     ) -> NodeResult<()> {
         Ok(())

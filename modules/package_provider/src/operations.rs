@@ -1,9 +1,7 @@
 //! Operations on the node that all providers for a package manager of the host share.
 
 use runtime_sdk::node::not_supported;
-use runtime_sdk::packages::{
-    self, Change, ChangeKind, Changed, Detail, Manager, Subject, Transaction,
-};
+use runtime_sdk::packages::{self, Change, ChangeKind, Changed, Detail, Subject, Transaction};
 use runtime_sdk::{Capability, HostCall as _, HostError, NodeResult, Outcome, Progress};
 
 use crate::desired::{ConfigurationFiles, Desired, Ensure};
@@ -15,7 +13,7 @@ const MAX_LISTED_VERSIONS: usize = 5;
 /// Settings of one provider for the shared operations.
 #[derive(Debug, Clone, Copy)]
 pub struct PackageOperations<'o> {
-    pub manager: Manager,
+    pub manager: &'static str,
     /// Maximum age of the index, in seconds. `None` allows any age.
     pub index_max_age: Option<u64>,
     /// True to install recommended packages too. `None` leaves the choice to the package manager.
@@ -136,11 +134,7 @@ impl PackageOperations<'_> {
         let steps = steps(desired, current);
         let changes: Vec<Change> = steps
             .iter()
-            .map(|step| Change {
-                subject: subject(desired),
-                kind: change_kind(step),
-                more: Vec::new(),
-            })
+            .map(|step| Change { subject: subject(desired), kind: change_kind(step) })
             .collect();
         if changes.is_empty() {
             return Ok(Vec::new());
@@ -184,7 +178,6 @@ impl PackageOperations<'_> {
             change_held,
             recommends: self.recommends,
             start_services,
-            more: Vec::new(),
         }
     }
 
@@ -270,11 +263,7 @@ fn format_versions(versions: &[String]) -> String {
 }
 
 fn subject(desired: &Desired) -> Subject {
-    Subject {
-        name: desired.name.clone(),
-        architecture: desired.architecture.clone(),
-        more: Vec::new(),
-    }
+    Subject { name: desired.name.clone(), architecture: desired.architecture.clone() }
 }
 
 fn state(state: packages::State) -> State {
@@ -348,7 +337,6 @@ mod tests {
             before: before.map(str::to_owned),
             after: after.map(str::to_owned),
             requested,
-            more: Vec::new(),
         };
         let text = dependencies(&[
             changed("demo", Some("1.0"), Some("2.0"), true),

@@ -6,7 +6,6 @@
 
 use package_provider::{Desired, NativeManager, OfferedOptions, Provider, cannot};
 use runtime_sdk::Diagnostic;
-use runtime_sdk::packages::Manager;
 
 /// Specific part of the provider.
 pub struct Zypper;
@@ -16,7 +15,7 @@ runtime_sdk::export_provider!(Provider<Zypper>);
 impl NativeManager for Zypper {
     const NAME: &'static str = "zypper";
     const SUMMARY: &'static str = "Packages of rpm and zypper, on SUSE and derived systems.";
-    const MANAGER: Manager = Manager::Zypper;
+    const MANAGER: &str = "zypper";
     const SYSTEMS: &'static [&'static str] =
         &["suse", "opensuse", "sles", "opensuse-leap", "opensuse-tumbleweed"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =

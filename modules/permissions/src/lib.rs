@@ -5,8 +5,9 @@ mod change;
 use std::time::Duration;
 
 use change::ModeChange;
-use runtime_sdk::files::{self, Permissions as HostPermissions};
 use runtime_sdk::path::AbsolutePath;
+use runtime_sdk::unstable::permissions;
+use runtime_sdk::unstable::permissions::Permissions as HostPermissions;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, InterruptedOperation,
@@ -32,21 +33,24 @@ pub struct Desired {
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
     /// Owner of the directory and everything in it: a user name or a numeric id.
+    #[attribute(role = Owner)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Principal>,
     /// Group of the directory and everything in it: a name or a numeric id.
+    #[attribute(role = Group)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<Principal>,
     /// Change of the permissions, as for `chmod`: `u+rwX,go-w`. With `X`, only directories and
     /// programs become executable. `g+s` changes only directories.
+    #[attribute(role = Mode)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ModeChange>,
 }
 
 fn footprint(path: &str) -> Footprint {
     Footprint::empty()
-        .effect(Effect::edit_path(path, "permissions"))
-        .effect(Effect::edit_path(format!("{path}/**"), "permissions"))
+        .effect(Effect::edit_path(path, runtime_sdk::Part::Permissions))
+        .effect(Effect::edit_path(format!("{path}/**"), runtime_sdk::Part::Permissions))
         .affects(path)
 }
 
@@ -73,7 +77,7 @@ impl Desired {
     fn to_host_permissions(&self, owner: Option<u32>, group: Option<u32>) -> HostPermissions {
         let change::BitChanges { remove, add, add_execute } =
             self.mode.as_ref().and_then(|mode| mode.bits().ok()).unwrap_or_default();
-        HostPermissions { owner, group, remove, add, add_execute, more: Vec::new() }
+        HostPermissions { owner, group, remove, add, add_execute }
     }
 }
 
@@ -166,9 +170,9 @@ impl StateType for Permissions {
                 return Ok(missing(what, name));
             }
         }
-        match files::compare_permissions(
+        match permissions::compare_permissions(
             path.as_bytes(),
-            &desired.to_host_permissions(ids.0.flatten(), ids.1.flatten()),
+            desired.to_host_permissions(ids.0.flatten(), ids.1.flatten()),
         ) {
             Err(HostError::NotFound) => Ok(missing("the directory", path)),
             found => {
@@ -211,9 +215,9 @@ impl StateType for Permissions {
     fn apply(desired: &Desired, _state: &State, _context: &Context) -> NodeResult<Outcome> {
         let owner = desired.owner.as_ref().map(|owner| owner.find_user("owner")).transpose()?;
         let group = desired.group.as_ref().map(|group| group.find_group("group")).transpose()?;
-        let changed = files::set_permissions(
+        let changed = permissions::set_permissions(
             desired.path.as_bytes(),
-            &desired.to_host_permissions(owner, group),
+            desired.to_host_permissions(owner, group),
         );
         Progress::new().stepwise("change the permissions", changed)?;
         Ok(Outcome::changed())

@@ -52,7 +52,7 @@ struct Environment {
     /// Absolute path of a file on the node with more requirements.
     requirements: Option<String>,
     /// User that runs pip and owns the files.
-    #[attribute(default = "root")]
+    #[attribute(default = "root", role = NeededUser)]
     user: String,
     /// Absolute path of the interpreter that creates the environment.
     #[attribute(default = "/usr/bin/python3")]

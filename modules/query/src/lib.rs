@@ -11,8 +11,8 @@ use runtime_sdk::text_file::observe;
 use runtime_sdk::{
     AccountName, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, NodeResult, Outcome, Output,
-    Parameters, Peer, Program, Reading, ResourceId, ResourceType, Semantics, Verification,
-    accounts, json, path,
+    Parameters, Peer, Reading, ResourceId, ResourceType, Semantics, Verification, accounts, json,
+    path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +44,7 @@ pub struct Attributes {
     #[attribute(identity)]
     pub account: Option<AccountName>,
     /// User that runs `command`.
-    #[attribute(identity)]
+    #[attribute(identity, role = NeededUser)]
     pub user: Option<AccountName>,
     /// Absolute paths of local sockets, or of directories with sockets, or `tcp:HOST:PORT`, that `command` may connect
     /// to.
@@ -366,9 +366,8 @@ impl Definition for Query {
         let semantics =
             needed.fold(Semantics::new(desired.footprint(), 2 * TIMEOUT), Semantics::capability);
         let user = desired.user.clone().map(|user| user.0);
-        let program =
-            desired.command().map(|command| Program { user, ..Program::new(false, &command) });
-        Ok(program.into_iter().fold(semantics, Semantics::program))
+        let program = desired.command().map(|command| Command { user, ..command });
+        Ok(program.into_iter().fold(semantics, Semantics::query))
     }
 
     /// Comes after the resources that manage what it reads.

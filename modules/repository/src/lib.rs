@@ -14,8 +14,7 @@ use runtime_sdk::{
     Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition,
     DefinitionError, DefinitionResult, Diagnostic, Effect, FileName, Footprint, FoundFile,
     HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
-    Program, Progress, Semantics, StateType, TestedState, Type, Value, assets, facts, json,
-    owned_files,
+    Progress, Semantics, StateType, TestedState, Type, Value, assets, facts, json, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -448,10 +447,7 @@ impl Definition for Repository {
         );
         let semantics =
             if commands.is_empty() { semantics } else { semantics.capability("processes.run") };
-        let semantics = commands
-            .iter()
-            .map(|command| Program::new(true, command))
-            .fold(semantics, Semantics::program);
+        let semantics = commands.into_iter().fold(semantics, Semantics::run);
         match &desired.key {
             None => Ok(semantics),
             Some(key) => match key.name() {

@@ -27,7 +27,7 @@ pub fn with_effects(
     FileName(name): &FileName,
     imports_key: bool,
 ) -> Footprint {
-    let section = Effect::edit_path(CONFIGURATION.path, &format!("repository {name}"));
+    let section = Effect::edit_path(CONFIGURATION.path, format!("repository {name}"));
     let footprint = footprint.effect(section).affects(CONFIGURATION.path);
     if imports_key { footprint.effect(Effect::program(PACMAN_KEY, &["run"])) } else { footprint }
 }

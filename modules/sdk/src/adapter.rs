@@ -66,7 +66,6 @@ impl<T: Definition> pure::Guest for Adapter<T> {
             desired: json::canonical(&compiled.desired)?,
             assets: compiled.assets,
             warnings: compiled.warnings,
-            more: Vec::new(),
         })
     }
 
@@ -113,7 +112,6 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     outputs,
                     refreshable,
                     validation,
-                    more: Vec::new(),
                 })
             }
             CheckResult::Skipped(reason) => lifecycle::CheckResult::Skipped(reason),
@@ -129,6 +127,9 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     planned,
                     validation,
                     stable_id,
+                    observed,
+                    requests,
+                    irreversible,
                 } = needed;
                 let held = HeldWork::<T> {
                     desired,
@@ -146,6 +147,9 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     planned,
                     validation,
                     stable_id,
+                    observed: encode_optional(observed.as_ref())?,
+                    requests,
+                    irreversible,
                     more: Vec::new(),
                 })
             }
@@ -178,6 +182,12 @@ impl<T: Definition> module::exports::Guest for Adapter<T> {
 impl<T: Definition> module::test_view::Guest for Adapter<T> {
     fn test_view(desired: String) -> DefinitionResult<TestedState> {
         T::test_view(&json::parse_canonical(&desired)?)
+    }
+}
+
+impl<T: Definition> module::removal::Guest for Adapter<T> {
+    fn absent_state(recorded: String, lost_secrets: Vec<String>) -> DefinitionResult<String> {
+        Ok(json::canonical(&T::absent_state(json::parse_canonical(&recorded)?, &lost_secrets)?)?)
     }
 }
 

@@ -106,6 +106,7 @@ pub struct Attribute {
     kind: Type,
     flags: wit::AttributeFlags,
     default: Option<Value>,
+    role: Option<crate::Role>,
     checksum_of: Option<String>,
     deprecated: Option<String>,
     doc: String,
@@ -120,6 +121,7 @@ impl Attribute {
             kind,
             flags: wit::AttributeFlags::empty(),
             default: None,
+            role: None,
             checksum_of: None,
             deprecated: None,
             doc: String::new(),
@@ -197,6 +199,12 @@ impl Attribute {
     /// [`AssetSource::Url`](crate::AssetSource::Url). The value must be known on the controller.
     pub fn source(self) -> Self {
         self.flag(wit::AttributeFlags::SOURCE)
+    }
+
+    /// Tells the host what the attribute means.
+    pub fn role(mut self, role: crate::Role) -> Self {
+        self.role = Some(role);
+        self
     }
 
     /// Marks the attribute as able to destroy data that no resource declares. Error messages never
@@ -281,6 +289,10 @@ impl Attribute {
         self.checksum_of.as_deref()
     }
 
+    pub(crate) fn is_destructive(&self) -> bool {
+        self.flags.contains(wit::AttributeFlags::DESTRUCTIVE)
+    }
+
     /// Returns true if [`footprint`](crate::Definition::footprint) may read the attribute.
     pub fn is_identity(&self) -> bool {
         self.flags.contains(wit::AttributeFlags::IDENTITY)
@@ -305,6 +317,7 @@ impl From<Attribute> for wit::Attribute {
             name: attribute.name,
             aliases: attribute.aliases,
             attribute_flags: attribute.flags,
+            role: attribute.role,
             checksum_of: attribute.checksum_of,
             deprecated: attribute.deprecated,
             doc: attribute.doc,

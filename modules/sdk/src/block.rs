@@ -102,7 +102,6 @@ impl From<Block> for wit::Block {
             required,
             attributes: attributes.into_iter().map(Into::into).collect(),
             doc,
-            more: Vec::new(),
         }
     }
 }

@@ -168,7 +168,6 @@ impl Edge {
             dependent: dependent.clone(),
             reason,
             way_out: None,
-            more: Vec::new(),
         }
     }
 
@@ -185,7 +184,6 @@ impl Edge {
             dependent: dependent.clone(),
             reason,
             way_out: None,
-            more: Vec::new(),
         }
     }
 
@@ -197,7 +195,6 @@ impl Edge {
             dependent: dependent.clone(),
             reason: EdgeReason::Refresh,
             way_out: None,
-            more: Vec::new(),
         }
     }
 

@@ -12,15 +12,13 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::bindings::exports::runtime::module::definition::Description;
+use crate::processes::Command;
 use crate::{
-    AssetRef, AssetRequest, AssetSource, Attribute, Attributes, Block, Capability, Catalog,
-    DefinitionError, Diagnostic, Digest, Edge, Effect, EnsureVocabulary, Footprint, Mode, Output,
-    Parameters, Principal, Program, RecordedState, ResourceId, Rules, Semantics, TestedState, json,
+    AssetRef, AssetRequest, AssetSource, Attribute, Attributes, Block, Capability, Catalog, Claim,
+    DefinitionError, DefinitionResult, Diagnostic, Digest, Edge, Effect, EnsureVocabulary,
+    Footprint, Mode, Output, Parameters, Part, Principal, Qualifier, RecordedState, ResourceId,
+    Rules, Semantics, TestedState, json,
 };
-
-/// Result of a definition function. Use `?` or `.into()` to convert a
-/// [`Diagnostic`] to its error.
-pub type DefinitionResult<T> = Result<T, DefinitionError>;
 
 /// A compiled declaration.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,7 +66,6 @@ impl<D> Compiled<D> {
             checksum: None,
             checksum_error: None,
             attribute: attribute.into(),
-            more: Vec::new(),
         });
         self
     }
@@ -206,6 +203,16 @@ pub trait Definition: 'static {
         Ok(Vec::new())
     }
 
+    /// Returns the desired state that deletes the object of a resource that has left its manifest.
+    /// `lost_secrets` are the slots in `recorded` whose values the host no longer has. By default, the
+    /// host compiles a declaration with `ensure = "absent"` and the attributes that identify the object.
+    fn absent_state(
+        _recorded: Self::Desired,
+        _lost_secrets: &[String],
+    ) -> DefinitionResult<Self::Desired> {
+        Err(unsupported(format!("`{}` leaves the state of a deletion to the host", Self::TYPE)))
+    }
+
     /// Converts state that was recorded under an older schema version to the current version.
     /// Unsupported by default.
     fn migrate(from_version: u32, _recorded: RecordedState) -> DefinitionResult<RecordedState> {
@@ -223,15 +230,47 @@ fn unsupported(message: String) -> DefinitionError {
 /// Maximum length of the name of a part of a file, in bytes.
 const MAX_PART_NAME_BYTES: usize = 256;
 
+/// Shortens a name that is too long for a part. FNV-1a distinguishes names that start in the same way.
+fn part_name(name: &str) -> String {
+    if name.len() <= MAX_PART_NAME_BYTES {
+        return name.to_owned();
+    }
+    let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+    });
+    format!("{}… {hash:016x}", &name[..name.floor_char_boundary(MAX_PART_NAME_BYTES - 20)])
+}
+
+impl<T: AsRef<str>> From<T> for Part {
+    fn from(name: T) -> Self {
+        Self::Named(part_name(name.as_ref()))
+    }
+}
+
+impl Part {
+    /// Creates the part of a file that holds the value with this name, such as `mysqld.port`.
+    pub fn value(name: &str) -> Self {
+        Self::Value(part_name(name))
+    }
+}
+
+impl Claim {
+    /// Creates a claim on a whole object.
+    pub fn new(domain: &str, key: impl Into<Vec<u8>>) -> Self {
+        Self { domain: domain.to_owned(), key: key.into(), part: None }
+    }
+
+    /// Restricts the claim to a part of its object.
+    #[must_use]
+    pub fn part(self, part: impl Into<Part>) -> Self {
+        Self { part: Some(part.into()), ..self }
+    }
+}
+
 impl Footprint {
     /// Creates a footprint without claims, effects and affected paths.
     pub fn empty() -> Self {
-        Self {
-            claims: Vec::new(),
-            effects: Vec::new(),
-            affected_paths: Vec::new(),
-            more: Vec::new(),
-        }
+        Self { claims: Vec::new(), effects: Vec::new(), affected_paths: Vec::new() }
     }
 
     /// Adds an object that the resource may access.
@@ -257,34 +296,21 @@ impl Effect {
     }
 
     /// Allows changing a part of the file at an absolute path. Other resources can change other
-    /// parts of it. `part` is any text that names the part.
-    pub fn edit_path(path: impl Into<Vec<u8>>, part: &str) -> Self {
-        let part = match part.len() {
-            0..=MAX_PART_NAME_BYTES => part.to_owned(),
-            // FNV-1a distinguishes long texts that start in the same way.
-            _ => {
-                let hash = part.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-                    (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
-                });
-                format!(
-                    "{}… {hash:016x}",
-                    &part[..part.floor_char_boundary(MAX_PART_NAME_BYTES - 20)]
-                )
-            }
-        };
-        Self { qualifier: Some(part), ..Self::write_path(path) }
+    /// parts of it. `part` is a [`Part`], or any text that names one.
+    pub fn edit_path(path: impl Into<Vec<u8>>, part: impl Into<Part>) -> Self {
+        Self { qualifier: Some(Qualifier::Part(part.into())), ..Self::write_path(path) }
     }
 
     /// Allows changing everything beneath a directory. Other resources of the manifest can still
     /// manage single objects there, which the type must leave to them.
     pub fn fill_directory(path: &str) -> Self {
-        Self { qualifier: Some("rest".to_owned()), ..Self::write_path(format!("{path}/**")) }
+        Self::edit_path(format!("{path}/**"), Part::Rest)
     }
 
     /// Creates an effect on a directory that the resource creates if it is missing. Other resources
     /// of the manifest can set its owner and mode, and fill it too.
     pub fn need_directory(path: &str) -> Self {
-        Self { qualifier: Some("directory".to_owned()), ..Self::write_path(path) }
+        Self::edit_path(path, Part::Directory)
     }
 
     /// Allows reading the object at an absolute path. A path that ends in `/**` covers everything
@@ -321,7 +347,7 @@ impl Effect {
     /// `accounts::read_user` has returned it. The policy must grant those paths too. The type
     /// claims them in its inspection.
     pub fn home(name: &str) -> Self {
-        Self { qualifier: Some("home".into()), ..Self::user(name, &["read"]) }
+        Self { qualifier: Some(Qualifier::Home), ..Self::user(name, &["read"]) }
     }
 
     /// Allows these actions on the group with this name: `read`, `create`, `modify`, `delete` and
@@ -359,7 +385,7 @@ impl Effect {
 
     fn on(domain: &str, key: impl Into<Vec<u8>>, actions: &[&str]) -> Self {
         let actions = actions.iter().map(|action| (*action).to_owned()).collect();
-        Self { domain: domain.into(), key: key.into(), actions, qualifier: None, more: Vec::new() }
+        Self { domain: domain.into(), key: key.into(), actions, qualifier: None }
     }
 }
 
@@ -368,20 +394,21 @@ impl Semantics {
     /// `timeout` (1 ms to 24 hours). It has no assets and no capabilities, is not sensitive and
     /// does not accept refreshes.
     pub fn new(footprint: Footprint, timeout: Duration) -> Self {
-        let Footprint { claims, effects, affected_paths, .. } = footprint;
         Self {
             capabilities: Vec::new(),
             assets: Vec::new(),
             sensitive: false,
-            claims,
-            effects,
-            affected_paths,
+            footprint,
             accepts_refresh: false,
             only_refreshed: false,
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             prerequisites: Vec::new(),
-            programs: Vec::new(),
+            queries: Vec::new(),
+            runs: Vec::new(),
             needs: crate::Facilities::empty(),
+            access: None,
+            command_effect: None,
+            confirm_within_s: None,
             more: Vec::new(),
         }
     }
@@ -424,21 +451,18 @@ impl Semantics {
         self
     }
 
-    /// Adds a program that the resource may run.
+    /// Adds a command that the resource may pass to [`query`](crate::processes::query).
     #[must_use]
-    pub fn program(mut self, program: Program) -> Self {
-        self.programs.push(program);
+    pub fn query(mut self, command: Command) -> Self {
+        self.queries.push(command);
         self
     }
 
-    /// Returns the claims, effects and affected paths as a footprint.
-    pub fn footprint(&self) -> Footprint {
-        Footprint {
-            claims: self.claims.clone(),
-            effects: self.effects.clone(),
-            affected_paths: self.affected_paths.clone(),
-            more: Vec::new(),
-        }
+    /// Adds a command that the resource may pass to [`run`](crate::processes::run).
+    #[must_use]
+    pub fn run(mut self, command: Command) -> Self {
+        self.runs.push(command);
+        self
     }
 }
 
@@ -446,7 +470,7 @@ impl TestedState {
     /// Creates the view for tests. `attributes` is a struct or map with each declared attribute by
     /// canonical name, and null for unmanaged ones.
     pub fn new<T: Serialize + ?Sized>(attributes: &T) -> DefinitionResult<Self> {
-        Ok(Self { attributes: json::canonical(attributes)?, content: None, more: Vec::new() })
+        Ok(Self { attributes: json::canonical(attributes)?, content: None })
     }
 
     /// Sets the asset with the managed content, if there is one.
@@ -471,8 +495,8 @@ impl Capability {
             action: action.into(),
             scope: scope.into(),
             reason: reason.into(),
-            more: Vec::new(),
             program: None,
+            more: Vec::new(),
         }
     }
 }

@@ -9,17 +9,12 @@ use crate::{DefinitionError, Diagnostic};
 impl Diagnostic {
     /// Creates a message about the whole resource: one sentence without a full stop.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { attribute: None, message: message.into(), hint: None, more: Vec::new() }
+        Self { attribute: None, message: message.into(), hint: None }
     }
 
     /// Creates a message about the attribute with this canonical name.
     pub fn at(attribute: &str, message: impl Into<String>) -> Self {
-        Self {
-            attribute: Some(attribute.into()),
-            message: message.into(),
-            hint: None,
-            more: Vec::new(),
-        }
+        Self { attribute: Some(attribute.into()), message: message.into(), hint: None }
     }
 
     /// Adds a suggestion for fixing the error.
@@ -49,3 +44,7 @@ impl From<JsonError> for DefinitionError {
         Diagnostic::new(error.to_string()).into()
     }
 }
+
+/// Result of a definition function. Use `?` or `.into()` to convert a
+/// [`Diagnostic`] to its error.
+pub type DefinitionResult<T> = Result<T, DefinitionError>;

@@ -7,7 +7,7 @@
 
 use serde_json::Value;
 
-use crate::definition::DefinitionResult;
+use crate::DefinitionResult;
 use crate::{DefinitionError, Diagnostic, EnsureVocabulary, Parameters};
 
 /// The words of a type's `ensure`.
@@ -128,7 +128,6 @@ pub trait Ensure: Copy + PartialEq + 'static {
                 .map(|(word, value)| (word.to_owned(), value.normalize().as_str().to_owned()))
                 .collect(),
             default_value: default.map(|value| value.normalize().as_str().to_owned()),
-            more: Vec::new(),
         }
     }
 }

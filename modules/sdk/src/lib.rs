@@ -69,6 +69,8 @@ pub mod principal;
 
 pub mod account;
 
+mod access;
+
 pub mod definition;
 
 pub mod rules;
@@ -127,30 +129,34 @@ pub use attribute::{Attribute, Type};
 pub use attribute_type::AttributeType;
 pub use attributes::Attributes;
 pub use bindings::exports::runtime::module::definition::{
-    AssetRequest, AssetSource, Capability, DefinitionError, EnsureVocabulary, Facilities, Program,
-    RecordSelectors, Semantics,
+    Access, AccessKind, AssetRequest, AssetSource, Capability, CommandEffect, DefinitionError,
+    EnsureVocabulary, Facilities, RecordSelectors, Semantics,
 };
 pub use bindings::exports::runtime::module::lifecycle::{
-    Action, Change, ContentChange, Context, EffectClass, Failure, LifecycleError, OperationReason,
-    Outcome, PlannedKind, PlannedObject, Prior, Validation,
+    Action, Change, ContentChange, Context, PlannedKind, PlannedObject, Prior, Validation,
 };
 pub use bindings::exports::runtime::module::orders::{Edge, EdgeReason};
 pub use bindings::exports::runtime::module::records::RecordedState;
-pub use bindings::exports::runtime::module::recovery::InterruptedOperation;
 pub use bindings::exports::runtime::module::safety::{Conflict, Safety};
 pub use bindings::exports::runtime::module::test_view::TestedState;
+pub use bindings::runtime::host::results::{
+    Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, OperationReason,
+    Outcome,
+};
 pub use bindings::runtime::host::types::{HostError, Text};
 pub use bindings::runtime::host::{
-    accounts, archives, assets, facts, files, http, kernel, openrc, packages, secrets, systemd,
+    accounts, assets, facts, files, http, packages, secrets, systemd,
 };
 pub use bindings::runtime::module::catalog_view::Peer;
-pub use bindings::runtime::module::descriptors::ProgramRequest;
+pub use bindings::runtime::module::descriptors::Role;
 pub use bindings::runtime::module::types::{
-    AssetRef, Claim, Diagnostic, Digest, Effect, Footprint, ResourceId,
+    AssetRef, Claim, Digest, Effect, Footprint, Part, Qualifier, ResourceId,
 };
+pub use bindings::runtime::unstable;
 pub use block::Block;
 pub use catalog::{Catalog, TypedPeer};
-pub use definition::{Compiled, Definition, DefinitionResult};
+pub use definition::{Compiled, Definition};
+pub use diagnostic::DefinitionResult;
 pub use ensure::{Ensure, Presence, Vocabulary};
 pub use file_name::FileName;
 pub use mode::Mode;

@@ -23,11 +23,7 @@ pub fn not_supported(message: String) -> LifecycleError {
 
 /// Returns the error for a failure that has changed nothing.
 pub fn unchanged(diagnostic: Diagnostic) -> LifecycleError {
-    LifecycleError::Failed(Failure {
-        effect_class: EffectClass::BeforeChange,
-        diagnostic,
-        more: Vec::new(),
-    })
+    LifecycleError::Failed(Failure { effect_class: EffectClass::BeforeChange, diagnostic })
 }
 
 impl From<JsonError> for LifecycleError {
@@ -62,7 +58,7 @@ pub fn explain(error: &HostError) -> String {
 
 fn lifecycle_error(error: &HostError, doing: &str, effect_class: EffectClass) -> LifecycleError {
     let diagnostic = Diagnostic::new(format!("cannot {doing}: {}", explain(error)));
-    let failure = Failure { effect_class, diagnostic, more: Vec::new() };
+    let failure = Failure { effect_class, diagnostic };
     match error {
         HostError::Denied(_) => LifecycleError::Denied(failure),
         _ => LifecycleError::Failed(failure),
@@ -98,11 +94,7 @@ impl Progress {
     /// Returns a failure of the module itself. Assumes that nothing has changed since the last
     /// successful host call.
     pub fn failed(&self, diagnostic: Diagnostic) -> LifecycleError {
-        LifecycleError::Failed(Failure {
-            effect_class: self.class(true),
-            diagnostic,
-            more: Vec::new(),
-        })
+        LifecycleError::Failed(Failure { effect_class: self.class(true), diagnostic })
     }
 
     /// Records a call that changes nothing, even if it fails: reading, or staging, which the host
@@ -206,14 +198,13 @@ impl Change {
             after,
             reason: reason.into(),
             content: None,
-            more: Vec::new(),
         })
     }
 
     /// Adds the new content of the file at `path`, so that the host can show a text diff.
     #[must_use]
     pub fn content(mut self, path: impl Into<Vec<u8>>, content: Content) -> Self {
-        self.content = Some(ContentChange { path: path.into(), content, more: Vec::new() });
+        self.content = Some(ContentChange { path: path.into(), content });
         self
     }
 }

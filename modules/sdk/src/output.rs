@@ -71,13 +71,7 @@ impl Output {
 impl From<Output> for wit::Output {
     fn from(output: Output) -> Self {
         let Output { name, kind, sensitive, doc } = output;
-        Self {
-            name,
-            type_json: attribute::canonical(&kind.json()),
-            sensitive,
-            doc,
-            more: Vec::new(),
-        }
+        Self { name, type_json: attribute::canonical(&kind.json()), sensitive, doc }
     }
 }
 

@@ -108,10 +108,9 @@ impl OwnedFile {
         let Some(content) = &self.content else {
             return progress.whole(&format!("remove `{path}`"), object.remove(false));
         };
-        let attributes =
-            Attributes { owner: None, group: None, mode: Some(self.mode), more: Vec::new() };
+        let attributes = Attributes { owner: None, group: None, mode: Some(self.mode) };
         let staged =
-            progress.harmless(&format!("write `{path}`"), object.stage(content, &attributes))?;
+            progress.harmless(&format!("write `{path}`"), object.stage(content, attributes))?;
         progress.whole(&format!("replace `{path}`"), staged.commit())
     }
 }
@@ -198,7 +197,7 @@ pub fn make_directory(
         .harmless(&format!("look at `{path}`"), directory.observe(Detail::empty()))?
         .is_none()
     {
-        progress.whole(&format!("create `{path}`"), directory.make_directory(&attributes))?;
+        progress.whole(&format!("create `{path}`"), directory.make_directory(attributes))?;
     }
     Ok(())
 }

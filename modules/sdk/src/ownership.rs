@@ -74,7 +74,6 @@ impl Ownership<'_> {
             owner: self.owner.map(|owner| owner.find_user("owner")).transpose()?,
             group: self.group.map(|group| group.find_group("group")).transpose()?,
             mode: self.mode.map(Mode::bits),
-            more: Vec::new(),
         })
     }
 }

@@ -7,10 +7,10 @@
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::DefinitionResult;
 use crate::attribute_type::{sensitive_not_allowed_error, type_mismatch_error};
 use crate::bindings::runtime::module::parameters as wit;
 pub use crate::bindings::runtime::module::parameters::ParameterError;
-use crate::definition::DefinitionResult;
 use crate::values::secret_slot;
 use crate::{Attributes, DefinitionError, Diagnostic, ResourceId, json};
 

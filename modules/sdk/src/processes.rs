@@ -1,8 +1,7 @@
 //! Runs programs of the node: `Command::new("/usr/sbin/nginx").argument("-t")`.
 
-use crate::bindings::exports::runtime::module::definition::Program;
 pub use crate::bindings::runtime::host::processes::{
-    Command, Finished, Status, Text, on_undo, pause, query, run,
+    Command, Finished, Status, Text, Unreachable, on_undo, pause, query, run,
 };
 use crate::path::AbsolutePath;
 use crate::{AttributeType, Diagnostic, NodeResult, Progress, Type, Value};
@@ -35,8 +34,9 @@ impl Command {
             withhold: false,
             sockets: Vec::new(),
             confined: false,
-            more: Vec::new(),
             writes: Vec::new(),
+            others_may_write: false,
+            more: Vec::new(),
         }
     }
 
@@ -52,32 +52,6 @@ impl Command {
     pub fn variable(mut self, name: &str, value: impl Into<Text>) -> Self {
         self.environment.push((name.to_owned(), value.into()));
         self
-    }
-}
-
-impl Program {
-    /// Describes `command` for policy. `changes` is true if it runs with [`run`], and false for
-    /// [`query`].
-    pub fn new(changes: bool, command: &Command) -> Self {
-        Self {
-            changes,
-            line: std::iter::once(Some(command.program.clone()))
-                .chain(command.arguments.iter().map(Text::to_plain))
-                .collect(),
-            environment: command
-                .environment
-                .iter()
-                .map(|(name, value)| (name.clone(), value.to_plain()))
-                .collect(),
-            directory: command.directory.clone(),
-            user: command.user.clone(),
-            group: command.group.clone(),
-            confined: command.confined,
-            writes: command.writes.clone(),
-            stdin: command.stdin.is_some(),
-            open_umask: command.umask.is_some_and(|umask| umask & 0o002 == 0),
-            more: Vec::new(),
-        }
     }
 }
 
@@ -171,18 +145,21 @@ impl Status {
 impl Finished {
     /// Returns true if a query has listed processes. It has not seen those of the node.
     pub fn has_listed_processes(&self) -> bool {
-        self.blocked.iter().any(|path| path == "/proc")
+        self.blocked.contains(&Unreachable::Processes)
     }
 
     /// Says what the sandbox has refused the program, and what to do, as the end of a sentence. Call it only if `blocked`
     /// is not empty.
     pub fn describe_blocked(&self) -> String {
-        let has = |name| self.blocked.iter().any(|blocked| blocked == name);
-        let servers = self.blocked.iter().filter(|blocked| *blocked != "the network");
+        let servers = self.blocked.iter().filter_map(|blocked| match blocked {
+            Unreachable::Socket(server) => Some(server.as_str()),
+            Unreachable::Processes => Some("/proc"),
+            Unreachable::Network | Unreachable::Namespaces => None,
+        });
         let (local, remote): (Vec<_>, Vec<_>) = servers
             .map(|server| format!("\"{server}\""))
             .partition(|server| server.starts_with("\"/"));
-        if has("namespaces") {
+        if self.blocked.contains(&Unreachable::Namespaces) {
             "needs namespaces or mounts, with which it could change the node: ask a server instead, and list it in \
              `sockets`. For podman, pass `--url unix:///run/podman/podman.sock`"
                 .to_owned()
@@ -236,7 +213,6 @@ mod tests {
             withheld: false,
             left_processes: false,
             blocked: Vec::new(),
-            more: Vec::new(),
         };
         assert_eq!(finished("out\n", "no\n").last_words(10).as_deref(), Some("no"));
         assert_eq!(finished("out\n", "").last_words(2).as_deref(), Some("ut"));

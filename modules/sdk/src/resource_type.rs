@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::node::{NodeResult, not_supported};
 use crate::{
-    Action, Change, Conflict, Context, Definition, InterruptedOperation, Outcome, PlannedObject,
-    Prior, ResourceId, Safety, Validation,
+    Action, Capability, Change, Conflict, Context, Definition, InterruptedOperation, Outcome,
+    PlannedObject, Prior, ResourceId, Safety, Validation,
 };
 
 /// A resource type that plans its own work, applies it and verifies the result.
@@ -141,6 +141,14 @@ pub struct Needed<W> {
     pub validation: Option<Validation>,
     /// [Stable id](crate::Rules::stable_id) of the object that exists now.
     pub stable_id: Option<String>,
+    /// The observed state. With it, a [rule](crate::Rules) replaces no object whose attribute already
+    /// has the desired value.
+    pub observed: Option<Value>,
+    /// Requests of [`Definition::capabilities`] that the work will use. The host refuses the change if
+    /// policy grants nothing of one, so that the work does not stop halfway.
+    pub requests: Vec<Capability>,
+    /// Reason why an undo could not take the change back, if the host cannot know it.
+    pub irreversible: Option<String>,
 }
 
 impl<W> Needed<W> {
@@ -156,6 +164,9 @@ impl<W> Needed<W> {
             planned: Vec::new(),
             validation: None,
             stable_id: None,
+            observed: None,
+            requests: Vec::new(),
+            irreversible: None,
         }
     }
 }

@@ -108,7 +108,6 @@ impl Rules {
             configuration: self.configuration,
             drift: names(self.drift),
             stable_id: self.stable_id,
-            more: Vec::new(),
         }
     }
 

@@ -68,6 +68,12 @@ pub trait StateType: Definition {
         None
     }
 
+    /// Returns the reason to leave the object of a resource in place that has left its manifest, such as
+    /// data that the deletion would take with it. Called only if there are changes. Pure: no host calls.
+    fn reason_to_stay(_desired: &Self::Desired, _state: &Self::State) -> Option<String> {
+        None
+    }
+
     /// Returns the effect of the changes on the object. Called only if there are changes. Pure: no
     /// host calls.
     fn action(desired: &Self::Desired, state: &Self::State) -> Action;
@@ -160,6 +166,11 @@ impl<T: StateType> ResourceType for T {
                 validation,
             }));
         }
+        if context.is_removal
+            && let Some(reason) = T::reason_to_stay(desired, &state)
+        {
+            return Ok(CheckResult::Skipped(reason));
+        }
         if let Some(reason) = T::obstacle(desired, &state) {
             return Ok(CheckResult::CannotPlan(reason));
         }
@@ -174,6 +185,7 @@ impl<T: StateType> ResourceType for T {
             planned,
             validation,
             stable_id,
+            observed: T::rules().can_replace().then(|| json::value(&state)).transpose()?,
             ..Needed::new(action, changes, state)
         }))
     }

@@ -30,7 +30,7 @@ pub enum Encoding<'a> {
 impl Text {
     /// Creates an empty text.
     pub fn empty() -> Self {
-        Self { parts: Vec::new(), more: Vec::new() }
+        Self { parts: Vec::new() }
     }
 
     /// Appends plain text.
@@ -43,18 +43,22 @@ impl Text {
     /// Appends the sensitive value in `slot`.
     #[must_use]
     pub fn secret(mut self, slot: impl AsRef<str>, encoding: Encoding<'_>) -> Self {
-        let encoding = match encoding {
-            Encoding::Raw => "raw".to_owned(),
-            Encoding::Line => "line".to_owned(),
-            Encoding::Word => "word".to_owned(),
-            Encoding::Json => "json".to_owned(),
-            Encoding::Url => "url".to_owned(),
-            Encoding::Base64 => "base64".to_owned(),
-            Encoding::Basic(user) => format!("basic:{user}"),
-            Encoding::Sql => "sql".to_owned(),
-            Encoding::Mysql => "mysql".to_owned(),
+        let prefix = match encoding {
+            Encoding::Basic(user) => format!("{user}:"),
+            _ => String::new(),
         };
-        let part = SecretPart { slot: slot.as_ref().to_owned(), encoding, more: Vec::new() };
+        let encoding = match encoding {
+            Encoding::Raw => "raw",
+            Encoding::Line => "line",
+            Encoding::Word => "word",
+            Encoding::Json => "json",
+            Encoding::Url => "url",
+            Encoding::Base64 | Encoding::Basic(_) => "base64",
+            Encoding::Sql => "sql",
+            Encoding::Mysql => "mysql",
+        };
+        let part =
+            SecretPart { slot: slot.as_ref().to_owned(), encoding: encoding.to_owned(), prefix };
         self.parts.push(TextPart::Secret(part));
         self
     }

@@ -47,6 +47,11 @@ pub trait TextFileType: Definition {
     /// If the text does not have the expected format.
     fn edit(desired: &Self::Desired, text: &str) -> Result<String, Diagnostic>;
 
+    /// As [`StateType::reason_to_stay`], for a file with this text.
+    fn reason_to_stay(_desired: &Self::Desired, _text: &str) -> Option<String> {
+        None
+    }
+
     /// Returns the effect of the change on the part. Called only if the text differs. A part that a
     /// run has created can be deleted once it is no longer declared.
     fn action(desired: &Self::Desired, text: &str) -> Action;
@@ -70,8 +75,7 @@ pub trait TextFileType: Definition {
 }
 
 /// Keeps the attributes of an existing file. A new one has mode 0644.
-pub const UNCHANGED: Attributes =
-    Attributes { owner: None, group: None, mode: None, more: Vec::new() };
+pub const UNCHANGED: Attributes = Attributes { owner: None, group: None, mode: None };
 
 /// The file of a [`TextFileType`]: the attributes that all these types have.
 #[derive(Debug, Clone, Copy)]
@@ -129,9 +133,9 @@ impl TextFile<'_> {
     pub fn footprint(
         path: &str,
         validate: Option<&ValidationProgram>,
-        parts: impl IntoIterator<Item = String>,
+        parts: impl IntoIterator<Item = impl Into<crate::Part>>,
     ) -> Footprint {
-        let edits = parts.into_iter().map(|part| Effect::edit_path(path, &part));
+        let edits = parts.into_iter().map(|part| Effect::edit_path(path, part));
         let effects = edits
             .chain(validate.map(ValidationProgram::effect))
             .chain(readers::effects(path, validate.is_some()));
@@ -144,7 +148,7 @@ impl TextFile<'_> {
     /// If an attribute is invalid.
     pub fn semantics(
         &self,
-        parts: impl IntoIterator<Item = String>,
+        parts: impl IntoIterator<Item = impl Into<crate::Part>>,
     ) -> DefinitionResult<Semantics> {
         let Self { path, validate, .. } = self;
         path::check(path).map_err(|error| error.at("path"))?;
@@ -157,7 +161,7 @@ impl TextFile<'_> {
             return Ok(semantics);
         };
         program.check("validate")?;
-        Ok(semantics.capability("processes.query").program(program.semantics(path)))
+        Ok(semantics.capability("processes.query").query(program.query(path)))
     }
 
     /// Returns the text, or `None` if the file does not exist. Bytes that are not UTF-8 become
@@ -223,7 +227,7 @@ impl TextFile<'_> {
             return Err(progress
                 .failed(error.hint("replace it with a copy, or the others with symbolic links")));
         }
-        let staged = object.stage(&content(&text), &attributes);
+        let staged = object.stage(&content(&text), attributes);
         let staged = progress.harmless(&format!("write `{path}`"), staged)?;
         if self.read()?.unwrap_or_default() != before {
             return Err(progress.failed(
@@ -421,6 +425,10 @@ impl<T: TextFileType> StateType for T {
         missing.or_else(|| state.overridden.clone())
     }
 
+    fn reason_to_stay(desired: &T::Desired, state: &TextState) -> Option<String> {
+        <T as TextFileType>::reason_to_stay(desired, &state.text)
+    }
+
     fn action(_desired: &T::Desired, state: &TextState) -> Action {
         state.action
     }
@@ -434,7 +442,6 @@ impl<T: TextFileType> StateType for T {
             owner: None,
             group: None,
             mode,
-            more: Vec::new(),
         };
         state.edited.iter().map(object).collect()
     }
@@ -454,7 +461,7 @@ impl<T: TextFileType> StateType for T {
                     progress.harmless("open the file", Object::open(file.path.as_bytes()))?;
                 progress.harmless("look at the file", object.observe(Detail::empty()))?;
                 progress
-                    .stepwise("set owner, group and mode", object.set_attributes(&attributes))?;
+                    .stepwise("set owner, group and mode", object.set_attributes(attributes))?;
             }
         }
         Ok(Outcome::changed())

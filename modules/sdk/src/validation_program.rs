@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::processes::Command;
-use crate::{AttributeType, Diagnostic, Effect, Program, Type, Validation, Value, path};
+use crate::{AttributeType, Diagnostic, Effect, Type, Validation, Value, path};
 
 /// Placeholder for the path of the file in an argument.
 const FILE_PLACEHOLDER: &str = "{}";
@@ -33,19 +33,14 @@ impl ValidationProgram {
 
     /// Returns the program as the host runs it for a change of the file at `path`.
     pub fn validation(&self, path: &str) -> Validation {
-        Validation { attribute: "validate".into(), command: self.command(path), more: Vec::new() }
+        Validation { attribute: "validate".into(), command: self.command(path) }
     }
 
-    /// Returns the program for the semantics of a desired state.
-    pub fn semantics(&self, path: &str) -> Program {
-        let command = self.command(path);
-        let arguments = command.iter().skip(1);
-        Program::new(
-            false,
-            &arguments.fold(Command::new(self.program()), |command, word| {
-                command.argument(word.as_str())
-            }),
-        )
+    /// Returns the command for [`Semantics::query`](crate::Semantics::query).
+    pub fn query(&self, path: &str) -> Command {
+        let line = self.command(path);
+        let arguments = line.iter().skip(1).map(String::as_str);
+        arguments.fold(Command::new(self.program()), Command::argument)
     }
 
     /// Returns the effect that allows running the program.

@@ -42,9 +42,7 @@ impl Differences {
     /// Returns the refusal as an error. Called if the service has no other differences.
     pub fn fail_if_refused(self, effect_class: EffectClass) -> NodeResult<()> {
         match self.refusal {
-            Some(diagnostic) => {
-                Err(LifecycleError::Failed(Failure { effect_class, diagnostic, more: Vec::new() }))
-            }
+            Some(diagnostic) => Err(LifecycleError::Failed(Failure { effect_class, diagnostic })),
             None => Ok(()),
         }
     }

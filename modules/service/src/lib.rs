@@ -82,11 +82,7 @@ impl ResourceType for Service {
     /// one of them.
     fn inspect(desired: &Desired, _context: &Context) -> NodeResult<Safety> {
         let identity: Identity = selected_provider::inspect(desired)?;
-        Ok(Safety {
-            claims: claims(desired, identity),
-            affected_paths: Vec::new(),
-            more: Vec::new(),
-        })
+        Ok(Safety { claims: claims(desired, identity), affected_paths: Vec::new() })
     }
 
     fn check(desired: &Desired, _context: &Context) -> NodeResult<CheckResult<Observation>> {
@@ -150,14 +146,7 @@ fn claims(desired: &Desired, identity: Identity) -> Vec<Claim> {
         return Vec::new();
     }
     let others = identity.names.into_iter().filter(|name| name != desired.name.unit());
-    others
-        .map(|name| Claim {
-            domain: "unit".into(),
-            key: name.into_bytes(),
-            qualifier: String::new(),
-            more: Vec::new(),
-        })
-        .collect()
+    others.map(|name| Claim { domain: "unit".into(), key: name.into_bytes(), part: None }).collect()
 }
 
 /// Plans the changes from the observed to the desired state.

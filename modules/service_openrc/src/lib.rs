@@ -1,10 +1,10 @@
 //! Provider `openrc` of the resource type `service`: scripts in `/etc/init.d`, on Alpine and all
 //! other systems with OpenRC as their init system.
 
-use runtime_sdk::openrc::{self, State};
 use runtime_sdk::provider::{
-    Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
+    OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
 };
+use runtime_sdk::unstable::openrc::{self, State};
 use runtime_sdk::{
     Capability, Compiled, DefinitionResult, Diagnostic, Footprint, HostCall as _, HostError,
     NodeResult, Outcome, Parameters, Progress, Value,
@@ -167,7 +167,7 @@ impl ProviderLifecycle for Openrc {
     fn recover(
         _desired: &Desired,
         _options: &Options,
-        _operation: &Interrupted,
+        _operation: &runtime_sdk::InterruptedOperation,
         _context: &ProviderContext,
     ) -> NodeResult<()> {
         Ok(())
@@ -262,18 +262,18 @@ fn disable(script: &str, progress: &mut Progress) -> NodeResult<()> {
     Ok(())
 }
 
-/// Converts the result of a call. A text is the output of a script that failed.
+/// Fails if the call or its script has failed.
 fn check_script_result(
     progress: &mut Progress,
     doing: &str,
-    result: Result<Option<String>, HostError>,
+    result: Result<openrc::ScriptResult, HostError>,
 ) -> NodeResult<()> {
     match progress.stepwise(doing, result)? {
-        None => Ok(()),
-        Some(text) if text.is_empty() => {
+        Ok(()) => Ok(()),
+        Err(text) if text.is_empty() => {
             Err(progress.failed(Diagnostic::new(format!("cannot {doing}: the init script failed"))))
         }
-        Some(text) => Err(progress.failed(Diagnostic::new(format!("cannot {doing}: {text}")))),
+        Err(text) => Err(progress.failed(Diagnostic::new(format!("cannot {doing}: {text}")))),
     }
 }
 
@@ -305,7 +305,6 @@ mod tests {
         openrc::Service {
             state,
             runlevels: runlevels.iter().map(|name| (*name).to_owned()).collect(),
-            more: Vec::new(),
         }
     }
 

@@ -7,7 +7,7 @@ mod observe;
 
 use runtime_sdk::node::not_supported;
 use runtime_sdk::provider::{
-    Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
+    OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
 };
 use runtime_sdk::systemd::{self, JobResult};
 use runtime_sdk::{
@@ -149,7 +149,7 @@ impl ProviderLifecycle for Systemd {
     fn recover(
         _desired: &Desired,
         _options: &Options,
-        _operation: &Interrupted,
+        _operation: &runtime_sdk::InterruptedOperation,
         _context: &ProviderContext,
     ) -> NodeResult<()> {
         Ok(())

@@ -133,7 +133,6 @@ mod tests {
             active_ms: None,
             signals_readiness: true,
             restarts: 0,
-            more: Vec::new(),
         }
     }
 

@@ -39,13 +39,16 @@ pub struct Desired {
     #[attribute(default = false)]
     pub create: bool,
     /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    #[attribute(role = Owner)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Principal>,
     /// Group of the file: a name or a numeric id. If omitted, it stays.
+    #[attribute(role = Group)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<Principal>,
     /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
     /// value gets 0600.
+    #[attribute(role = Mode)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
     /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
@@ -123,7 +126,11 @@ pub struct Settings(pub Map<String, Value>);
 impl Settings {
     /// Returns the names of all values, such as `mysqld.port`.
     pub fn names(&self) -> Vec<String> {
-        names(&self.masked().0, "setting ")
+        names(&self.masked().0, "")
+    }
+
+    pub fn parts(&self) -> Vec<runtime_sdk::Part> {
+        self.names().iter().map(|name| runtime_sdk::Part::value(name)).collect()
     }
 
     /// Returns the values with a fixed text for each sensitive one.

@@ -78,7 +78,7 @@ impl Definition for Setting {
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
-        Ok(TextFile::footprint(&path.0, validate.as_ref(), Desired::values(parameters)?.names()))
+        Ok(TextFile::footprint(&path.0, validate.as_ref(), Desired::values(parameters)?.parts()))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -92,7 +92,7 @@ impl Definition for Setting {
         desired
             .dialect()
             .map_or(Ok(()), |dialect| lines::check(dialect, &desired.values.masked()))?;
-        Self::ownership(desired).semantics(Self::file(desired).semantics(desired.values.names())?)
+        Self::ownership(desired).semantics(Self::file(desired).semantics(desired.values.parts())?)
     }
 
     fn relationships(
@@ -214,7 +214,11 @@ mod tests {
         ))
         .unwrap();
         let parts: Vec<_> =
-            footprint.effects.iter().filter_map(|effect| effect.qualifier.as_deref()).collect();
-        assert_eq!(parts, ["setting a.b", "setting a.c", "setting d"]);
+            footprint.effects.iter().filter_map(|effect| effect.qualifier.clone()).collect();
+        assert_eq!(
+            parts,
+            ["a.b", "a.c", "d"]
+                .map(|name| runtime_sdk::Qualifier::Part(runtime_sdk::Part::value(name)))
+        );
     }
 }

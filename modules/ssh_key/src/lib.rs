@@ -9,10 +9,10 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
-    AccountName, Action, Capability, Catalog, Change, Claim, Compiled, Context, Definition,
-    DefinitionResult, Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError,
-    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId, Safety,
-    Semantics, StateType, TestedState, TextFile, accounts, owned_files,
+    Access, AccessKind, AccountName, Action, Capability, Catalog, Change, Claim, Compiled, Context,
+    Definition, DefinitionResult, Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError,
+    InterruptedOperation, NodeResult, Outcome, Parameters, Part, Presence, Progress, ResourceId,
+    Safety, Semantics, StateType, TestedState, TextFile, accounts, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -26,11 +26,11 @@ runtime_sdk::export_resource_type!(SshKey);
 #[derive(runtime_sdk::Attributes)]
 pub struct Attributes {
     /// Name of the user who can log in.
-    #[attribute(identity, exported)]
+    #[attribute(identity, exported, role = NeededUser)]
     pub user: AccountName,
     /// Public keys, each as in its `.pub` file. Options may precede a key. A key that you drop from
-    /// the list is removed with `exclusive`. It is also removed with `removed = "delete"`, if this
-    /// resource has added it. Otherwise it still logs in, and the plan says so.
+    /// the list is removed with `exclusive`. It is also removed with `removed = "delete"`, whoever
+    /// has added it. Otherwise it still logs in, and the plan says so.
     #[attribute(identity)]
     pub keys: Vec<Key>,
     /// If true, all other keys of the user are removed.
@@ -113,11 +113,17 @@ impl Desired {
     }
 
     /// Returns the names of the parts of the file that the resource manages.
-    fn parts(&self) -> Vec<String> {
-        match self.exclusive {
-            true => vec!["*".to_owned()],
-            false => self.keys.iter().map(Key::part_name).collect(),
-        }
+    fn parts(&self) -> Vec<Part> {
+        let keys = self.keys.iter().map(|key| key.part_name().into());
+        keys.chain(self.exclusive.then_some(Part::All)).collect()
+    }
+
+    fn access(&self) -> Option<Access> {
+        (self.ensure == Presence::Present && !self.keys.is_empty()).then(|| Access {
+            kind: AccessKind::Login,
+            account: Some(self.user.0.clone()),
+            entries: self.keys.iter().map(|key| key.data().to_owned()).collect(),
+        })
     }
 
     /// Returns the directory `.ssh`, if the file is the usual one of some home.
@@ -138,7 +144,7 @@ impl Desired {
     fn footprint(&self) -> Footprint {
         let others = self.paths().into_iter().skip(1).chain(self.directory().map(str::to_owned));
         let effects = others.flat_map(|path| {
-            self.parts().into_iter().map(move |part| Effect::edit_path(&*path, &part))
+            self.parts().into_iter().map(move |part| Effect::edit_path(&*path, part))
         });
         let sshd = Reader::of(SSHD_CONFIG)
             .filter(|_| self.in_home)
@@ -215,13 +221,13 @@ impl Definition for SshKey {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
         let semantics = key_file(&desired.path).semantics(desired.parts())?;
-        let Footprint { claims, effects, affected_paths, .. } = desired.footprint();
         let semantics = if desired.directory().is_some() && desired.user.0 != "root" {
             semantics.capability("files.chown")
         } else {
             semantics
         };
-        Ok(Semantics { claims, effects, affected_paths, ..semantics }.capability("accounts.read"))
+        let (footprint, access) = (desired.footprint(), desired.access());
+        Ok(Semantics { footprint, access, ..semantics }.capability("accounts.read"))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
@@ -273,20 +279,10 @@ impl StateType for SshKey {
     fn inspect(desired: &Desired, _context: &Context) -> NodeResult<Safety> {
         let located = desired.with_actual_home()?;
         let paths = if located == *desired { Vec::new() } else { located.paths() };
-        let effects = paths.iter().flat_map(|path| {
-            located.parts().into_iter().map(move |part| Effect::edit_path(&**path, &part))
+        let claims = paths.iter().flat_map(|path| {
+            located.parts().into_iter().map(|part| Claim::new("path", path.as_str()).part(part))
         });
-        let claim = |Effect { domain, key, qualifier, .. }| Claim {
-            domain,
-            key,
-            qualifier: Option::unwrap_or_default(qualifier),
-            more: Vec::new(),
-        };
-        Ok(Safety {
-            claims: effects.map(claim).collect(),
-            affected_paths: Vec::new(),
-            more: Vec::new(),
-        })
+        Ok(Safety { claims: claims.collect(), affected_paths: Vec::new() })
     }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Vec<KeyFile>> {
@@ -331,7 +327,9 @@ impl StateType for SshKey {
         };
         match desired.ensure {
             Presence::Absent => Action::Delete,
-            Presence::Present if desired.keys.iter().any(is_known) => Action::Update,
+            Presence::Present if desired.keys.is_empty() || desired.keys.iter().any(is_known) => {
+                Action::Update
+            }
             Presence::Present => Action::Create,
         }
     }
@@ -468,26 +466,17 @@ fn prepare_new_file(desired: &Desired, progress: &mut Progress) -> NodeResult<Fi
     };
     let user = user.ok_or_else(|| unchanged(missing()))?;
     let Some(directory) = desired.directory() else {
-        return Ok(FileAttributes {
-            owner: None,
-            group: None,
-            mode: Some(0o644),
-            more: Vec::new(),
-        });
+        return Ok(FileAttributes { owner: None, group: None, mode: Some(0o644) });
     };
-    let attributes = |mode| FileAttributes {
-        owner: Some(user.id),
-        group: Some(user.group),
-        mode: Some(mode),
-        more: Vec::new(),
-    };
+    let attributes =
+        |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
     let object =
         progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
     if progress
         .harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?
         .is_none()
     {
-        let result = object.make_directory(&attributes(0o700));
+        let result = object.make_directory(attributes(0o700));
         if result == Err(HostError::NotFound) {
             let error = Diagnostic::at("user", "the user has no home directory");
             return Err(unchanged(

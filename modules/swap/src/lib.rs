@@ -7,11 +7,12 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::text_file::{self, Lines, UNCHANGED};
+use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Facilities, Footprint, HostCall as _, HostError,
-    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Program, Progress, ResourceId,
-    Semantics, StateType, TestedState, TextFile, kernel, owned_files, path,
+    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId,
+    Semantics, StateType, TestedState, TextFile, owned_files, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -32,30 +33,21 @@ pub struct Swap;
 
 runtime_sdk::export_resource_type!(Swap);
 
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
+/// Desired state of a swap file.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
+#[serde(deny_unknown_fields)]
+pub struct Desired {
     /// Absolute path of the file.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
     /// Size of the file in `MiB` or `GiB`, such as `2GiB`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<String>,
     /// `absent` turns the swap file off, and removes it with its entry in `/etc/fstab`.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
     /// If false, the file is neither turned on nor off. The next boot does that.
     #[attribute(default = true)]
-    pub live: bool,
-}
-
-/// Desired state of a swap file.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Desired {
-    pub path: String,
-    /// `None` if the file must not exist.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub size: Option<String>,
     pub live: bool,
 }
 
@@ -100,6 +92,11 @@ fn fstab_file() -> TextFile<'static> {
 }
 
 impl Desired {
+    /// Returns the size, or `None` if the file must not exist.
+    fn wanted_size(&self) -> Option<&String> {
+        self.size.as_ref().filter(|_| self.ensure == Presence::Present)
+    }
+
     /// Returns the size in bytes, or `None` if the file must not exist.
     fn bytes(&self) -> Result<Option<u64>, Diagnostic> {
         let parse = |size: &String| {
@@ -118,7 +115,7 @@ impl Desired {
             Diagnostic::at("size", "`size` is no size")
                 .hint("write a whole number and `MiB` or `GiB`: `512MiB`")
         };
-        self.size.as_ref().map(|size| parse(size).ok_or_else(invalid)).transpose()
+        self.wanted_size().map(|size| parse(size).ok_or_else(invalid)).transpose()
     }
 
     /// Returns the table with an entry for the file, or without one. An existing entry keeps its
@@ -127,16 +124,16 @@ impl Desired {
         let mut lines = Lines::of(text);
         let is_own = |line: &String| {
             let fields: Vec<&str> = line.split_whitespace().collect();
-            matches!(fields[..], [path, _, "swap", ..] if path == self.path)
+            matches!(fields[..], [path, _, "swap", ..] if path == self.path.0)
         };
         let is_used = |line: &String| {
             is_own(line) && !line.split([',', ' ', '\t']).any(|word| word == "noauto")
         };
-        if self.size.is_none() || !lines.list.iter().any(is_used) {
+        if self.ensure == Presence::Absent || !lines.list.iter().any(is_used) {
             lines.list.retain(|line| !is_own(line));
             lines
                 .list
-                .extend(self.size.as_ref().map(|_| format!("{} none swap sw 0 0", self.path)));
+                .extend(self.wanted_size().map(|_| format!("{} none swap sw 0 0", self.path.0)));
         }
         lines.text(text)
     }
@@ -147,7 +144,7 @@ impl Definition for Swap {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A swap file, in use now and after a reboot.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -170,32 +167,27 @@ impl Definition for Swap {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(footprint(&Attributes::path(parameters)?.0))
+        Ok(footprint(&Desired::path(parameters)?.0))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let missing =
-            || Diagnostic::at("size", "the swap file needs `size`, or `ensure = \"absent\"`");
-        let size = match Attributes::ensure(parameters)? {
-            Presence::Present => Some(Attributes::size(parameters)?.ok_or_else(missing)?),
-            Presence::Absent => None,
-        };
-        let desired = Desired {
-            path: Attributes::path(parameters)?.0,
-            size,
-            live: Attributes::live(parameters)?,
-        };
-        Self::validate(&desired)?;
-        Ok(Compiled::new(desired))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-        path::check(&desired.path).map_err(|error| error.at("path"))?;
+        path::check(&desired.path.0).map_err(|error| error.at("path"))?;
+        if desired.ensure == Presence::Present && desired.size.is_none() {
+            return Err(Diagnostic::at(
+                "size",
+                "the swap file needs `size`, or `ensure = \"absent\"`",
+            )
+            .into());
+        }
         let is_special =
             |c: char| c.is_whitespace() || c.is_control() || matches!(c, '#' | '\\' | '*');
-        if desired.path == "/"
-            || desired.path.starts_with("/dev/")
-            || desired.path.contains(is_special)
+        if desired.path.0 == "/"
+            || desired.path.0.starts_with("/dev/")
+            || desired.path.0.contains(is_special)
         {
             return Err(Diagnostic::at(
                 "path",
@@ -205,24 +197,17 @@ impl Definition for Swap {
             .into());
         }
         let Commands { allocate, format, on, off, list } =
-            Commands::new(&desired.path, desired.bytes()?.unwrap_or_default());
-        let changes =
-            [allocate, format, on].into_iter().filter(|_| desired.size.is_some()).chain([off]);
-        let programs =
-            changes.map(|command| Program::new(true, &command)).chain([Program::new(false, &list)]);
-        let mut semantics =
-            programs.fold(Semantics::new(footprint(&desired.path), TIMEOUT), Semantics::program);
+            Commands::new(&desired.path.0, desired.bytes()?.unwrap_or_default());
+        let changes = [allocate, format, on]
+            .into_iter()
+            .filter(|_| desired.wanted_size().is_some())
+            .chain([off]);
+        let semantics = Semantics::new(footprint(&desired.path.0), TIMEOUT).query(list);
+        let mut semantics = changes.fold(semantics, Semantics::run);
         semantics.needs = Facilities::DEVICE;
         Ok(["files.read", "files.write", "processes.query", "processes.run"]
             .into_iter()
             .fold(semantics, Semantics::capability))
-    }
-
-    fn test_view(Desired { path, size, live }: &Desired) -> DefinitionResult<TestedState> {
-        let ensure = if size.is_some() { Presence::Present } else { Presence::Absent };
-        TestedState::new(
-            &serde_json::json!({ "path": path, "size": size, "ensure": ensure, "live": live }),
-        )
     }
 
     fn relationships(
@@ -262,7 +247,7 @@ impl StateType for Swap {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let path = &desired.path;
+        let path = &desired.path.0;
         // The programs take the path by name. The host refuses one that another user could
         // redirect.
         let is_offline = match kernel::read_mount(path.as_bytes(), "") {
@@ -317,13 +302,13 @@ impl StateType for Swap {
             changes.push(Change::new(
                 "size",
                 before,
-                desired.size.clone().map(Into::into),
+                desired.wanted_size().cloned().map(Into::into),
                 "the swap file differs",
             )?);
         } else if !state.is_private {
             changes.push(Change::new("path", None, None, "others than root can read the file")?);
         }
-        if state.is_live && state.is_on != desired.size.is_some() {
+        if state.is_live && state.is_on != desired.wanted_size().is_some() {
             let word = |is_on: bool| Some(if is_on { "on" } else { "off" }.into());
             changes.push(Change::new(
                 "ensure",
@@ -346,7 +331,7 @@ impl StateType for Swap {
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        match (&desired.size, state.size) {
+        match (desired.wanted_size(), state.size) {
             (None, _) => Action::Delete,
             (Some(_), Some(_)) => Action::Update,
             (Some(_), None) => Action::Create,
@@ -357,7 +342,7 @@ impl StateType for Swap {
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (bytes, mut progress) = (desired.bytes().map_err(unchanged)?, Progress::new());
         let (commands, is_right) = (
-            Commands::new(&desired.path, bytes.unwrap_or_default()),
+            Commands::new(&desired.path.0, bytes.unwrap_or_default()),
             state.has_right_file(desired),
         );
         let write_table = |progress: &mut Progress| {
@@ -366,30 +351,23 @@ impl StateType for Swap {
         if state.is_on && !is_right {
             progress.run("turn the swap file off", &commands.off)?;
         }
-        let object = progress.harmless("open the file", Object::open(desired.path.as_bytes()))?;
+        let object = progress.harmless("open the file", Object::open(desired.path.0.as_bytes()))?;
         let exists =
             progress.harmless("look at the file", object.observe(Detail::empty()))?.is_some();
-        let private = FileAttributes {
-            owner: Some(0),
-            group: Some(0),
-            mode: Some(SWAP_FILE_MODE),
-            more: Vec::new(),
-        };
+        let private = FileAttributes { owner: Some(0), group: Some(0), mode: Some(SWAP_FILE_MODE) };
         if bytes.is_none() {
             write_table(&mut progress)?;
             exists.then(|| progress.whole("remove the file", object.remove(false))).transpose()?;
             return Ok(Outcome::changed());
         }
         if !is_right {
-            let staged = progress.harmless(
-                "create the file",
-                object.stage(&Content::Inline(Vec::new()), &private),
-            )?;
+            let staged = progress
+                .harmless("create the file", object.stage(&Content::Inline(Vec::new()), private))?;
             progress.whole("create the file", staged.commit())?;
             progress.run("allocate the file", &commands.allocate)?;
             progress.run("format the file", &commands.format)?;
         } else if !state.is_private {
-            progress.stepwise("close the file to others", object.set_attributes(&private))?;
+            progress.stepwise("close the file to others", object.set_attributes(private))?;
         }
         if state.is_live && !(state.is_on && is_right) {
             progress.run("turn the swap file on", &commands.on)?;
@@ -402,6 +380,6 @@ impl StateType for Swap {
         operation: &InterruptedOperation,
         _context: &Context,
     ) -> NodeResult<()> {
-        owned_files::recover([&desired.path, &FSTAB_PATH.to_owned()], operation)
+        owned_files::recover([&desired.path.0, &FSTAB_PATH.to_owned()], operation)
     }
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::read_text;
+use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _, HostError,
     InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, Type, Value, kernel, owned_files,
+    Semantics, StateType, Type, Value, owned_files,
 };
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use runtime_sdk::processes::is_variable_name;
 use runtime_sdk::text_file::reveal;
 use runtime_sdk::{
     AccountName, DefinitionResult, Diagnostic, Effect, FileName, FileText, Footprint, NodeResult,
-    OwnedFile, Presence, Program, Semantics, TestedState, path, readers,
+    OwnedFile, Presence, Semantics, path, readers,
 };
 use serde::{Deserialize, Serialize};
 
@@ -21,32 +21,52 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const MAX_TEXT_BYTES: usize = 100_000;
 
 /// Desired state of a timer.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
+    /// Name of the timer and of its service, without `.timer`.
+    #[attribute(identity, exported)]
     pub name: FileName,
-    /// `None` if the timer must not exist.
+    /// When the command runs, in the format of `OnCalendar` in systemd: `daily`, `Mon *-*-* 02:30`
+    /// or `*:0/15`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub job: Option<Job>,
-}
-
-/// A command and its schedule.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Job {
-    pub schedule: String,
-    pub command: Vec<String>,
+    pub schedule: Option<String>,
+    /// Absolute path of the program, and its arguments.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<Vec<String>>,
+    /// User who runs the command. The default is `root`.
+    #[attribute(role = NeededUser)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<AccountName>,
+    /// Environment variables. Each value may be sensitive: all are then in a file that only root
+    /// can read. None can have a line break.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<BTreeMap<String, FileText>>,
+    /// Further lines of the section `[Service]`, such as
+    /// `{ Nice = "10", ProtectSystem = "strict" }`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_options: Option<BTreeMap<String, String>>,
+    /// If true, a run that was missed while the machine was off is made up for after the boot.
+    #[attribute(default = true)]
     pub persistent: bool,
+    /// Maximum random delay of each run in seconds, so that many machines do not start together.
+    #[attribute(default = 0)]
     pub random_delay: u32,
+    /// `absent` stops the timer and removes it with its service.
+    #[attribute(ensure, identity, exported)]
+    pub ensure: Presence,
 }
 
-impl Job {
+impl Desired {
+    /// Returns the job, or `None` if the timer must not exist.
+    pub fn job(&self) -> Option<&Self> {
+        (self.ensure == Presence::Present).then_some(self)
+    }
+
+    pub fn schedule_text(&self) -> &str {
+        self.schedule.as_deref().unwrap_or_default()
+    }
+
     pub fn has_secret(&self) -> bool {
         self.environment.iter().flatten().any(|(_, value)| value.is_sensitive())
     }
@@ -55,14 +75,19 @@ impl Job {
         let is_text = |text: &str| {
             text.len() <= MAX_TEXT_BYTES && !text.contains(|c: char| c.is_control() && c != '\t')
         };
-        if self.schedule.trim().is_empty() || !is_text(&self.schedule) {
+        let missing = |name| {
+            Diagnostic::at(name, format!("the timer needs `{name}`, or `ensure = \"absent\"`"))
+        };
+        let schedule = self.schedule.as_ref().ok_or_else(|| missing("schedule"))?;
+        let command = self.command.as_ref().ok_or_else(|| missing("command"))?;
+        if schedule.trim().is_empty() || !is_text(schedule) {
             return Err(Diagnostic::at("schedule", "`schedule` is empty, or has several lines"));
         }
-        let Some(program) = self.command.first() else {
+        let Some(program) = command.first() else {
             return Err(Diagnostic::at("command", "`command` is empty"));
         };
         path::check(program).map_err(|error| error.at("command"))?;
-        if !self.command.iter().all(|word| is_text(word)) {
+        if !command.iter().all(|word| is_text(word)) {
             return Err(Diagnostic::at("command", "`command` has a line break, or is too long")
                 .hint("put it into a script"));
         }
@@ -144,9 +169,9 @@ impl Desired {
     /// Returns the files at `all_paths`.
     pub fn files(&self) -> NodeResult<[OwnedFile; 3]> {
         let [environment, service, timer] = all_paths(&self.name);
-        let job = self.job.as_ref();
-        let revealed = reveal(self)?.and_then(|revealed| revealed.job);
-        revealed.iter().try_for_each(Job::check).map_err(unchanged)?;
+        let job = self.job();
+        let revealed = reveal(self)?.filter(|_| job.is_some());
+        revealed.iter().try_for_each(Desired::check).map_err(unchanged)?;
         let service_text = job.map(|job| units::service(&self.name, job, &environment));
         Ok([
             OwnedFile {
@@ -162,16 +187,12 @@ impl Desired {
         ])
     }
 
-    pub fn ensure(&self) -> Presence {
-        if self.job.is_some() { Presence::Present } else { Presence::Absent }
-    }
-
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.name.check("name")?;
         let semantics = Semantics::new(footprint(&self.name), TIMEOUT);
         let capabilities = ["files.read", "files.write", "files.secrets", "systemd.read"];
         let semantics = capabilities.into_iter().fold(semantics, Semantics::capability);
-        let Some(job) = &self.job else {
+        let Some(job) = self.job() else {
             return Ok(semantics.capability("systemd.stop").capability("systemd.disable"));
         };
         job.check()?;
@@ -182,24 +203,8 @@ impl Desired {
             .service_options
             .iter()
             .flat_map(|_| [units::verify("--version"), units::verify(&paths(&self.name)[0])]);
-        let commands = [units::analyze(&job.schedule)].into_iter().chain(checks);
-        Ok(commands
-            .fold(semantics, |semantics, command| semantics.program(Program::new(false, &command))))
-    }
-
-    pub fn test_view(&self) -> DefinitionResult<TestedState> {
-        let job = self.job.as_ref();
-        TestedState::new(&serde_json::json!({
-            "name": self.name,
-            "ensure": self.ensure(),
-            "schedule": job.map(|job| &job.schedule),
-            "command": job.map(|job| &job.command),
-            "user": job.and_then(|job| job.user.as_ref()),
-            "environment": job.map(|job| &job.environment),
-            "service_options": job.map(|job| &job.service_options),
-            "persistent": job.map(|job| job.persistent),
-            "random_delay": job.map(|job| job.random_delay),
-        }))
+        let commands = [units::analyze(job.schedule_text())].into_iter().chain(checks);
+        Ok(commands.fold(semantics, Semantics::query))
     }
 }
 

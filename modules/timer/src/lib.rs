@@ -3,9 +3,7 @@
 mod desired;
 mod units;
 
-use std::collections::BTreeMap;
-
-pub use desired::{Desired, Job};
+pub use desired::Desired;
 use runtime_sdk::assignments::Dialect;
 use runtime_sdk::files::Content;
 use runtime_sdk::node::unchanged;
@@ -15,9 +13,9 @@ use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
 use runtime_sdk::text_file::{Lines, content, read_text};
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
-    Diagnostic, FileName, FileText, Footprint, FoundFile, HostCall as _, HostError,
-    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, PlannedKind, PlannedObject,
-    Presence, Progress, Semantics, StateType, TestedState, Validation, owned_files,
+    Diagnostic, Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult,
+    Outcome, OwnedFile, Parameters, PlannedKind, PlannedObject, Progress, Semantics, StateType,
+    Validation, owned_files,
 };
 use serde::Serialize;
 use units::SYSTEMD_ANALYZE;
@@ -26,42 +24,12 @@ pub struct Timer;
 
 runtime_sdk::export_resource_type!(Timer);
 
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
-    /// Name of the timer and of its service, without `.timer`.
-    #[attribute(identity, exported)]
-    pub name: FileName,
-    /// When the command runs, in the format of `OnCalendar` in systemd: `daily`, `Mon *-*-* 02:30`
-    /// or `*:0/15`.
-    pub schedule: Option<String>,
-    /// Absolute path of the program, and its arguments.
-    pub command: Option<Vec<String>>,
-    /// User who runs the command. The default is `root`.
-    pub user: Option<AccountName>,
-    /// Environment variables. Each value may be sensitive: all are then in a file that only root
-    /// can read. None can have a line break.
-    pub environment: Option<BTreeMap<String, FileText>>,
-    /// Further lines of the section `[Service]`, such as
-    /// `{ Nice = "10", ProtectSystem = "strict" }`.
-    pub service_options: Option<BTreeMap<String, String>>,
-    /// If true, a run that was missed while the machine was off is made up for after the boot.
-    #[attribute(default = true)]
-    pub persistent: bool,
-    /// Maximum random delay of each run in seconds, so that many machines do not start together.
-    #[attribute(default = 0)]
-    pub random_delay: u32,
-    /// `absent` stops the timer and removes it with its service.
-    #[attribute(ensure, identity, exported)]
-    pub ensure: Presence,
-}
-
 impl Definition for Timer {
     const TYPE: &'static str = "timer";
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A command that systemd runs on a schedule.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -108,39 +76,15 @@ impl Definition for Timer {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(desired::footprint(&Attributes::name(parameters)?))
+        Ok(desired::footprint(&Desired::name(parameters)?))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let name = Attributes::name(parameters)?;
-        if Attributes::ensure(parameters)? == Presence::Absent {
-            return Ok(Compiled::new(Desired { name, job: None }));
-        }
-        let missing = |attribute| {
-            Diagnostic::at(
-                attribute,
-                format!("the timer needs `{attribute}`, or `ensure = \"absent\"`"),
-            )
-        };
-        let job = Job {
-            schedule: Attributes::schedule(parameters)?.ok_or_else(|| missing("schedule"))?,
-            command: Attributes::command(parameters)?.ok_or_else(|| missing("command"))?,
-            user: Attributes::user(parameters)?,
-            environment: Attributes::environment(parameters)?,
-            service_options: Attributes::service_options(parameters)?,
-            persistent: Attributes::persistent(parameters)?,
-            random_delay: Attributes::random_delay(parameters)?,
-        };
-        job.check()?;
-        Ok(Compiled::new(Desired { name, job: Some(job) }))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.semantics()
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        desired.test_view()
     }
 }
 
@@ -185,7 +129,7 @@ impl LiveTimer {
                 );
                 let service = systemd::status(&desired.service())
                     .before_change("read the state of the service")?;
-                let is_outdated = desired.job.is_some()
+                let is_outdated = desired.job().is_some()
                     && (status.need_daemon_reload || service.need_daemon_reload);
                 Ok(Some(Self { enabled, active, is_outdated }))
             }
@@ -194,8 +138,8 @@ impl LiveTimer {
 }
 
 /// Returns the time of the next run. `None` if the node cannot compute it.
-fn next_run(job: &Job) -> NodeResult<Option<String>> {
-    let finished = match processes::query(&units::analyze(&job.schedule)) {
+fn next_run(job: &Desired) -> NodeResult<Option<String>> {
+    let finished = match processes::query(&units::analyze(job.schedule_text())) {
         Err(HostError::NotFound | HostError::Unsupported(_)) => return Ok(None),
         finished => finished.before_change("check the schedule")?,
     };
@@ -257,7 +201,7 @@ impl StateType for Timer {
         let declared = desired.files()?;
         let files = owned_files::read(&declared)?;
         let installed = desired::packaged_service_path(&desired.name);
-        if desired.job.is_some() && read_text(&installed)?.is_some() {
+        if desired.job().is_some() && read_text(&installed)?.is_some() {
             return Err(unchanged(
                 Diagnostic::at("name", format!("the timer would hide the service `{installed}`"))
                     .hint("choose another name"),
@@ -273,13 +217,13 @@ impl StateType for Timer {
                     .hint("choose another name"),
             ));
         }
-        let next = match &desired.job {
+        let next = match desired.job() {
             Some(job) if files.iter().any(|file| !file.is_desired) => next_run(job)?,
             _ => None,
         };
-        let user = desired.job.as_ref().and_then(|job| job.user.as_ref());
+        let user = desired.job().and_then(|job| job.user.as_ref());
         let obstacle = user.map(AccountName::obstacle).transpose()?.flatten();
-        let has_options = desired.job.as_ref().is_some_and(|job| job.service_options.is_some());
+        let has_options = desired.job().is_some_and(|job| job.service_options.is_some());
         let verifies = has_options && !files[1].is_desired && can_verify()?;
         Ok(State {
             files,
@@ -308,7 +252,7 @@ impl StateType for Timer {
                 "when the timer starts the command",
             )?);
         }
-        let should_run = desired.job.is_some();
+        let should_run = desired.job().is_some();
         if let Some(live) = state.live.as_ref().filter(|live| {
             changes.is_empty()
                 && ((live.active, live.enabled) != (should_run, should_run) || live.is_outdated)
@@ -324,7 +268,7 @@ impl StateType for Timer {
             changes.push(Change::new(
                 "ensure",
                 None,
-                Some(serde_json::json!(desired.ensure())),
+                Some(serde_json::json!(desired.ensure)),
                 found,
             )?);
         }
@@ -343,7 +287,7 @@ impl StateType for Timer {
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        owned_files::action(desired.ensure(), &state.files)
+        owned_files::action(desired.ensure, &state.files)
     }
 
     fn planned(desired: &Desired, _state: &State) -> Vec<PlannedObject> {
@@ -357,9 +301,8 @@ impl StateType for Timer {
             owner: None,
             group: None,
             mode: Some(0o644),
-            more: Vec::new(),
         };
-        desired.job.iter().map(object).collect()
+        desired.job().into_iter().map(object).collect()
     }
 
     fn validation(desired: &Desired, state: &State) -> Option<Validation> {
@@ -370,24 +313,20 @@ impl StateType for Timer {
             .map(str::to_owned)
             .chain([path])
             .collect();
-        state.verifies.then(|| Validation {
-            attribute: "service_options".into(),
-            command,
-            more: Vec::new(),
-        })
+        state.verifies.then(|| Validation { attribute: "service_options".into(), command })
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (timer, mut progress) = (desired.timer(), Progress::new());
         let is_live = state.live.is_some();
-        if desired.job.is_none()
+        if desired.job().is_none()
             && state.live.as_ref().is_some_and(|live| live.active || live.enabled)
         {
             finish(&mut progress, "stop the timer", systemd::stop(&timer))?;
             progress.stepwise("disable the timer", systemd::disable(&timer))?;
         }
         owned_files::apply(&desired.files()?, &state.files, &mut progress)?;
-        if desired.job.is_some() && is_live {
+        if desired.job().is_some() && is_live {
             // A service without an `[Install]` section cannot be enabled, but systemd reads its
             // changed file.
             progress.stepwise("load the service", systemd::enable(&desired.service()))?;

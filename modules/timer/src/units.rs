@@ -3,7 +3,7 @@
 use runtime_sdk::FileName;
 use runtime_sdk::processes::Command;
 
-use crate::Job;
+use crate::Desired;
 
 /// Program that checks a schedule.
 pub const SYSTEMD_ANALYZE: &str = "/usr/bin/systemd-analyze";
@@ -29,7 +29,7 @@ pub fn service_header(FileName(name): &FileName) -> String {
     format!("[Unit]\nDescription={name}\n\n[Service]\nType=oneshot")
 }
 
-pub fn service(name: &FileName, job: &Job, environment_path: &str) -> String {
+pub fn service(name: &FileName, job: &Desired, environment_path: &str) -> String {
     let mut lines = vec![service_header(name)];
     lines.extend(job.user.as_ref().map(|user| format!("User={}", user.0)));
     // Every user can ask systemd for the values of `Environment`.
@@ -48,12 +48,12 @@ pub fn service(name: &FileName, job: &Job, environment_path: &str) -> String {
     );
     // systemd also replaces variables in a command.
     let words: Vec<String> =
-        job.command.iter().map(|word| quoted(word).replace('$', "$$")).collect();
+        job.command.iter().flatten().map(|word| quoted(word).replace('$', "$$")).collect();
     lines.push(format!("ExecStart={}", words.join(" ")));
     text(&lines)
 }
 
-pub fn environment(job: &Job) -> String {
+pub fn environment(job: &Desired) -> String {
     let escaped = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"");
     let variables = job
         .environment
@@ -63,14 +63,14 @@ pub fn environment(job: &Job) -> String {
     text(&variables.collect::<Vec<_>>())
 }
 
-pub fn timer(FileName(name): &FileName, job: &Job) -> String {
+pub fn timer(FileName(name): &FileName, job: &Desired) -> String {
     let mut lines = vec![
         "[Unit]".to_owned(),
         format!("Description={name}"),
         String::new(),
         "[Timer]".to_owned(),
     ];
-    lines.push(format!("OnCalendar={}", job.schedule));
+    lines.push(format!("OnCalendar={}", job.schedule_text()));
     lines.push(format!("Persistent={}", job.persistent));
     lines
         .extend((job.random_delay > 0).then(|| format!("RandomizedDelaySec={}", job.random_delay)));
@@ -102,9 +102,11 @@ mod tests {
     #[test]
     fn units_keep_every_word() {
         let words = ["/opt/a b/run", "", "100%", "$HOME", "\"x\\"];
-        let job = Job {
-            schedule: "daily".into(),
-            command: words.map(str::to_owned).into(),
+        let job = Desired {
+            name: FileName(String::new()),
+            ensure: runtime_sdk::Presence::Present,
+            schedule: Some("daily".into()),
+            command: Some(words.map(str::to_owned).into()),
             user: None,
             environment: Some([("A".into(), FileText(Sensitive::Plain("b c".into())))].into()),
             service_options: None,

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use runtime_sdk::readers::{self, Reader};
+use runtime_sdk::unstable::archives;
 use runtime_sdk::{
     Asset, DefinitionResult, Diagnostic, Effect, FileText, Footprint, Mode, Presence, Principal,
-    Semantics, TestedState, ValidationProgram, archives, path,
+    Semantics, TestedState, ValidationProgram, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -188,7 +189,6 @@ impl Desired {
             include: Vec::new(),
             owner,
             group,
-            more: Vec::new(),
         })
     }
 
@@ -210,6 +210,9 @@ impl Desired {
         self.check()?;
         let semantics = Semantics::new(footprint(&self.path, self.validate.as_ref()), TIMEOUT);
         let mut semantics = semantics.capability("files.read").capability("files.write");
+        if self.files.is_some() || self.source.is_some() {
+            semantics.access = runtime_sdk::Access::of_file(&example_file_path(&self.path));
+        }
         if [&self.owner, &self.group]
             .into_iter()
             .any(|account| matches!(account, Some(Principal::Name(_))))
@@ -232,7 +235,7 @@ impl Desired {
             return Ok(semantics);
         };
         program.check("validate")?;
-        Ok(semantics.capability("processes.query").program(program.semantics(judged)))
+        Ok(semantics.capability("processes.query").query(program.query(judged)))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {

@@ -10,12 +10,13 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 pub use desired::Desired;
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object, discard_staged};
 use runtime_sdk::path::AbsolutePath;
+use runtime_sdk::unstable::archives;
 use runtime_sdk::{
     Action, Asset, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition,
     DefinitionError, DefinitionResult, Diagnostic, Edge, FileText, Footprint, HostCall as _,
     InterruptedOperation, Mode, NodeResult, Outcome, Parameters, PlannedKind, PlannedObject,
     Presence, Principal, Progress, ResourceId, Semantics, StateType, TestedState, Validation,
-    ValidationProgram, archives, owned_files,
+    ValidationProgram, owned_files,
 };
 use state::State;
 
@@ -36,24 +37,28 @@ pub struct Attributes {
     /// Text of each file, by its path in the directory. Each may be sensitive. A file that a run
     /// has created is removed once it leaves `files` or `source`. One from `files` stays if
     /// somebody has changed it.
+    #[attribute(role = Entries)]
     pub files: Option<BTreeMap<String, FileText>>,
     /// Directory beneath the manifest's directory that is copied, with binary files, modes and
     /// inner links. Cannot be combined with `files`, `mode` or `validate`.
     #[attribute(source)]
     pub source: Option<String>,
     /// If true, everything else in the directory is removed, except what other resources manage.
-    #[attribute(identity, destructive, default = false)]
+    #[attribute(identity, destructive, default = false, role = Purge)]
     pub purge: bool,
     /// Patterns of names that `purge` spares, with everything in them: `*.log`, `cache`,
     /// `logs/*.gz`. A pattern without `/` holds at any depth.
     #[attribute(default = Vec::<String>::new())]
     pub keep: Vec<String>,
     /// Owner of the files and of new directories: a user name or a numeric id.
+    #[attribute(role = Owner)]
     pub owner: Option<Principal>,
     /// Group of the files and of new directories: a name or a numeric id.
+    #[attribute(role = Group)]
     pub group: Option<Principal>,
     /// Permissions of the files, such as `0644`. If omitted, they stay. A new file then gets 0644,
     /// or 0600 if it is sensitive.
+    #[attribute(role = Mode)]
     pub mode: Option<Mode>,
     /// Program that must accept all changes together, before anything is written: its absolute path
     /// and its arguments. `{}` stands for the path of the directory. Directories of sshd, sudo and
@@ -241,7 +246,6 @@ impl StateType for Tree {
             owner: state.owner,
             group: state.group,
             mode,
-            more: Vec::new(),
         };
         let top =
             (!state.exists).then(|| object(desired.path.clone(), PlannedKind::Directory, None));
@@ -277,7 +281,7 @@ impl StateType for Tree {
             for path in [desired.path.clone()].into_iter().chain(inner) {
                 owned_files::make_directory(
                     &path,
-                    FileAttributes { owner, group, mode: None, more: Vec::new() },
+                    FileAttributes { owner, group, mode: None },
                     &mut progress,
                 )?;
             }
@@ -300,11 +304,11 @@ impl StateType for Tree {
             } else {
                 0o644
             }));
-            let attributes = FileAttributes { owner, group, mode, more: Vec::new() };
+            let attributes = FileAttributes { owner, group, mode };
             let path = desired.absolute_path(name);
             let object = open(&path, &mut progress)?;
             let staged = progress
-                .harmless(&format!("write `{path}`"), object.stage(&content(text), &attributes))?;
+                .harmless(&format!("write `{path}`"), object.stage(&content(text), attributes))?;
             progress.whole(&format!("replace `{path}`"), staged.commit())?;
         }
         for name in &state.obsolete {

@@ -6,9 +6,10 @@ use runtime_sdk::files::{Detail, Kind, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::text_file::{observe, read_text, reveal};
+use runtime_sdk::unstable::archives;
 use runtime_sdk::{
     Context, Diagnostic, HostCall as _, HostError, NodeResult, Presence, Principal, Validation,
-    archives, json, log,
+    json, log,
 };
 use serde::{Deserialize, Serialize};
 

@@ -83,7 +83,7 @@ fn essence<'t>(rules: &'t str, family: &str) -> Vec<[Option<&'t str>; 4]> {
 fn is_loaded() -> Result<Option<bool>> {
     let mut is_same = true;
     for family in families()? {
-        let loaded = runtime_sdk::kernel::read_firewall(&format!("ip{family}.filter"))?;
+        let loaded = runtime_sdk::unstable::kernel::read_firewall(&format!("ip{family}.filter"))?;
         let (loaded, stored) =
             (loaded.unwrap_or_default(), read(&format!("/etc/ufw/user{family}.rules"))?);
         let has = |line: String| loaded.lines().any(|it| it == line);

@@ -66,6 +66,6 @@ impl From<PasswordAges> for Ages {
 impl From<Ages> for PasswordAges {
     fn from(ages: Ages) -> Self {
         let Ages { minimum, maximum, warning, inactive } = ages;
-        Self { minimum, maximum, warning, inactive, more: Vec::new() }
+        Self { minimum, maximum, warning, inactive }
     }
 }

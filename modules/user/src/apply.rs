@@ -66,7 +66,6 @@ fn new_user(desired: &Desired, checked: &State) -> NewUser {
         ages: desired.password_ages.into(),
         password: desired.password_hash.as_ref().and_then(Asset::name).map(str::to_owned),
         locked: desired.locked == Some(true),
-        more: Vec::new(),
     }
 }
 
@@ -131,7 +130,6 @@ fn user_change(desired: &Desired, checked: &State, found: &ObservedUser) -> User
             checked.has_password == Some(false)
                 || login.is_none_or(|login| !login.has_lock(*locked))
         }),
-        more: Vec::new(),
     }
 }
 
@@ -152,10 +150,8 @@ fn is_empty(change: &UserChange) -> bool {
     } = change;
     let ids = id.is_none() && group.is_none() && join.is_empty() && leave.is_empty();
     let texts = comment.is_none() && home.is_none() && shell.is_none();
-    let login = expires.is_none()
-        && password.is_none()
-        && locked.is_none()
-        && Ages::from(ages.clone()).is_empty();
+    let login =
+        expires.is_none() && password.is_none() && locked.is_none() && Ages::from(*ages).is_empty();
     ids && texts && login
 }
 

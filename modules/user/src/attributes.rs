@@ -24,10 +24,10 @@ pub struct Attributes {
     /// Primary group: a name or a numeric id. The group must exist or be declared. If omitted, a
     /// new user gets the group with the user's own name, which is created if it is missing. If it
     /// changes, files in the home directory get the new group.
-    #[attribute(alias = "gid", identity, exported)]
+    #[attribute(alias = "gid", identity, exported, role = NeededGroup)]
     pub group: Option<PrimaryGroup>,
     /// Names of the supplementary groups of the user.
-    #[attribute(identity)]
+    #[attribute(identity, role = NeededGroup)]
     pub groups: Option<Vec<AccountName>>,
     /// Handling of groups that `groups` does not list: `minimum` keeps the user in them, `exact`
     /// removes the user from them. Groups from a directory service such as LDAP always remain, and
@@ -39,7 +39,7 @@ pub struct Attributes {
     #[attribute(exported)]
     pub comment: Option<String>,
     /// Absolute path of the home directory. Changing it moves no files.
-    #[attribute(identity, exported)]
+    #[attribute(identity, exported, role = Home)]
     pub home: Option<Home>,
     /// If true, the directory at `home` is created if it is missing, with the contents of
     /// `/etc/skel` for a new user. If `ensure` is `absent`, it is removed with all its contents.

@@ -244,12 +244,8 @@ mod tests {
             Effect::need_directory("/srv/web"),
         ];
         assert_eq!(all.effects, expected);
-        let claims: Vec<_> = all
-            .claims
-            .iter()
-            .map(|claim| (claim.key.as_slice(), claim.qualifier.as_str()))
-            .collect();
-        assert_eq!(claims, [(&b"adm"[..], "member:web"), (b"ssl", "member:web")]);
+        let membership = |group| runtime_sdk::Claim::new("group", group).part("member:web");
+        assert_eq!(all.claims, ["adm", "ssl"].map(membership));
         assert_eq!(all.affected_paths, [b"/srv/web".to_vec()]);
         let gone = footprint(
             user().set("ensure", "absent").set("home", "/srv/web").set("manage_home", true),

@@ -41,11 +41,8 @@ impl Identity<'_> {
             .into_iter()
             .chain(self.groups.iter().map(|group| group.0.clone()));
         footprint.effects.extend(joined.map(|group| Effect::group(&group, &["join"])));
-        let membership = |group: &AccountName| Claim {
-            domain: "group".into(),
-            key: group.0.clone().into(),
-            qualifier: format!("member:{}", self.name.0),
-            more: Vec::new(),
+        let membership = |group: &AccountName| {
+            Claim::new("group", &*group.0).part(format!("member:{}", self.name.0))
         };
         footprint.claims.extend(self.groups.iter().map(membership));
         let Some(Home(home)) = self.home.filter(|_| self.manage_home) else { return footprint };

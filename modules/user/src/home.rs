@@ -86,13 +86,8 @@ fn open(home: &str) -> NodeResult<files::Object> {
 pub fn make(home: &str, owner: u32, group: u32, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(home)?;
     progress.harmless("inspect the home directory", handle.observe(Detail::empty()))?;
-    let attributes = Attributes {
-        owner: Some(owner),
-        group: Some(group),
-        mode: Some(HOME_MODE),
-        more: Vec::new(),
-    };
-    progress.stepwise("create the home directory", handle.make_directory(&attributes))
+    let attributes = Attributes { owner: Some(owner), group: Some(group), mode: Some(HOME_MODE) };
+    progress.stepwise("create the home directory", handle.make_directory(attributes))
 }
 
 /// Removes the home directory with all its contents.

@@ -97,8 +97,9 @@ impl StateType for User {
         state::conflicts(group)
     }
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let state = state::read(desired)?;
+        state::warn_of_dropped_groups(desired, &state, context);
         if state::is_shut_out(desired, &state) {
             log::warning(
                 "the account is locked and has expired, as after a removal that has kept it; to let the user \

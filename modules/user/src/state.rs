@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use runtime_sdk::{
-    Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety, accounts, log,
+    Conflict, Context, HostCall as _, NodeResult, Presence, ResourceId, Safety, accounts, json, log,
 };
 use serde::Serialize;
 
 use crate::ages::Ages;
+use crate::attributes::Membership;
 use crate::expiry::Expiry;
 use crate::primary::PrimaryGroup;
 use crate::{Desired, home};
@@ -135,6 +136,24 @@ pub fn is_shut_out(desired: &Desired, state: &State) -> bool {
     is_open && state.user.is_some() && login().is_some_and(|it| it.locked && it.expires == Some(1))
 }
 
+/// Names the groups that have left `groups` since the last run, and that keep the user.
+pub fn warn_of_dropped_groups(desired: &Desired, state: &State, context: &Context) {
+    let last = context.prior.as_ref().and_then(|prior| json::parse::<Desired>(&prior.inputs).ok());
+    let (Some(last), Some(user)) = (last, &state.user) else { return };
+    if desired.membership == Membership::Exact || desired.ensure == Presence::Absent {
+        return;
+    }
+    for group in last.groups.iter().flatten().filter(|group| user.groups.contains(&group.0)) {
+        if !desired.groups.iter().flatten().any(|listed| listed == group) {
+            log::warning(&format!(
+                "the user stays in the group `{}`; `membership = \"exact\"` removes a user from the groups \
+                 that it does not list",
+                group.0
+            ));
+        }
+    }
+}
+
 /// Reads the managed parts of the account.
 pub fn read(desired: &Desired) -> NodeResult<State> {
     let user = find(desired)?;
@@ -210,7 +229,7 @@ fn login_state(login: accounts::Login) -> LoginState {
 /// Returns the home directory if the user's id or primary group is about to change: the account
 /// tool then changes the owner of the files in it.
 pub fn safety(desired: &Desired) -> NodeResult<Safety> {
-    let mut safety = Safety { claims: Vec::new(), affected_paths: Vec::new(), more: Vec::new() };
+    let mut safety = Safety { claims: Vec::new(), affected_paths: Vec::new() };
     if desired.ensure == Presence::Absent || desired.uid.is_none() && desired.group.is_none() {
         return Ok(safety);
     }
@@ -244,7 +263,6 @@ pub fn conflicts(group: &[(ResourceId, Desired)]) -> NodeResult<Vec<Conflict>> {
     let conflict = |(uid, resources)| Conflict {
         resources,
         message: format!("more than one user has the id {uid}"),
-        more: Vec::new(),
     };
     Ok(shared.map(conflict).collect())
 }

@@ -1,16 +1,16 @@
   module "gadget" {
-    digest = "sha256:dc7a5601da2e55fff2b3fcf1b183648e17d51bae4217630b026129cd40abbb91"
+    digest = "sha256:450760ae64acd7ec1158431abe10faef904a5fda99b5ee1b8d4f613962c76229"
     files { read = ["/srv/*"] }
     files { write = ["/srv/*"] }
   }
   module "gadget_shelf" {
-    digest = "sha256:2b6a9dbfdf0501db357883f4420591beba5fc1fc9337a987d064b61c143452d7"
+    digest = "sha256:34645e2698cd0a05ec0d08f079e657f5071e80e92f7c7d5a974f6d59e66e0e01"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
   }
   module "hostile" {
-    digest = "sha256:3ae8c545032280a33174a46b56beda161ca2490a58051bbf421cf9ec80b96c4f"
+    digest = "sha256:6928139ecceb16c54cb1475d03109db6d4ffc913a7a287438e7297804ea5068a"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
@@ -37,7 +37,7 @@
     }
   }
   module "errand" {
-    digest = "sha256:ebc89726335478c015d545e4fa71a665729a2d4eed347c5f8ec94b9019e47f37"
+    digest = "sha256:334e0249e2ae028baa75b52752395909c8d23569006060a3d58ebf01487a30a4"
     files { read = ["/srv/**"] }
     files { write = ["/srv/**"] }
     http { read = ["GET http://127.0.0.1:8080/api/**", "GET http://api.example.org:8080/api/**"] }

@@ -98,6 +98,8 @@ pub const USUAL: [&str; 60] = [
 /// Further packages of that repository. Some conflict with others, so each is downloaded
 /// separately.
 const OFFERED: &[&str] = &[
+    "acl",
+    "apache2-utils",
     "certbot",
     "cloud-init",
     "docker-registry",

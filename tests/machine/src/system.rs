@@ -33,7 +33,7 @@ impl System {
     /// or of the way in which its layers are made.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            System::Debian => "debian-12-10",
+            System::Debian => "debian-12-11",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",
         }

@@ -21,7 +21,8 @@ fn debian_machine_is_isolated() {
     let before = computer();
     let machine = Machine::enter(System::Debian);
     assert!(machine.is_running());
-    assert_eq!(machine.shell("cat /proc/1/comm"), "sh\n");
+    // The first process may still be starting its program.
+    machine.shell("timeout 60 sh -c 'until grep -qx sh /proc/1/comm; do sleep 0.05; done'");
     assert_eq!(machine.shell("ls /sys/class/net"), "lo\n");
     assert_eq!(machine.shell("stat -c %A:%t:%T /dev/null"), "crw-rw-rw-:1:3\n");
     assert!(machine.shell("hostname").starts_with("runtime-machine-"));

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use super::pattern::may_overlap;
 use super::{ANY, MAX_NAME, NamePattern};
 use crate::path_pattern::PathPattern;
 
@@ -112,6 +113,14 @@ impl RequestPattern {
         self.method.as_ref().is_none_or(|method| *method == target.method)
             && self.origin.matches(&target.origin)
             && self.path.as_ref().is_none_or(has_path)
+    }
+
+    /// Returns false if no request can match both patterns.
+    pub fn may_overlap(&self, other: &Self) -> bool {
+        let paths = self.path.as_ref().zip(other.path.as_ref());
+        self.method.as_ref().zip(other.method.as_ref()).is_none_or(|(own, theirs)| own == theirs)
+            && may_overlap(self.origin.as_str(), other.origin.as_str())
+            && paths.is_none_or(|(own, theirs)| may_overlap(own.as_str(), theirs.as_str()))
     }
 
     /// Returns the pattern of the origin.

@@ -195,6 +195,20 @@ impl ArgumentsPattern {
         std::iter::once(self.program().clone()).chain(paths.map(NamePattern))
     }
 
+    /// Returns false if no command line can match both this pattern and `program` with these patterns of
+    /// arguments.
+    pub fn may_overlap(&self, program: &str, arguments: &[String]) -> bool {
+        let (arguments, rest) = match arguments.split_last() {
+            Some((last, others)) if last == "**" => (others, true),
+            _ => (arguments, false),
+        };
+        let (own, theirs) = (self.elements.len(), arguments.len() + 1);
+        let words = [program].into_iter().chain(arguments.iter().map(String::as_str));
+        (own >= theirs || self.rest)
+            && (own <= theirs || rest)
+            && self.elements.iter().zip(words).all(|(own, word)| may_overlap(own.as_str(), word))
+    }
+
     /// Returns true if the program may have any arguments.
     pub fn is_open(&self) -> bool {
         self.rest && self.elements.len() == 1
@@ -229,6 +243,14 @@ pub fn words(argument: &str) -> impl Iterator<Item = &str> {
         word.find('/').filter(|_| word.starts_with('-')).map_or(word, |slash| &word[slash..])
     });
     std::iter::once(argument).chain(words.filter(move |word| !word.is_empty() && *word != argument))
+}
+
+/// Returns false if no text can match both patterns. Compares only what precedes the first `*`.
+pub(super) fn may_overlap(left: &str, right: &str) -> bool {
+    let admits = |pattern: &str, other: &str| {
+        pattern.split_once('*').is_some_and(|(start, _)| other.starts_with(start))
+    };
+    left == right || admits(left, right) || admits(right, left)
 }
 
 #[cfg(test)]

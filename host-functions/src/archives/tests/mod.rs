@@ -6,7 +6,7 @@ mod unpack;
 
 use std::io::Write as _;
 
-use crate::bindings::runtime::host::archives::{self, Host as _};
+use crate::bindings::runtime::unstable::archives::{self, Host as _};
 use crate::error::HostCallError;
 use crate::testing::{TestAttempt, all_permissions, digest_of};
 
@@ -79,7 +79,6 @@ pub(super) fn archive(bytes: &[u8]) -> archives::Archive {
         include: Vec::new(),
         owner: None,
         group: None,
-        more: Vec::new(),
     }
 }
 

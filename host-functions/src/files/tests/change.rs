@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 
 use host_access::DenialRule;
 
-use crate::bindings::runtime::host::files::{self, Content, HostObject as _};
+use crate::bindings::runtime::host::files::{Content, HostObject as _};
+use crate::bindings::runtime::unstable::permissions;
 use crate::error::HostCallError;
 use crate::testing::{
     STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, digest_of, run,
@@ -152,7 +153,7 @@ fn invalid_arguments_are_rejected() {
         attributes(None, Some(u32::MAX), None),
     ] {
         assert_error!(
-            attempt.context.make_directory(handle.borrow(), bad.clone()),
+            attempt.context.make_directory(handle.borrow(), bad),
             HostCallError::InvalidArgument(_)
         );
         assert_error!(
@@ -290,15 +291,15 @@ fn foreign_module_needs_setuid_to_change_such_program() {
         std::fs::Permissions::from_mode(0o4750),
     )
     .unwrap();
-    let for_all = files::Permissions {
+    let for_all = permissions::Permissions {
         owner: None,
         group: None,
         remove: 0,
         add: 0o005,
         add_execute: 0,
-        more: Vec::new(),
     };
-    let result = files::Host::set_permissions(&mut attempt.context, "/srv/app".into(), for_all);
+    let result =
+        permissions::Host::set_permissions(&mut attempt.context, "/srv/app".into(), for_all);
     assert!(matches!(result, Err(HostCallError::Denied(_))), "{result:?}");
     assert_eq!(mode(&attempt, "/srv/app/program"), 0o4750);
 }

@@ -3,7 +3,8 @@
 use host_access::Permissions;
 use rustix::fs::IFlags;
 
-use crate::bindings::runtime::host::files::{HostObject as _, HostStaged as _};
+use crate::bindings::runtime::host::files::HostObject as _;
+use crate::bindings::runtime::unstable::backups::Host as _;
 use crate::error::HostCallError;
 use crate::testing::{TestAttempt, TestMount, all_permissions, assert_error, attributes, effect};
 
@@ -114,7 +115,7 @@ fn immutable_directory_stays_unchanged() {
         let handle = attempt.observed("/d/new");
         let none = attributes(None, None, None);
         assert_error!(
-            attempt.context.make_directory(handle.borrow(), none.clone()),
+            attempt.context.make_directory(handle.borrow(), none),
             HostCallError::PermissionDenied(_)
         );
         assert_error!(
@@ -151,10 +152,7 @@ fn inode_shortage_keeps_old_file() {
     let handle = attempt.observed("/small/new");
     let none = attributes(None, None, None);
     assert_error!(attempt.stage(handle, b""), HostCallError::NoSpace);
-    assert_error!(
-        attempt.context.make_directory(handle.borrow(), none.clone()),
-        HostCallError::NoSpace
-    );
+    assert_error!(attempt.context.make_directory(handle.borrow(), none), HostCallError::NoSpace);
     assert_error!(
         attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none),
         HostCallError::NoSpace
@@ -184,7 +182,7 @@ fn read_only_mount_rejects_changes() {
         HostCallError::PermissionDenied(_)
     );
     assert_error!(
-        attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none.clone()),
+        attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none),
         HostCallError::PermissionDenied(_)
     );
     let new = attempt.observed("/ro/new");

@@ -47,7 +47,7 @@ fn backup_name_must_fit_limit() {
     attempt.write(&path, b"old");
     let handle = attempt.observed(&path);
     let staged = attempt.stage(handle, b"new").unwrap();
-    let result = crate::bindings::runtime::host::files::HostStaged::commit_keeping(
+    let result = crate::bindings::runtime::unstable::backups::Host::commit_keeping(
         &mut attempt.context,
         staged.borrow(),
     );

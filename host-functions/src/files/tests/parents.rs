@@ -22,7 +22,7 @@ fn permissions(resource: &str, directories: &[&str]) -> Permissions {
     }
 }
 
-const PLAIN: Attributes = Attributes { owner: None, group: None, mode: None, more: Vec::new() };
+const PLAIN: Attributes = Attributes { owner: None, group: None, mode: None };
 
 fn make(
     attempt: &mut TestAttempt,

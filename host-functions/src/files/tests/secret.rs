@@ -40,7 +40,7 @@ fn secret_file_is_private_and_hidden() {
     attempt.write("/f", b"anything");
     assert_eq!(
         attempt.digest(handle).unwrap().unwrap().digest.as_deref(),
-        Some("hidden"),
+        None,
         "no digest of what may be a secret"
     );
     attempt.write("/f", b"plain");
@@ -75,7 +75,7 @@ fn secret_of_earlier_run_stays_hidden() {
     attempt.write("/f", b"hunter2");
     let handle = attempt.observed("/f");
     let observed = attempt.digest(handle).unwrap().unwrap();
-    assert_eq!((observed.digest.as_deref(), observed.size), (Some("hidden"), 0));
+    assert_eq!((observed.digest.as_deref(), observed.size), (None, 0));
     assert_error!(attempt.context.read(handle.borrow(), 0, 100), HostCallError::Denied(_));
 }
 

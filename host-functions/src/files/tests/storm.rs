@@ -21,6 +21,10 @@ use crate::accounts::PasswordAges;
 use crate::bindings::runtime::host::accounts::{Host as _, NewUser};
 use crate::bindings::runtime::host::files::{self, Host as _, HostObject as _, HostStaged as _};
 use crate::bindings::runtime::host::processes::{self, Host as _};
+use crate::bindings::runtime::unstable::{
+    backups::Host as _,
+    permissions::{self, Host as _},
+};
 use crate::error::HostCallError;
 use crate::testing::{STAGING, TestAttempt, TestMount, attributes, digest_of, stranger};
 
@@ -91,7 +95,7 @@ const CALLS: [(&str, FileCall); 20] = [
     ("files#[method]staged.commit", |attempt, path| {
         with_staged(attempt, path, |attempt, staged| attempt.context.commit(staged))
     }),
-    ("files#[method]staged.commit-keeping", |attempt, path| {
+    ("backups#commit-keeping", |attempt, path| {
         with_staged(attempt, path, |attempt, staged| attempt.context.commit_keeping(staged))
     }),
     ("files#discard-staged", |attempt, path| {
@@ -100,10 +104,10 @@ const CALLS: [(&str, FileCall); 20] = [
         attempt.context.set_phase(Phase::Apply);
         discarded.map(drop)
     }),
-    ("files#compare-permissions", |attempt, path| {
+    ("permissions#compare-permissions", |attempt, path| {
         attempt.context.compare_permissions(path.into(), ALL_WRITE).map(drop)
     }),
-    ("files#set-permissions", |attempt, path| {
+    ("permissions#set-permissions", |attempt, path| {
         attempt.context.set_permissions(path.into(), ALL_WRITE)
     }),
     ("processes#query", |attempt, path| attempt.context.query(program(path)).map(drop)),
@@ -114,14 +118,8 @@ const CALLS: [(&str, FileCall); 20] = [
     }),
 ];
 
-const ALL_WRITE: files::Permissions = files::Permissions {
-    owner: None,
-    group: None,
-    remove: 0,
-    add: 0o222,
-    add_execute: 0,
-    more: Vec::new(),
-};
+const ALL_WRITE: permissions::Permissions =
+    permissions::Permissions { owner: None, group: None, remove: 0, add: 0o222, add_execute: 0 };
 
 /// Paths for the calls. Some exist in both directories and some in neither, and they cover both
 /// links.
@@ -190,7 +188,6 @@ fn program(path: &str) -> processes::Command {
         program: path.into(),
         arguments: vec![processes::Text {
             parts: vec![crate::bindings::runtime::host::types::TextPart::Plain("{}".into())],
-            more: Vec::new(),
         }],
         environment: vec![],
         directory: Some(path.into()),
@@ -203,8 +200,9 @@ fn program(path: &str) -> processes::Command {
         withhold: false,
         sockets: Vec::new(),
         confined: false,
-        more: Vec::new(),
+        others_may_write: false,
         writes: Vec::new(),
+        more: Vec::new(),
     }
 }
 
@@ -222,7 +220,6 @@ fn user_at_home(path: &str) -> NewUser {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: false,
-        more: Vec::new(),
     }
 }
 
@@ -389,7 +386,7 @@ fn storm(owner: u32, min_calls: usize) {
 /// Returns true if the module has the permissions for a call of `function`. The effects name no
 /// backups.
 fn may_succeed(function: &str) -> bool {
-    function.starts_with("files#") && function != "files#[method]staged.commit-keeping"
+    function.starts_with("files#") || function.starts_with("permissions#")
 }
 
 #[test]
@@ -415,8 +412,10 @@ fn storm_covers_all_path_functions() {
         CALLS.iter().map(|(function, _)| (*function).to_owned()).collect();
     let beyond_files =
         ["processes#query", "processes#on-undo", "processes#run", "accounts#create-user"];
-    let is_about_paths =
-        |name: &String| name.starts_with("files#") || beyond_files.contains(&name.as_str());
+    let is_about_paths = |name: &String| {
+        ["files#", "backups#", "permissions#"].iter().any(|interface| name.starts_with(interface))
+            || beyond_files.contains(&name.as_str())
+    };
     let about_paths: BTreeSet<String> =
         functions_of_the_wit().into_iter().filter(is_about_paths).collect();
     assert_eq!(tried, about_paths);

@@ -14,19 +14,23 @@ fn install_includes_dependencies() {
         (State::NotInstalled, None, Some(version("1.0")))
     );
     let install = transaction(vec![change("needs", ChangeKind::Install(None))]);
-    let changed = packages::Host::apply(&mut context, manager(), install.clone()).unwrap();
+    let changed =
+        packages::Host::apply(&mut context, manager().name().into(), install.clone()).unwrap();
     let installed =
         |name: &str, requested| (name.to_owned(), None, Some(version("1.0")), requested);
     assert_eq!(summary(&changed), [installed("demo", false), installed("needs", true)]);
     assert_eq!(find(&mut context, "needs").state, State::Installed);
     assert_eq!(shell("cat /usr/share/demo/version"), "1.0\n");
-    let again = packages::Host::apply(&mut context, manager(), install).unwrap();
+    let again = packages::Host::apply(&mut context, manager().name().into(), install).unwrap();
     assert_eq!(summary(&again), [], "it is installed already");
     assert!(find(&mut context, "demo").automatic && !find(&mut context, "needs").automatic);
     let demo = transaction(vec![change("demo", ChangeKind::Install(None))]);
-    assert_eq!(summary(&packages::Host::apply(&mut context, manager(), demo).unwrap()), []);
+    assert_eq!(
+        summary(&packages::Host::apply(&mut context, manager().name().into(), demo).unwrap()),
+        []
+    );
     assert!(!find(&mut context, "demo").automatic, "it must be marked as manually installed");
-    let unknown = context.query(manager(), vec![subject("nosuch")], Detail::empty());
+    let unknown = context.query(manager().name().into(), vec![subject("nosuch")], Detail::empty());
     assert!(matches!(unknown, Err(HostCallError::Denied(_))), "its effects do not name it");
 }
 
@@ -39,9 +43,12 @@ fn query_is_read_only_and_cached() {
     assert_eq!(find(&mut context, "demo").state, State::Installed);
     let nosuch = find(&mut context, "nosuch");
     assert_eq!((nosuch.state, nosuch.candidate), (State::NotInstalled, None));
-    let misspelt = context.query(manager(), vec![subject("otehr")], Detail::SIMILAR).unwrap();
+    let misspelt =
+        context.query(manager().name().into(), vec![subject("otehr")], Detail::SIMILAR).unwrap();
     assert_eq!(misspelt[0].similar.as_deref(), Some("other"));
-    assert!(context.index(manager()).unwrap().age_seconds.is_none_or(|age| age < 3600));
+    assert!(
+        context.index(manager().name().into()).unwrap().age_seconds.is_none_or(|age| age < 3600)
+    );
     assert_eq!(disk_digest(), before, "nothing is written");
     let (remove, install) = match manager() {
         Manager::Apt => {
@@ -80,12 +87,16 @@ fn index_age_follows_last_fetch() {
     let is_old = || {
         let mut context = attempt(&[("demo", &["read"])]);
         context.set_phase(Phase::Check);
-        context.index(manager()).unwrap().age_seconds.is_none_or(|age| age > 24 * 60 * 60)
+        context
+            .index(manager().name().into())
+            .unwrap()
+            .age_seconds
+            .is_none_or(|age| age > 24 * 60 * 60)
     };
     let fetch = || {
         let mut context = attempt(&[("demo", &["read"])]);
         context.set_phase(Phase::Perform);
-        context.refresh_index(manager())
+        context.refresh_index(manager().name().into())
     };
     assert!(!is_old());
     // This also creates the missing targets of zypper's dangling links, which gives their
@@ -106,16 +117,16 @@ fn index_age_follows_last_fetch() {
 fn upgrade_uses_refreshed_index() {
     let mut context = attempt(&[("demo", &["read", "upgrade"])]);
     context.set_phase(Phase::Perform);
-    context.refresh_index(manager()).unwrap();
+    context.refresh_index(manager().name().into()).unwrap();
     context.set_phase(Phase::Apply);
-    let result = attempt(&[("demo", &["read"])]).refresh_index(manager());
+    let result = attempt(&[("demo", &["read"])]).refresh_index(manager().name().into());
     assert!(
         matches!(result, Err(HostCallError::Denied(_))),
         "the apply phase must deny a refresh: {result:?}"
     );
     assert_eq!(find(&mut context, "demo").candidate, Some(version("2.0")));
     let upgrade = transaction(vec![change("demo", ChangeKind::Upgrade(Some(version("2.0"))))]);
-    let changed = packages::Host::apply(&mut context, manager(), upgrade).unwrap();
+    let changed = packages::Host::apply(&mut context, manager().name().into(), upgrade).unwrap();
     assert_eq!(
         summary(&changed),
         [("demo".to_owned(), Some(version("1.0")), Some(version("2.0")), true)]
@@ -129,11 +140,14 @@ fn undeclared_changes_are_denied() {
     let before = shell("cat /usr/share/demo/version /usr/share/needs/version");
     let attempt =
         || attempt(&[("demo", &["remove"]), ("fights", &["install"]), ("extra", &["install"])]);
-    let denied =
-        |changes| match packages::Host::apply(&mut attempt(), manager(), transaction(changes)) {
-            Err(HostCallError::Denied(denial)) => format!("{} {denial}", denial.subject),
-            other => format!("{other:?}"),
-        };
+    let denied = |changes| match packages::Host::apply(
+        &mut attempt(),
+        manager().name().into(),
+        transaction(changes),
+    ) {
+        Err(HostCallError::Denied(denial)) => format!("{} {denial}", denial.subject),
+        other => format!("{other:?}"),
+    };
     let also = denied(vec![
         change("fights", ChangeKind::Install(None)),
         change("other", ChangeKind::Install(None)),
@@ -155,16 +169,17 @@ fn undeclared_changes_are_denied() {
     let install = || transaction(vec![change("extra", ChangeKind::Install(None))]);
     let other = transaction(vec![change("other", ChangeKind::Install(None))]);
     assert!(matches!(
-        packages::Host::apply(&mut context, manager(), other),
+        packages::Host::apply(&mut context, manager().name().into(), other),
         Err(HostCallError::Denied(_))
     ));
-    let after = packages::Host::apply(&mut context, manager(), install());
+    let after = packages::Host::apply(&mut context, manager().name().into(), install());
     assert!(
         matches!(&after, Err(HostCallError::Denied(denial)) if denial.to_string().contains("an earlier change of this resource was denied")),
         "{after:?}"
     );
     assert!(!context.may_have_changed(), "nothing has begun");
-    let observations = context.query(manager(), vec![subject("demo")], Detail::empty()).unwrap();
+    let observations =
+        context.query(manager().name().into(), vec![subject("demo")], Detail::empty()).unwrap();
     assert_eq!(observations[0].state, State::Installed);
     assert_eq!(shell("cat /usr/share/demo/version /usr/share/needs/version"), before);
     assert!(
@@ -183,7 +198,8 @@ fn purge_removes_packages() {
         change("demo", ChangeKind::Purge),
         change("other", ChangeKind::Install(None)),
     ];
-    let changed = packages::Host::apply(&mut context, manager(), transaction(changes)).unwrap();
+    let changed =
+        packages::Host::apply(&mut context, manager().name().into(), transaction(changes)).unwrap();
     let removed = |name: &str, at: &str| (name.to_owned(), Some(version(at)), None, true);
     let expected = [
         removed("demo", "2.0"),
@@ -199,8 +215,9 @@ fn purge_removes_packages() {
 #[ignore = "run in a machine, by another test"]
 fn apt_holds_package() {
     let mut context = attempt(&[("demo", &["install", "hold", "unhold", "upgrade", "downgrade"])]);
-    let mut apply =
-        |changes| packages::Host::apply(&mut context, Manager::Apt, transaction(changes));
+    let mut apply = |changes| {
+        packages::Host::apply(&mut context, Manager::Apt.name().into(), transaction(changes))
+    };
     apply(vec![
         change("demo", ChangeKind::Install(Some("1.0".into()))),
         change("demo", ChangeKind::Hold),
@@ -220,14 +237,15 @@ fn apt_holds_package() {
     apply(vec![change("demo", ChangeKind::Hold)]).unwrap();
     let mut over = transaction(vec![change("demo", ChangeKind::Downgrade("1.0".into()))]);
     over.change_held = true;
-    packages::Host::apply(&mut context, Manager::Apt, over).unwrap();
+    packages::Host::apply(&mut context, Manager::Apt.name().into(), over).unwrap();
     let demo = find(&mut context, "demo");
     assert_eq!(
         (demo.version.as_deref(), demo.held, demo.candidate.as_deref()),
         (Some("1.0"), true, Some("2.0"))
     );
-    let mut apply =
-        |changes| packages::Host::apply(&mut context, Manager::Apt, transaction(changes));
+    let mut apply = |changes| {
+        packages::Host::apply(&mut context, Manager::Apt.name().into(), transaction(changes))
+    };
     apply(vec![change("demo", ChangeKind::Unhold)]).unwrap();
 }
 
@@ -240,7 +258,7 @@ fn apt_honors_conffile_option() {
             configuration_files,
             ..transaction(vec![change("demo", kind)])
         };
-        packages::Host::apply(&mut context, Manager::Apt, transaction).unwrap();
+        packages::Host::apply(&mut context, Manager::Apt.name().into(), transaction).unwrap();
         std::fs::read_to_string("/etc/demo/demo.conf").unwrap_or_default()
     };
     std::fs::write("/etc/demo/demo.conf", "by hand\n").unwrap();
@@ -252,7 +270,7 @@ fn apt_honors_conffile_option() {
     assert_eq!(apply(ChangeKind::Remove, keep), "by hand\n");
     assert_eq!(find(&mut context, "demo").state, State::ConfigurationFiles);
     let purge = transaction(vec![change("demo", ChangeKind::Purge)]);
-    let changed = packages::Host::apply(&mut context, Manager::Apt, purge).unwrap();
+    let changed = packages::Host::apply(&mut context, Manager::Apt.name().into(), purge).unwrap();
     assert_eq!(summary(&changed), [], "nothing that was installed has changed");
     assert!(!std::path::Path::new("/etc/demo/demo.conf").exists());
     assert_eq!(find(&mut context, "demo").state, State::NotInstalled);
@@ -274,7 +292,7 @@ fn apt_installs_package_file() {
     let keep = packages::ConfigurationFiles::Keep;
     let mut install = |name: &str, version: Option<&str>| {
         let change = change(name, ChangeKind::Install(version.map(str::to_owned)));
-        context.install_file(Manager::Apt, asset.to_string(), change, keep, true)
+        context.install_file(Manager::Apt.name().into(), asset.to_string(), change, keep, true)
     };
     assert!(
         matches!(install("demo", None), Err(HostCallError::InvalidArgument(text)) if text.contains("other 1.0"))
@@ -298,13 +316,13 @@ fn apt_reports_lock_holder() {
     let mut context = attempt(&[("demo", &["install", "hold"])]);
     context.set_deadline(Instant::now() + Duration::from_secs(2));
     let install = || transaction(vec![change("demo", ChangeKind::Install(None))]);
-    let busy = packages::Host::apply(&mut context, Manager::Apt, install());
+    let busy = packages::Host::apply(&mut context, Manager::Apt.name().into(), install());
     assert!(
         matches!(&busy, Err(HostCallError::Busy(text)) if text.contains("python3")),
         "{busy:?}"
     );
     context.set_deadline(Instant::now() + Duration::from_secs(60));
-    packages::Host::apply(&mut context, Manager::Apt, install()).unwrap();
+    packages::Host::apply(&mut context, Manager::Apt.name().into(), install()).unwrap();
     holder.wait().unwrap();
 }
 
@@ -316,7 +334,7 @@ fn apt_reports_partial_install() {
     let demo = find(&mut context, "demo");
     assert_eq!((demo.state, demo.detail.as_deref()), (State::Partial, Some("unpacked")));
     let install = transaction(vec![change("demo", ChangeKind::Install(Some("2.0".into())))]);
-    let finished = packages::Host::apply(&mut context, Manager::Apt, install);
+    let finished = packages::Host::apply(&mut context, Manager::Apt.name().into(), install);
     assert_eq!(find(&mut context, "demo").state, State::Installed, "{finished:?}");
 }
 
@@ -324,9 +342,10 @@ fn apt_reports_partial_install() {
 #[ignore = "run in a machine, by another test"]
 fn apk_is_unsupported_on_debian() {
     let mut context = attempt(&[("demo", &["read"])]);
-    let missing = context.query(Manager::Apk, vec![subject("demo")], Detail::empty());
+    let missing = context.query(Manager::Apk.name().into(), vec![subject("demo")], Detail::empty());
     assert!(matches!(missing, Err(HostCallError::Unsupported(_))), "{missing:?}");
-    let too_many = context.query(Manager::Apt, vec![subject("demo"); 257], Detail::empty());
+    let too_many =
+        context.query(Manager::Apt.name().into(), vec![subject("demo"); 257], Detail::empty());
     assert!(matches!(too_many, Err(HostCallError::TooLarge(_))));
 }
 
@@ -343,7 +362,8 @@ fn install_each_at_once(names: &[&str]) -> Vec<Result<Vec<String>, String>> {
                 scope.spawn(move || {
                     let mut context = attempt_of(&node, &[(name, &["read", "install"])]);
                     let install = transaction(vec![change(name, ChangeKind::Install(None))]);
-                    let result = packages::Host::apply(&mut context, manager(), install);
+                    let result =
+                        packages::Host::apply(&mut context, manager().name().into(), install);
                     result
                         .map(|changed| changed.into_iter().map(|c| c.name).collect())
                         .map_err(|error| error.to_string())

@@ -101,7 +101,7 @@ fn version_order_matches_manager() {
     let theirs = theirs(manager, &pairs);
     assert_eq!(theirs.len(), PAIRS);
     for ((left, right), theirs) in pairs.iter().zip(theirs) {
-        let ours = crate::packages::PackageManager::from(manager).compare(left, right);
+        let ours = manager.compare(left, right);
         assert_eq!(ours, theirs, "{left} and {right}");
     }
 }

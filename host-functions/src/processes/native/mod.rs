@@ -15,7 +15,7 @@ mod helper;
 mod launch;
 pub(crate) mod own_root;
 mod runner;
-mod spec;
+pub(crate) mod spec;
 mod timed_output;
 mod tree;
 mod view;

@@ -15,6 +15,12 @@ use zeroize::Zeroizing;
 
 use super::view::PrivateCopy;
 
+/// Name in the record for the interfaces, the firewall and the raw packets of the node.
+pub(crate) const BLOCKED_NETWORK: &str = "the network";
+
+/// Name in the record for new namespaces and mounts.
+pub(crate) const BLOCKED_NAMESPACES: &str = "namespaces";
+
 /// Maximum size of a spec or report, in bytes.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 

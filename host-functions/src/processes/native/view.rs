@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::spec::SensitiveBytes;
-use crate::network::TcpServer;
+use crate::tcp_server::TcpServer;
 
 /// Private copy of the node. Writes to it are discarded when the program ends, unless `writable`
 /// is set.

@@ -165,10 +165,11 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
     let exported = options.exported.map(|_| quote!(.exported()));
     let source = options.source.map(|_| quote!(.source()));
     let destructive = options.destructive.map(|_| quote!(.destructive()));
+    let role = options.role.as_ref().map(|role| quote!(.role(::runtime_sdk::Role::#role)));
     let checksum_of = options.checksum_of.as_ref().map(|of| quote!(.checksum_of(#of)));
     let deprecated = options.deprecated.as_ref().map(|advice| quote!(.deprecated(#advice)));
     Some(
-        quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #checksum_of #deprecated .doc(#doc)),
+        quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #role #checksum_of #deprecated .doc(#doc)),
     )
 }
 

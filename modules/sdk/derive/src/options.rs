@@ -8,7 +8,7 @@ use syn::{Attribute, LitBool, LitStr, Token};
 
 /// All option names, for the error about an unknown one.
 const OPTION_NAMES: &str = "`alias`, `block`, `checksum_of`, `default`, `deprecated`, `destructive`, `ensure`, `exported`, `identity`, `name`, `nullable`, `required`, \
-                     `sensitive` or `source`";
+                     `role`, `sensitive` or `source`";
 
 /// The options of a field, with their positions for errors.
 #[derive(Default)]
@@ -19,6 +19,7 @@ pub struct Options {
     pub exported: Option<Span>,
     pub source: Option<Span>,
     pub destructive: Option<Span>,
+    pub role: Option<syn::Ident>,
     pub checksum_of: Option<LitStr>,
     pub deprecated: Option<LitStr>,
     pub default: Option<(Span, TokenStream)>,
@@ -56,6 +57,7 @@ impl Options {
             "required" => set_once(&mut self.required, meta, meta.path.span()),
             "ensure" => set_once(&mut self.ensure, meta, meta.path.span()),
             "block" => set_once(&mut self.block, meta, meta.path.span()),
+            "role" => set_once(&mut self.role, meta, meta.value()?.parse()?),
             "checksum_of" => set_once(&mut self.checksum_of, meta, meta.value()?.parse()?),
             "deprecated" => set_once(&mut self.deprecated, meta, meta.value()?.parse()?),
             "default" => {

@@ -2,15 +2,13 @@
 
 use std::marker::PhantomData;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
 use super::bindings::exports::runtime::module::{options_definition as pure, provider_lifecycle};
 use super::{ProviderContext, ProviderDefinition, ProviderLifecycle};
-use crate::bindings::runtime::host::provider_types::{Interrupted, Outcome, ProviderError};
 use crate::node::NodeResult;
-use crate::selected_provider::to_provider_error;
-use crate::{AssetRef, DefinitionResult, Footprint, Parameters, ResourceId, json};
+use crate::{
+    AssetRef, DefinitionResult, Footprint, InterruptedOperation, Outcome, Parameters, ResourceId,
+    json,
+};
 
 /// The component of a [`ProviderLifecycle`]. See [`export_provider!`](crate::export_provider).
 pub struct ProviderAdapter<T>(PhantomData<T>);
@@ -44,7 +42,6 @@ impl<T: ProviderDefinition> pure::Guest for ProviderAdapter<T> {
         Ok(pure::CompiledOptions {
             options: json::canonical(&compiled.desired)?,
             assets: compiled.assets,
-            more: Vec::new(),
         })
     }
 
@@ -71,45 +68,18 @@ fn parameters<T: ProviderDefinition>(
     context: &ProviderContext,
 ) -> NodeResult<(T::Desired, T::Options)> {
     crate::adapter::check_keys(&context.more)?;
-    Ok((decode(desired)?, decode(options)?))
-}
-
-fn decode<D: DeserializeOwned>(text: &str) -> NodeResult<D> {
-    Ok(json::parse(text)?)
-}
-
-fn encode_result<V: Serialize>(answer: NodeResult<V>) -> Result<String, ProviderError> {
-    let canonical = answer.and_then(|value| Ok(json::canonical(&value)?));
-    canonical.map_err(to_provider_error)
-}
-
-fn outcome(answer: NodeResult<crate::Outcome>) -> Result<Outcome, ProviderError> {
-    let crate::Outcome { executed, handled_refresh, output, .. } =
-        answer.map_err(to_provider_error)?;
-    Ok(Outcome { executed, handled_refresh, output, more: Vec::new() })
+    Ok((json::parse(desired)?, json::parse(options)?))
 }
 
 impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
-    fn inspect(
-        desired: String,
-        options: String,
-        context: ProviderContext,
-    ) -> Result<String, ProviderError> {
-        encode_result(
-            parameters::<T>(&desired, &options, &context)
-                .and_then(|(desired, options)| T::inspect(&desired, &options, &context)),
-        )
+    fn inspect(desired: String, options: String, context: ProviderContext) -> NodeResult<String> {
+        let (desired, options) = parameters::<T>(&desired, &options, &context)?;
+        Ok(json::canonical(&T::inspect(&desired, &options, &context)?)?)
     }
 
-    fn read(
-        desired: String,
-        options: String,
-        context: ProviderContext,
-    ) -> Result<String, ProviderError> {
-        encode_result(
-            parameters::<T>(&desired, &options, &context)
-                .and_then(|(desired, options)| T::read(&desired, &options, &context)),
-        )
+    fn read(desired: String, options: String, context: ProviderContext) -> NodeResult<String> {
+        let (desired, options) = parameters::<T>(&desired, &options, &context)?;
+        Ok(json::canonical(&T::read(&desired, &options, &context)?)?)
     }
 
     fn apply(
@@ -117,22 +87,14 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         options: String,
         current: String,
         context: ProviderContext,
-    ) -> Result<Outcome, ProviderError> {
-        outcome(parameters::<T>(&desired, &options, &context).and_then(|(desired, options)| {
-            let current: T::Observation = decode(&current)?;
-            T::apply(&desired, &options, &current, &context)
-        }))
+    ) -> NodeResult<Outcome> {
+        let (desired, options) = parameters::<T>(&desired, &options, &context)?;
+        T::apply(&desired, &options, &json::parse(&current)?, &context)
     }
 
-    fn refresh(
-        desired: String,
-        options: String,
-        context: ProviderContext,
-    ) -> Result<Outcome, ProviderError> {
-        outcome(
-            parameters::<T>(&desired, &options, &context)
-                .and_then(|(desired, options)| T::refresh(&desired, &options, &context)),
-        )
+    fn refresh(desired: String, options: String, context: ProviderContext) -> NodeResult<Outcome> {
+        let (desired, options) = parameters::<T>(&desired, &options, &context)?;
+        T::refresh(&desired, &options, &context)
     }
 
     fn perform(
@@ -140,22 +102,18 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         desired: String,
         options: String,
         context: ProviderContext,
-    ) -> Result<Outcome, ProviderError> {
-        outcome(
-            parameters::<T>(&desired, &options, &context)
-                .and_then(|(desired, options)| T::perform(&action, &desired, &options, &context)),
-        )
+    ) -> NodeResult<Outcome> {
+        let (desired, options) = parameters::<T>(&desired, &options, &context)?;
+        T::perform(&action, &desired, &options, &context)
     }
 
     fn recover_interrupted(
         desired: String,
         options: String,
-        operation: Interrupted,
+        operation: InterruptedOperation,
         context: ProviderContext,
-    ) -> Result<(), ProviderError> {
-        let operation = super::Interrupted::from(operation);
-        let recovered = parameters::<T>(&desired, &options, &context)
-            .and_then(|(desired, options)| T::recover(&desired, &options, &operation, &context));
-        recovered.map_err(to_provider_error)
+    ) -> NodeResult<()> {
+        let (desired, options) = parameters::<T>(&desired, &options, &context)?;
+        T::recover(&desired, &options, &operation, &context)
     }
 }

@@ -30,11 +30,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::bindings::runtime::host::provider_types;
 use crate::node::{NodeResult, not_supported};
 use crate::{
     AssetRef, Attribute, Attributes, Capability, Compiled, DefinitionError, DefinitionResult,
-    Footprint, OperationReason, Outcome, Parameters,
+    Footprint, InterruptedOperation, Outcome, Parameters,
 };
 
 /// The pure half of a provider.
@@ -168,7 +167,7 @@ pub trait ProviderLifecycle: ProviderDefinition {
     fn recover(
         _desired: &Self::Desired,
         _options: &Self::Options,
-        _operation: &Interrupted,
+        _operation: &InterruptedOperation,
         _context: &ProviderContext,
     ) -> NodeResult<()> {
         Err(unsupported_error::<Self>("cannot recover from an interrupted operation"))
@@ -179,29 +178,10 @@ fn unsupported_error<T: ProviderDefinition + ?Sized>(what: &str) -> crate::Lifec
     not_supported(format!("the provider `{}` {what}", T::NAME))
 }
 
-/// An operation that an interrupted run started.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Interrupted {
-    /// Name under which the operation staged files.
-    pub staging_name: String,
-    /// Reason for the operation.
-    pub reason: OperationReason,
-}
-
-impl From<provider_types::Interrupted> for Interrupted {
-    fn from(from: provider_types::Interrupted) -> Self {
-        let reason = match from.reason {
-            provider_types::OperationReason::Converge => OperationReason::Converge,
-            provider_types::OperationReason::Refresh => OperationReason::Refresh,
-        };
-        Self { staging_name: from.staging_name, reason }
-    }
-}
-
 impl System {
     /// Matches systems with this `ID` in os-release, or with this id in `ID_LIKE`.
     pub fn id(id: &str) -> Self {
-        Self { id: id.into(), versions: Vec::new(), more: Vec::new() }
+        Self { id: id.into(), versions: Vec::new() }
     }
 
     /// Matches any system that no other provider of the type names.
@@ -222,14 +202,11 @@ impl OptionsSemantics {
     /// Creates the properties of options with this footprint, which adds to that of the type. They
     /// have no assets and no capabilities, and are not sensitive.
     pub fn new(footprint: Footprint) -> Self {
-        let Footprint { claims, effects, affected_paths, .. } = footprint;
         Self {
             capabilities: Vec::new(),
             assets: Vec::new(),
             sensitive: false,
-            claims,
-            effects,
-            affected_paths,
+            footprint,
             more: Vec::new(),
         }
     }

@@ -34,7 +34,7 @@ pub(super) mod files {
     }
 
     fn attributes(owner: Option<u32>, mode: Option<u32>) -> Attributes {
-        Attributes { owner, group: None, mode, more: Vec::new() }
+        Attributes { owner, group: None, mode }
     }
 
     pub(crate) fn read(path: &str) -> HostResult<Option<Vec<u8>>> {
@@ -56,7 +56,7 @@ pub(super) mod files {
             Some(text) => Content::Inline(text.into()),
             None => Content::Asset(format!("secret:{}", crate::secrets::join(text)?)),
         };
-        open(path)?.0.stage(&content, &attributes(owner, mode))?.commit()
+        open(path)?.0.stage(&content, attributes(owner, mode))?.commit()
     }
 
     /// Returns the owner and mode of a file or directory.
@@ -70,7 +70,7 @@ pub(super) mod files {
     }
 
     pub(crate) fn set_access(path: &str, owner: u32, mode: u32) -> HostResult<()> {
-        open(path)?.0.set_attributes(&attributes(Some(owner), Some(mode)))
+        open(path)?.0.set_attributes(attributes(Some(owner), Some(mode)))
     }
 
     pub(crate) fn list(path: &str) -> HostResult<Option<Vec<String>>> {
@@ -81,7 +81,7 @@ pub(super) mod files {
 
     pub(crate) fn make_directory(path: &str, owner: u32) -> HostResult<()> {
         let (handle, false) = open_as(path, Kind::Directory)? else { return Ok(()) };
-        handle.make_directory(&attributes(Some(owner).filter(|id| *id != 0), Some(0o755)))
+        handle.make_directory(attributes(Some(owner).filter(|id| *id != 0), Some(0o755)))
     }
 
     pub(crate) fn remove_tree(path: &str) -> HostResult<()> {

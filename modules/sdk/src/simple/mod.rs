@@ -205,6 +205,12 @@ pub trait Simple: Resource {
         Self::NEEDS
     }
 
+    /// Returns the needs of a change with this action. The host refuses the change before it starts, if
+    /// policy grants one of their programs or requests in no form. All of `NEEDS` by default.
+    fn needs_of(_action: crate::Action) -> Vec<Need> {
+        Self::needs().to_vec()
+    }
+
     /// As [`Definition::amend`](crate::Definition::amend).
     #[doc(hidden)]
     fn amend(_description: &mut Description) {}

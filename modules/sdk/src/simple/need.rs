@@ -7,7 +7,11 @@ const IPTABLES: [&str; 2] = ["ip.filter", "ip6.filter"];
 
 /// Something that a [`Simple`](super::Simple) type uses. [`Tool::need`] returns that of a program.
 #[derive(Debug, Clone, Copy)]
-pub struct Need(pub(super) NeedKind);
+pub struct Need {
+    kind: NeedKind,
+    /// The only attribute whose secret is used in this form.
+    attribute: Option<&'static str>,
+}
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum NeedKind {
@@ -21,71 +25,82 @@ pub(super) enum NeedKind {
     Iptables,
     Http { action: &'static str, pattern: &'static str },
     Secret { form: &'static str },
-    Header { origin: &'static str },
+    Header { origin: &'static str, name: &'static str },
 }
 
 impl Need {
     /// Passes secrets on as they are. The module can then learn them, and `policy check` says so.
-    pub const PLAIN_SECRET: Self = Self(NeedKind::Secret { form: "plain" });
+    pub const PLAIN_SECRET: Self = Self::new(NeedKind::Secret { form: "plain" });
 
     /// Looks up users, and gives files to them.
-    pub const OWNERS: Self = Self(NeedKind::Owners);
+    pub const OWNERS: Self = Self::new(NeedKind::Owners);
 
-    /// Reads the rules of iptables, with [`read_firewall`](crate::kernel::read_firewall).
-    pub const IPTABLES: Self = Self(NeedKind::Iptables);
+    /// Reads the rules of iptables, with [`read_firewall`](crate::unstable::kernel::read_firewall).
+    pub const IPTABLES: Self = Self::new(NeedKind::Iptables);
+
+    pub(super) const fn new(kind: NeedKind) -> Self {
+        Self { kind, attribute: None }
+    }
+
+    /// Restricts the form of a secret to the value of one attribute. The policy then need not allow
+    /// this form for the other secrets of the resource.
+    #[must_use]
+    pub const fn of(self, attribute: &'static str) -> Self {
+        Self { attribute: Some(attribute), ..self }
+    }
 
     /// Lets programs read the files in `scope` even if they hold a secret, such as a private key.
     pub const fn secret_files(scope: &'static str) -> Self {
-        Self(NeedKind::SecretFiles { scope })
+        Self::new(NeedKind::SecretFiles { scope })
     }
 
     /// Reads the file at this path, or all beneath one that ends in `/**`. The programs of the module see it too.
     pub const fn read(path: &'static str) -> Self {
-        Self(NeedKind::Read { path })
+        Self::new(NeedKind::Read { path })
     }
 
     /// Reads and writes the file at `template`, with the identity attribute `attribute` in place of
     /// its `*`: `/etc/app/*.conf` for a name, or `*.pub` for a path.
     pub const fn named_file(template: &'static str, attribute: &'static str) -> Self {
-        Self(NeedKind::NamedFile { template, attribute })
+        Self::new(NeedKind::NamedFile { template, attribute })
     }
 
     /// Lets [programs write](Tool::writes) this existing directory, which all resources of the type
     /// share.
     pub const fn shared_directory(directory: &'static str) -> Self {
-        Self(NeedKind::Shared { directory })
+        Self::new(NeedKind::Shared { directory })
     }
 
     /// Reads and writes the file whose path is in the identity attribute `attribute`. `scope` is the
     /// pattern of all such paths, such as `/etc/app/*.conf`. If the type has other identity attributes,
     /// each resource is a part of the file, and must leave the other parts as they are.
     pub const fn file(scope: &'static str, attribute: &'static str) -> Self {
-        Self(NeedKind::Path { scope, attribute, is_tree: false })
+        Self::new(NeedKind::Path { scope, attribute, is_tree: false })
     }
 
     /// The same for a directory and everything in it. `scope` must end in `/**`.
     pub const fn directory(scope: &'static str, attribute: &'static str) -> Self {
-        Self(NeedKind::Path { scope, attribute, is_tree: true })
+        Self::new(NeedKind::Path { scope, attribute, is_tree: true })
     }
 
     /// Sends requests that change nothing, also in a plan: `GET http://127.0.0.1:3000/api/**`.
     pub const fn http_read(pattern: &'static str) -> Self {
-        Self(NeedKind::Http { action: "read", pattern })
+        Self::new(NeedKind::Http { action: "read", pattern })
     }
 
     /// Sends requests that change the server. `*` is any method.
     pub const fn http_change(pattern: &'static str) -> Self {
-        Self(NeedKind::Http { action: "change", pattern })
+        Self::new(NeedKind::Http { action: "change", pattern })
     }
 
     /// Hashes secrets with this scheme, and compares them with such hashes.
     pub const fn hash(scheme: Scheme) -> Self {
-        Self(NeedKind::Secret { form: scheme.as_str() })
+        Self::new(NeedKind::Secret { form: scheme.as_str() })
     }
 
-    /// Sends secrets in an authentication header to this origin, such as `http://127.0.0.1:3000`.
-    pub const fn header(origin: &'static str) -> Self {
-        Self(NeedKind::Header { origin })
+    /// Sends secrets in the header `name` of requests to this origin, such as `http://127.0.0.1:3000`.
+    pub const fn header(origin: &'static str, name: &'static str) -> Self {
+        Self::new(NeedKind::Header { origin, name })
     }
 
     pub(super) fn capabilities(&self) -> Vec<Capability> {
@@ -96,7 +111,7 @@ impl Need {
                 Capability::new("files", "write", scope, "to change the object"),
             ]
         };
-        match self.0 {
+        match self.kind {
             NeedKind::Program(tool) => tool.capabilities(),
             NeedKind::Path { scope, .. } => files(scope),
             NeedKind::NamedFile { template, .. } => {
@@ -122,13 +137,13 @@ impl Need {
                 vec![Capability::new("http", action, pattern, &format!("to {action} the object"))]
             }
             NeedKind::Secret { form } => secret(form),
-            NeedKind::Header { origin } => secret(&format!("header {origin}")),
+            NeedKind::Header { origin, name } => secret(&header_form(origin, name)),
         }
     }
 
     /// Returns the rights on files that each resource declares, beside its effects.
     pub(super) fn file_flags(&self) -> &'static [&'static str] {
-        match self.0 {
+        match self.kind {
             NeedKind::Owners => &["files.chown"],
             NeedKind::SecretFiles { .. } => &["files.secrets"],
             _ => &[],
@@ -168,7 +183,11 @@ impl Need {
             true => Effect::edit_path(path, key),
             false => Effect::write_path(path),
         };
-        let effects = match self.0 {
+        let secret = |form: &str| {
+            let qualifier = self.attribute.map(|name| crate::Qualifier::Attribute(name.to_owned()));
+            vec![Effect { qualifier, ..Effect::secret(form) }]
+        };
+        let effects = match self.kind {
             NeedKind::Program(tool) => tool.effects(),
             NeedKind::Path { scope, attribute, is_tree } => {
                 let path = affected(text(attribute)?.to_owned(), attribute, scope)?;
@@ -201,11 +220,19 @@ impl Need {
                 .map(|it| Effect { actions: vec!["read".into()], ..Effect::firewall(it) })
                 .into(),
             NeedKind::Http { action, pattern } => vec![Effect::http(&origin(pattern), &[action])],
-            NeedKind::Secret { form } => vec![Effect::secret(form)],
-            NeedKind::Header { origin } => vec![Effect::secret(&format!("header {origin}"))],
+            NeedKind::Secret { form } => secret(form),
+            NeedKind::Header { origin, name } => secret(&header_form(origin, name)),
         };
         footprint.effects.extend(effects);
         Ok(())
+    }
+}
+
+/// Returns the form of a secret in a header, as policy writes it.
+fn header_form(origin: &str, name: &str) -> String {
+    match name.to_ascii_lowercase().as_str() {
+        "authorization" => format!("header {origin}"),
+        name => format!("header {origin} {name}"),
     }
 }
 

@@ -8,12 +8,13 @@ use super::order::claim_key;
 use super::{Error, Need, Result, Simple, host, require};
 use crate::bindings::exports::runtime::module::definition::Description;
 use crate::parameters::{ParameterError, Source, SourceChild};
-use crate::values::masked;
+use crate::values::{masked, secret_slot};
 use crate::{
     Action, Attribute, Capability, Catalog, Change, CheckResult, Claim, Compiled, Context,
-    Definition, DefinitionResult, Diagnostic, Edge, EffectClass, Ensure as _, EnsureVocabulary,
-    Failure, Footprint, InterruptedOperation, LifecycleError, Needed, NodeResult, Outcome, Output,
-    Parameters, Presence, Reading, ResourceId, ResourceType, Semantics, Value, Verification, json,
+    Definition, DefinitionError, DefinitionResult, Diagnostic, Edge, EffectClass, Ensure as _,
+    EnsureVocabulary, Failure, Footprint, InterruptedOperation, LifecycleError, Needed, NodeResult,
+    Outcome, Output, Parameters, Presence, Reading, ResourceId, ResourceType, Semantics, Value,
+    Verification, json,
 };
 
 /// The [`Definition`] and [`ResourceType`] of a [`Simple`] type, for the functions of
@@ -97,16 +98,15 @@ impl<T: Simple> Definition for SimpleType<T> {
         for need in T::needs() {
             need.add_to(&mut footprint, &identity, &key)?;
         }
-        let (domain, qualifier) = ("name".to_owned(), String::new());
-        footprint.claims.push(Claim { domain, key: key.into(), qualifier, more: Vec::new() });
+        footprint.claims.push(Claim::new("name", key));
         Ok(footprint)
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Values>> {
         let mut desired = normalized(&T::read(parameters)?)?;
+        desired.insert("ensure".to_owned(), Presence::required(parameters)?.as_str().into());
         with_parameters(&desired, T::read)?.check_attributes()?;
         with_parameters(&desired, Self::footprint)?;
-        desired.insert("ensure".to_owned(), Presence::required(parameters)?.as_str().into());
         Ok(Compiled::new(desired))
     }
 
@@ -119,6 +119,18 @@ impl<T: Simple> Definition for SimpleType<T> {
         semantics.accepts_refresh = T::ACCEPTS_REFRESH;
         semantics.needs = with_parameters(desired, T::read)?.facilities();
         Ok(flags.into_iter().fold(semantics, Semantics::capability))
+    }
+
+    /// Keeps the secrets, since one may be the login to the server. The host would drop an optional one.
+    fn absent_state(mut recorded: Values, _: &[String]) -> DefinitionResult<Values> {
+        if recorded.values().all(|value| secret_slot(value).is_none()) {
+            return Err(DefinitionError::Unsupported("the identity is enough".to_owned()));
+        }
+        for attribute in T::attributes().iter().filter(|attribute| attribute.is_destructive()) {
+            recorded.remove(attribute.name());
+        }
+        recorded.insert("ensure".to_owned(), Presence::Absent.as_str().into());
+        Ok(with_parameters(&recorded, Self::compile)?.desired)
     }
 
     fn resolve_export(attribute: &str, parameters: &Parameters) -> DefinitionResult<Value> {
@@ -213,7 +225,7 @@ fn outputs<T: Simple>(found: Option<&T>) -> Result<Option<Value>> {
 }
 
 fn lifecycle_error(error: Error, effect_class: EffectClass) -> LifecycleError {
-    let failure = |diagnostic| Failure { effect_class, diagnostic, more: Vec::new() };
+    let failure = |diagnostic| Failure { effect_class, diagnostic };
     match error {
         Error::Failed(diagnostic) => LifecycleError::Failed(failure(diagnostic)),
         Error::Denied(diagnostic) => LifecycleError::Denied(failure(diagnostic)),
@@ -254,7 +266,9 @@ impl<T: Simple> ResourceType for SimpleType<T> {
             Some(_) if is_absent(desired) => Action::Delete,
             Some(_) => Action::Update,
         };
-        Ok(CheckResult::NeedsApply(Needed::new(action, changes, found)))
+        let mut requests = Vec::from_iter(T::needs_of(action).iter().flat_map(Need::capabilities));
+        requests.retain(|request| matches!(request.action.as_str(), "run" | "change"));
+        Ok(CheckResult::NeedsApply(Needed { requests, ..Needed::new(action, changes, found) }))
     }
 
     fn apply(desired: &Values, found: &Option<T>, _: &Context) -> NodeResult<(Outcome, ())> {

@@ -4,8 +4,8 @@ use serde::de::DeserializeOwned;
 
 use super::need::NeedKind;
 use super::{Error, Need, Result, host};
-use crate::processes::{Command, Finished, Status};
-use crate::{Capability, Effect, HostError, ProgramRequest, Text};
+use crate::processes::{Command, Finished, Status, Unreachable};
+use crate::{Capability, Effect, HostError, Text};
 
 /// Number of bytes that the host keeps of each output stream.
 const OUTPUT_LIMIT: u32 = 1 << 20;
@@ -116,7 +116,7 @@ impl Tool {
 
     /// Returns the entry for [`Simple::NEEDS`](super::Simple::NEEDS).
     pub const fn need(self) -> Need {
-        Need(NeedKind::Program(self))
+        Need::new(NeedKind::Program(self))
     }
 
     /// Returns a call of a tool whose arguments have no `*`.
@@ -161,18 +161,21 @@ impl Tool {
     }
 
     pub(super) fn capabilities(&self) -> Vec<Capability> {
-        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
+        let variable = |pattern: &&str| {
+            let (name, value) = pattern.split_once('=').unwrap_or((pattern, "*"));
+            (name.to_owned(), Text::from(value))
+        };
         let request = |action: &&str| {
             let is_run = *action == "run";
-            let program = ProgramRequest {
-                arguments: owned(&self.line[1..]),
-                environment: owned(self.environment),
-                directories: owned(self.directories.as_slice()),
-                users: owned(self.user.as_slice()),
-                stdin: self.has_stdin,
-                writes: owned(self.writes.filter(|_| is_run).as_slice()),
-                unconfined: self.is_unconfined && is_run,
-                more: Vec::new(),
+            let program = Command {
+                arguments: self.line[1..].iter().copied().map(Text::from).collect(),
+                environment: self.environment.iter().map(variable).collect(),
+                directory: self.directories.map(str::to_owned),
+                user: self.user.map(str::to_owned),
+                stdin: self.has_stdin.then(Text::empty),
+                writes: self.writes.iter().filter(|_| is_run).map(|it| (*it).to_owned()).collect(),
+                confined: !(self.is_unconfined && is_run),
+                ..Command::new(self.line[0])
             };
             let reason = if is_run { "to change the object" } else { "to read the object" };
             let capability = Capability::new("processes", action, self.line[0], reason);
@@ -255,6 +258,13 @@ impl Call {
         self
     }
 
+    /// Says that the program takes no code and no configuration from the directories that it
+    /// [writes](Self::writes), as `setfacl` does not. Other users may then change those directories.
+    pub fn others_may_write(mut self) -> Self {
+        self.command.others_may_write = true;
+        self
+    }
+
     /// Runs the program on a private copy of the node, and returns its result with any exit code.
     ///
     /// # Errors
@@ -272,17 +282,17 @@ impl Call {
                 "no server answers at `{servers}`; `require` its service"
             )));
         }
-        let problem =
-            match finished.blocked.iter().find(|path| *path != "/proc" && !self.is_offline) {
-                Some(server) if finished.status != Status::Exited(0) => {
-                    format!("may not reach {server}: the type must name its server in `connect`")
-                }
-                _ if finished.withheld => {
-                    "has output that the host withholds as sensitive".to_owned()
-                }
-                _ if finished.cut => "has too much output".to_owned(),
-                _ => return Ok(finished),
-            };
+        let blocked = finished.blocked.iter().find(|blocked| **blocked != Unreachable::Processes);
+        let is_cut_off = finished.status != Status::Exited(0) && !self.is_offline;
+        let problem = match blocked {
+            Some(Unreachable::Socket(server)) if is_cut_off => {
+                format!("may not reach {server}: the type must name its server in `connect`")
+            }
+            Some(_) if is_cut_off => finished.describe_blocked(),
+            _ if finished.withheld => "has output that the host withholds as sensitive".to_owned(),
+            _ if finished.cut => "has too much output".to_owned(),
+            _ => return Ok(finished),
+        };
         Err(Error::new(format!("`{program}` {problem}")))
     }
 

@@ -35,7 +35,7 @@ pub fn agree<T: Definition>(declaration: &Declaration) -> Semantics {
     let footprint =
         footprint::<T>(declaration).expect("`footprint` reads only identity attributes");
     assert_eq!(
-        semantics.footprint(),
+        semantics.footprint.clone(),
         footprint,
         "`validate` and `footprint` return different footprints"
     );

@@ -85,6 +85,7 @@ fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, Stri
         prior: None,
         changed: Vec::new(),
         follows_failure: false,
+        is_removal: false,
         live: true,
         more: Vec::new(),
     };
@@ -161,7 +162,6 @@ pub(crate) mod processes {
             withheld: false,
             left_processes: false,
             blocked: Vec::new(),
-            more: Vec::new(),
         })
     }
 }
@@ -181,7 +181,7 @@ pub(crate) mod http {
     fn send(request: &Request, changes: bool) -> HostResult<Response> {
         let line = format!("{} {}", request.method, request.url);
         let (status, body) = answer(line, request.body.as_ref(), changes)?;
-        Ok(Response { status, headers: Vec::new(), body, withheld: false, more: Vec::new() })
+        Ok(Response { status, headers: Vec::new(), body, withheld: false })
     }
 }
 

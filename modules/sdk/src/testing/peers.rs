@@ -61,8 +61,7 @@ impl Peers {
         let id = ResourceId { type_name: T::TYPE.into(), name: name.into() };
         let Footprint { claims, effects, affected_paths, .. } =
             footprint::<T>(declaration).expect("`footprint` accepts the declaration");
-        let peer =
-            Peer { id: id.clone(), desired, claims, effects, affected_paths, more: Vec::new() };
+        let peer = Peer { id: id.clone(), desired, claims, effects, affected_paths };
         self.peers.insert((id.type_name, id.name), peer);
     }
 
@@ -152,7 +151,7 @@ pub fn foreign(
     affected_paths: Vec<Vec<u8>>,
 ) -> Peer {
     let id = address.parse().expect("the address is `TYPE.NAME`");
-    Peer { id, desired: None, claims, effects, affected_paths, more: Vec::new() }
+    Peer { id, desired: None, claims, effects, affected_paths }
 }
 
 #[cfg(test)]

@@ -364,7 +364,7 @@ impl Pass<'_> {
                 return self.log.error(&error);
             }
             NodeError::OlderSerial { .. } | NodeError::OlderModule { .. } => "--allow-older",
-            NodeError::TooManyRemovals { .. } => "--allow-removals",
+            NodeError::TooManyRemovals { .. } | NodeError::LastWayIn { .. } => "--allow-removals",
             _ => return self.log.error(&error),
         };
         let command =

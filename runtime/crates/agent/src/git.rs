@@ -9,6 +9,7 @@ use std::time::Duration;
 use runtime_command::error::CommandError;
 use runtime_command::interrupts::Interrupts;
 use runtime_command::program;
+use runtime_controller::git::is_commit_id;
 use runtime_controller::manifest::LOCK_FILE;
 use runtime_controller::{export_commit, git_command, manifest_directory};
 use runtime_distribution::DistributionError;
@@ -54,10 +55,6 @@ impl FromStr for GitSource {
         };
         parse().ok_or_else(|| "write `git+ssh://HOST/REPOSITORY#BRANCH:site.hcl`, or `git+https://` without a login".to_owned())
     }
-}
-
-fn is_commit_id(text: &str) -> bool {
-    [40, 64].contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// Returns a file below `root/directory` whose content lies in Git LFS.

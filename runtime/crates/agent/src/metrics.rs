@@ -114,7 +114,7 @@ fn render(state: &AgentState, unsent_reports: usize) -> String {
     );
     let outcomes = |(owner, run): (String, &RunRecord)| {
         let mut counts = json!(run.counts);
-        counts["kept"] = run.counts.kept.into();
+        counts["stuck"] = run.counts.stuck.into();
         let counts = counts.as_object().cloned().unwrap_or_default().into_iter();
         let counts = counts.filter(|(name, _)| !["total", "drifted"].contains(&name.as_str()));
         counts.map(move |(name, count)| (format!("{owner},{}", label("outcome", name)), count))

@@ -45,6 +45,9 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
     assets.sort();
     assets.dedup();
     let semantics = Semantics {
+        access: None,
+        command_effect: None,
+        confirm_within_s: None,
         capabilities: vec!["files.read".into(), "files.write".into()],
         assets,
         sensitive: false,

@@ -99,7 +99,7 @@ impl Exit {
                 "only with `--detailed-exitcode`: the run succeeded, and something changed or would change"
             }
             Self::NotConverged => {
-                "nothing failed, but a resource has no provider, is blocked, cannot be planned or rehearsed, or is kept, a release is held back, \
+                "nothing failed, but a resource has no provider, is blocked, cannot be planned or rehearsed, or is stuck, a release is held back, \
                  or a rule could not be tested"
             }
             Self::Refused => {
@@ -131,7 +131,7 @@ impl Exit {
             + counts.no_provider
             + counts.cannot_plan
             + counts.not_reached
-            + counts.kept
+            + counts.stuck
             + counts.not_rehearsed
             + report
                 .rehearsal

@@ -95,8 +95,9 @@ impl ExportedTree {
     }
 }
 
-fn is_commit_id(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+/// Returns true for the whole id of a commit, with SHA-1 or SHA-256.
+pub fn is_commit_id(text: &str) -> bool {
+    [40, 64].contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn output(git: &mut Command) -> Result<String, String> {

@@ -187,7 +187,7 @@ fn fetch_module_of_role(
     let client = &ClientSettings { docker_config: None, ..options.client.clone() };
     let options = ModuleFetchOptions { client, ..*options };
     fetch_module(block, reference, earlier, files, request, &options).map_err(|error| match error {
-        ControllerError::Distribution(error) if error.to_string().contains("login") => {
+        ControllerError::Distribution(error @ DistributionError::Login { .. }) => {
             error.with_hint(hint).into()
         }
         error => error,

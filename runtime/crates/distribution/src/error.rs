@@ -8,6 +8,9 @@ pub enum DistributionError {
     /// The carrier cannot be reached, or answers with an error.
     #[error("{message}")]
     Carrier { message: String, hint: Option<String> },
+    /// The registry wants a login, or does not accept this one.
+    #[error("{message}")]
+    Login { message: String, hint: Option<String> },
     /// The content is not what was signed, or must not be published.
     #[error("{message}")]
     Refused { message: String, hint: Option<String> },
@@ -37,7 +40,9 @@ impl DistributionError {
 
     #[must_use]
     pub fn with_hint(mut self, text: impl Into<String>) -> Self {
-        if let Self::Carrier { hint, .. } | Self::Refused { hint, .. } = &mut self {
+        if let Self::Carrier { hint, .. } | Self::Login { hint, .. } | Self::Refused { hint, .. } =
+            &mut self
+        {
             *hint = Some(text.into());
         }
         self
@@ -45,7 +50,7 @@ impl DistributionError {
 
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Carrier { .. } | Self::Io { .. } => ErrorKind::Io,
+            Self::Carrier { .. } | Self::Login { .. } | Self::Io { .. } => ErrorKind::Io,
             Self::Refused { .. } => ErrorKind::Refused,
             Self::Usage { .. } => ErrorKind::Usage,
             Self::Bundle { source, .. } | Self::ReleasedBundle(source) if source.is_io() => {
@@ -58,7 +63,9 @@ impl DistributionError {
 
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Carrier { hint, .. } | Self::Refused { hint, .. } => hint.clone(),
+            Self::Carrier { hint, .. } | Self::Login { hint, .. } | Self::Refused { hint, .. } => {
+                hint.clone()
+            }
             Self::Usage { hint, .. } => Some(hint.clone()),
             Self::Io { .. } => None,
             Self::Bundle { source, .. } | Self::ReleasedBundle(source) => source.hint(),

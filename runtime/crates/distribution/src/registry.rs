@@ -166,8 +166,8 @@ impl Registry {
             _ => None,
         };
         let denied = |what: &str| {
-            DistributionError::carrier(format!("the registry {} {what}", self.reference.registry))
-                .with_hint(self.login_hint())
+            let message = format!("the registry {} {what}", self.reference.registry);
+            DistributionError::Login { message, hint: Some(self.login_hint()) }
         };
         let challenges = challenge.header(header::WWW_AUTHENTICATE).unwrap_or_default();
         let challenges = http_auth::parse_challenges(challenges).unwrap_or_default();

@@ -32,51 +32,33 @@ use host_functions::contract::Extensible;
 use runtime::module::{descriptors, types};
 
 host_functions::extensible! {
-    definition::Block { attributes }
-    definition::Compiled { assets, warnings }
-    definition::Description { attributes, blocks, outputs, ensure, capabilities, selectors }
-    definition::EnsureVocabulary {}
-    definition::Output {}
-    definition::Program {}
-    definition::RecordSelectors {}
-    definition::Semantics { claims, effects, programs }
-    descriptors::AssetRequest {}
+    definition::Description { attributes, blocks, capabilities }
+    definition::Semantics { queries, runs }
     descriptors::Attribute {}
     descriptors::Capability { program }
-    descriptors::ProgramRequest {}
-    lifecycle::Change { content }
-    lifecycle::ContentChange {}
-    lifecycle::Needed { changes, planned, validation }
-    lifecycle::Outcome {}
-    lifecycle::PlannedObject {}
-    lifecycle::Reading { validation }
-    lifecycle::Validation {}
-    orders::Edge {}
-    records::RecordedState {}
-    safety::Conflict {}
-    safety::Safety { claims }
-    test_view::TestedState {}
-    types::Claim {}
-    types::Diagnostic {}
-    types::Effect {}
-    types::Footprint { claims, effects }
+    lifecycle::Needed { requests }
+}
+
+impl Extensible for definition::Compiled {}
+impl Extensible for lifecycle::Verification {}
+impl Extensible for orders::Edge {}
+impl Extensible for records::RecordedState {}
+impl Extensible for safety::Conflict {}
+impl Extensible for safety::Safety {}
+impl Extensible for test_view::TestedState {}
+impl Extensible for types::Footprint {}
+
+impl Extensible for definition::Block {
+    fn required_key(&self) -> Option<&str> {
+        self.attributes.required_key()
+    }
 }
 
 impl Extensible for lifecycle::CheckResult {
     fn required_key(&self) -> Option<&str> {
         match self {
-            Self::InSync(reading) => reading.required_key(),
             Self::NeedsApply(needed) => needed.required_key(),
-            Self::Skipped(_) | Self::CannotPlan(_) => None,
-        }
-    }
-}
-
-impl Extensible for lifecycle::Verification {
-    fn required_key(&self) -> Option<&str> {
-        match self {
-            Self::Converged(_) => None,
-            Self::NotConverged(changes) => changes.required_key(),
+            Self::InSync(_) | Self::Skipped(_) | Self::CannotPlan(_) => None,
         }
     }
 }

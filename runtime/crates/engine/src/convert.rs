@@ -1,18 +1,23 @@
 //! Converts between the generated types of the contract and ours. Checks, truncates and escapes
 //! every text and list from a guest.
-use host_access::MAX_ARGUMENTS;
 use host_access::text::{escape, truncate};
+use host_access::{ANY, Domain, HOME_QUALIFIER, MAX_ARGUMENTS, PATH, SECRET};
+use host_functions::bindings::runtime::host::results::Diagnostic;
+use host_functions::bindings::runtime::host::types::{Text, TextPart};
 use host_functions::contract::Extensible as _;
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical;
 use runtime_model::canonical::{CanonicalJson, CanonicalJsonError};
 use runtime_model::catalog::{
-    Claim, DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, Semantics,
+    ALL_PARTS_QUALIFIER, Access, AccessKind, Claim, CommandEffect, DIRECTORY_QUALIFIER,
+    DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, PARALLEL_QUALIFIER,
+    PERMISSIONS_QUALIFIER, REST_QUALIFIER, Semantics, VALUE_QUALIFIER_PREFIX,
 };
 use runtime_model::description::{
     Attribute, AttributeType, Block, BlockKind, Capability, Description, Ensure, Output,
-    ProgramRequest, Selectors,
+    ProgramRequest, Role, Selectors,
 };
+use runtime_model::digest::AssetDigest;
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::key::Key;
 use runtime_model::rehearsal::Facility;
@@ -20,7 +25,7 @@ use serde_json::Value as Json;
 
 use super::bindings::exports::runtime::module::{definition as wit, orders, records, test_view};
 use super::bindings::runtime::module::catalog_view::Peer as WitPeer;
-use super::bindings::runtime::module::types as wit_types;
+use super::bindings::runtime::module::{descriptors, types as wit_types};
 use super::contract::{
     AssetRequest, CompiledDeclaration, DerivedEdge, Peer, RecordedState, RequestedContent,
     TestedState, ValidatedState,
@@ -103,7 +108,7 @@ pub(super) fn lines(text: &str) -> String {
     lines.join("\n").chars().take(MAX_MESSAGE_CHARS).collect()
 }
 
-pub(super) fn diagnostic(from: wit_types::Diagnostic) -> ModuleDiagnostic {
+pub(super) fn diagnostic(from: Diagnostic) -> ModuleDiagnostic {
     ModuleDiagnostic {
         attribute: from.attribute.map(|text| message(&text)),
         message: message(&from.message),
@@ -123,17 +128,65 @@ pub(super) fn parse_resource_id(from: &wit_types::ResourceId) -> Result<Resource
     })
 }
 
-pub(super) fn claim(from: wit_types::Claim) -> Claim {
-    Claim { domain: from.domain, key: Key(from.key), qualifier: from.qualifier }
+/// Qualifiers that stand for a case of `part`.
+const SPECIAL_PARTS: [(&str, wit_types::Part); 4] = [
+    (ALL_PARTS_QUALIFIER, wit_types::Part::All),
+    (REST_QUALIFIER, wit_types::Part::Rest),
+    (DIRECTORY_QUALIFIER, wit_types::Part::Directory),
+    (PERMISSIONS_QUALIFIER, wit_types::Part::Permissions),
+];
+
+/// Precedes the name of a part that would otherwise look like another case.
+const NAME_ESCAPE: char = '\\';
+
+/// Returns the text under which catalog and state store a part.
+fn qualifier(part: wit_types::Part) -> String {
+    match part {
+        wit_types::Part::Named(name) => match wit_part(&name) {
+            Some(wit_types::Part::Named(same)) if same == name => name,
+            _ => format!("{NAME_ESCAPE}{name}"),
+        },
+        wit_types::Part::Value(name) => format!("{VALUE_QUALIFIER_PREFIX}{name}"),
+        wit_types::Part::All => ALL_PARTS_QUALIFIER.to_owned(),
+        wit_types::Part::Rest => REST_QUALIFIER.to_owned(),
+        wit_types::Part::Directory => DIRECTORY_QUALIFIER.to_owned(),
+        wit_types::Part::Permissions => PERMISSIONS_QUALIFIER.to_owned(),
+    }
 }
 
-fn effect(from: wit_types::Effect) -> Effect {
-    Effect {
-        domain: from.domain,
-        key: Key(from.key),
-        actions: from.actions,
-        qualifier: from.qualifier,
+fn wit_part(qualifier: &str) -> Option<wit_types::Part> {
+    if let Some((_, part)) = SPECIAL_PARTS.into_iter().find(|(word, _)| *word == qualifier) {
+        return Some(part);
     }
+    if let Some(name) = qualifier.strip_prefix(VALUE_QUALIFIER_PREFIX) {
+        return Some(wit_types::Part::Value(name.to_owned()));
+    }
+    let name = qualifier.strip_prefix(NAME_ESCAPE).unwrap_or(qualifier);
+    (!qualifier.is_empty()).then(|| wit_types::Part::Named(name.to_owned()))
+}
+
+pub(super) fn claim(from: wit_types::Claim) -> Claim {
+    let qualifier = from.part.map(qualifier).unwrap_or_default();
+    Claim { domain: from.domain, key: Key(from.key), qualifier }
+}
+
+fn effect(from: wit_types::Effect) -> Result<Effect, String> {
+    use wit_types::Qualifier;
+    let qualifier = match (from.qualifier, Domain::parse(&from.domain)) {
+        (None, _) => None,
+        (Some(Qualifier::Attribute(name)), None) if from.domain == SECRET => Some(name),
+        (Some(Qualifier::Part(part)), None) if from.domain == PATH => Some(qualifier(part)),
+        (Some(Qualifier::Version(version)), Some(Domain::Package)) => Some(version),
+        (Some(Qualifier::Home), Some(Domain::User)) => Some(HOME_QUALIFIER.to_owned()),
+        (Some(Qualifier::Parallel), Some(Domain::Process)) => Some(PARALLEL_QUALIFIER.to_owned()),
+        _ => {
+            return Err(format!(
+                "an effect in the domain `{}` has an invalid qualifier",
+                message(&from.domain)
+            ));
+        }
+    };
+    Ok(Effect { domain: from.domain, key: Key(from.key), actions: from.actions, qualifier })
 }
 
 pub(super) fn wit_footprint(footprint: &Footprint) -> wit_types::Footprint {
@@ -141,7 +194,6 @@ pub(super) fn wit_footprint(footprint: &Footprint) -> wit_types::Footprint {
         claims: footprint.claims.iter().map(wit_claim).collect(),
         effects: footprint.effects.iter().map(wit_effect).collect(),
         affected_paths: footprint.affected_paths.iter().map(|path| path.0.clone()).collect(),
-        more: Vec::new(),
     }
 }
 
@@ -149,18 +201,25 @@ fn wit_claim(claim: &Claim) -> wit_types::Claim {
     wit_types::Claim {
         domain: claim.domain.clone(),
         key: claim.key.0.clone(),
-        qualifier: claim.qualifier.clone(),
-        more: Vec::new(),
+        part: wit_part(&claim.qualifier),
     }
 }
 
 fn wit_effect(effect: &Effect) -> wit_types::Effect {
+    use wit_types::Qualifier;
+    let qualifier =
+        effect.qualifier.as_ref().and_then(|text| match Domain::parse(&effect.domain) {
+            Some(Domain::Package) => Some(Qualifier::Version(text.clone())),
+            Some(Domain::User) => Some(Qualifier::Home),
+            Some(Domain::Process) => Some(Qualifier::Parallel),
+            _ if effect.domain == SECRET => Some(Qualifier::Attribute(text.clone())),
+            _ => wit_part(text).map(Qualifier::Part),
+        });
     wit_types::Effect {
         domain: effect.domain.clone(),
         key: effect.key.0.clone(),
         actions: effect.actions.clone(),
-        qualifier: effect.qualifier.clone(),
-        more: Vec::new(),
+        qualifier,
     }
 }
 
@@ -172,24 +231,17 @@ pub(super) fn peer(peer: &Peer, own_type: &TypeName) -> WitPeer {
         claims: peer.claims.iter().map(wit_claim).collect(),
         effects: peer.effects.iter().map(wit_effect).collect(),
         affected_paths: peer.affected_paths.iter().map(|path| path.0.clone()).collect(),
-        more: Vec::new(),
     }
 }
 
 pub(super) fn footprint(
     type_name: &TypeName,
-    claims: Vec<wit_types::Claim>,
-    effects: Vec<wit_types::Effect>,
-    affected_paths: Vec<Vec<u8>>,
+    from: wit_types::Footprint,
 ) -> Result<Footprint, String> {
-    let claims = claims.into_iter().map(claim).collect();
-    let effects = effects.into_iter().map(effect).collect();
-    crate::footprint::normalise(
-        type_name,
-        claims,
-        effects,
-        affected_paths.into_iter().map(Key).collect(),
-    )
+    let claims = from.claims.into_iter().map(claim).collect();
+    let effects = from.effects.into_iter().map(effect).collect::<Result<_, _>>()?;
+    let affected_paths = from.affected_paths.into_iter().map(Key).collect();
+    crate::footprint::normalise(type_name, claims, effects, affected_paths)
 }
 
 pub(super) fn compiled(from: wit::Compiled) -> Result<CompiledDeclaration, String> {
@@ -235,7 +287,7 @@ pub(super) fn validated(
 ) -> Result<ValidatedState, String> {
     check_count("capabilities", from.capabilities.len())?;
     check_count("prerequisites", from.prerequisites.len())?;
-    check_count("programs", from.programs.len())?;
+    check_count("programs", from.queries.len() + from.runs.len())?;
     if !(1..=MAX_TIMEOUT_MS).contains(&from.timeout_ms) {
         return Err(format!(
             "the timeout of {} ms is not between 1 and {MAX_TIMEOUT_MS}",
@@ -243,8 +295,10 @@ pub(super) fn validated(
         ));
     }
     let assets = asset_refs(&from.assets)?;
+    let queries = from.queries.into_iter().map(|command| program(false, command));
+    let programs = queries.chain(from.runs.into_iter().map(|command| program(true, command)));
     Ok(ValidatedState {
-        footprint: footprint(type_name, from.claims, from.effects, from.affected_paths)?,
+        footprint: footprint(type_name, from.footprint)?,
         semantics: Semantics {
             capabilities: sorted(from.capabilities),
             assets,
@@ -252,8 +306,11 @@ pub(super) fn validated(
             accepts_refresh: from.accepts_refresh,
             timeout_ms: from.timeout_ms,
             prerequisites: sorted(from.prerequisites),
-            programs: from.programs.into_iter().map(program).collect::<Result<_, _>>()?,
+            programs: programs.collect::<Result<_, _>>()?,
             needs: facilities(from.needs),
+            access: from.access.map(access).transpose()?.map(Box::new),
+            command_effect: from.command_effect.map(command_effect).transpose()?.map(Box::new),
+            confirm_within_s: from.confirm_within_s,
         },
         only_refreshed: from.only_refreshed,
     })
@@ -269,43 +326,69 @@ fn facilities(from: wit::Facilities) -> std::collections::BTreeSet<Facility> {
     all.into_iter().filter(|(flag, _)| from.contains(*flag)).map(|(_, facility)| facility).collect()
 }
 
-fn program(from: wit::Program) -> Result<DeclaredProgram, String> {
-    if from.line.len() > MAX_ARGUMENTS + 1 {
+fn access(from: wit::Access) -> Result<Access, String> {
+    check_size("the access", from.entries.iter().chain(&from.account))?;
+    let kind = match from.kind {
+        wit::AccessKind::Login => AccessKind::Login,
+        wit::AccessKind::Privilege => AccessKind::Privilege,
+    };
+    Ok(Access { kind, account: from.account, entries: from.entries })
+}
+
+fn command_effect(from: wit::CommandEffect) -> Result<CommandEffect, String> {
+    check_count("marks of a command", from.marks.len())?;
+    check_size("the paths of an undo", from.undo_paths.iter().flatten())?;
+    let short = |text: &String| AssetDigest::of(text.as_bytes()).short();
+    Ok(CommandEffect {
+        id: short(&from.id),
+        place: short(&from.place),
+        marks: from.marks.iter().map(short).collect(),
+        undo_paths: from.undo_paths.map(sorted),
+    })
+}
+
+/// Fails if the texts together are larger than a desired state can be.
+fn check_size<'t>(what: &str, texts: impl IntoIterator<Item = &'t String>) -> Result<(), String> {
+    if texts.into_iter().map(|text| text.len() + 1).sum::<usize>() > MAX_JSON_BYTES {
+        return Err(format!("{what} exceeds the limit of {MAX_JSON_BYTES} bytes"));
+    }
+    Ok(())
+}
+
+/// Returns `None` for a text with a sensitive value.
+fn plain_text(text: Text) -> Option<String> {
+    let plain = |part| if let TextPart::Plain(text) = part { Some(text) } else { None };
+    text.parts.into_iter().map(plain).collect()
+}
+
+fn program(changes: bool, from: wit::Command) -> Result<DeclaredProgram, String> {
+    if from.arguments.len() > MAX_ARGUMENTS {
         return Err(format!(
             "a program with {} arguments exceeds the limit of {MAX_ARGUMENTS}",
-            from.line.len() - 1
+            from.arguments.len()
         ));
     }
     check_count("environment variables of a program", from.environment.len())?;
     check_count("directories that a program writes", from.writes.len())?;
-    let wit::Program {
-        changes,
-        line,
-        environment,
-        directory,
-        user,
-        group,
-        stdin,
-        open_umask,
-        confined,
-        writes,
-        ..
-    } = from;
-    match line.first() {
-        Some(Some(path)) if path.starts_with('/') => Ok(DeclaredProgram {
-            changes,
-            line,
-            environment,
-            directory,
-            user,
-            group,
-            stdin,
-            open_umask,
-            confined,
-            writes,
-        }),
-        _ => Err("a program does not start with an absolute path".to_owned()),
+    if !from.program.starts_with('/') {
+        return Err("a program does not start with an absolute path".to_owned());
     }
+    let environment = from.environment.into_iter().map(|(name, value)| (name, plain_text(value)));
+    Ok(DeclaredProgram {
+        changes,
+        line: [Some(from.program)]
+            .into_iter()
+            .chain(from.arguments.into_iter().map(plain_text))
+            .collect(),
+        environment: environment.collect(),
+        directory: from.directory,
+        user: from.user,
+        group: from.group,
+        stdin: from.stdin.is_some(),
+        open_umask: from.umask.is_some_and(|umask| umask & 0o002 == 0),
+        confined: from.confined,
+        writes: from.writes,
+    })
 }
 
 /// Parses names of assets, sorts them and removes duplicates.
@@ -344,7 +427,6 @@ pub(super) fn wit_recorded_state(
     Ok(records::RecordedState {
         inputs: canonical(&recorded.inputs)?,
         outputs: recorded.outputs.as_ref().map(canonical).transpose()?,
-        more: Vec::new(),
     })
 }
 
@@ -449,6 +531,7 @@ pub(super) fn attribute(from: wit::Attribute) -> Result<Attribute, String> {
         identity: flags.contains(wit::AttributeFlags::IDENTITY),
         source: flags.contains(wit::AttributeFlags::SOURCE),
         destructive: flags.contains(wit::AttributeFlags::DESTRUCTIVE),
+        role: from.role.map(role),
         default: from
             .default_json
             .map(|text| parse_json(&text))
@@ -459,6 +542,22 @@ pub(super) fn attribute(from: wit::Attribute) -> Result<Attribute, String> {
         doc: message(&from.doc),
         name,
     })
+}
+
+fn role(from: descriptors::Role) -> Role {
+    match from {
+        descriptors::Role::Owner => Role::Owner,
+        descriptors::Role::Group => Role::Group,
+        descriptors::Role::Mode => Role::Mode,
+        descriptors::Role::Content => Role::Content,
+        descriptors::Role::LinkTarget => Role::LinkTarget,
+        descriptors::Role::Entries => Role::Entries,
+        descriptors::Role::Purge => Role::Purge,
+        descriptors::Role::Home => Role::Home,
+        descriptors::Role::NeededUser => Role::NeededUser,
+        descriptors::Role::NeededGroup => Role::NeededGroup,
+        descriptors::Role::NeededPath => Role::NeededPath,
+    }
 }
 
 fn attribute_type(name: &str, json: &str) -> Result<AttributeType, String> {
@@ -498,27 +597,33 @@ fn ensure(from: wit::EnsureVocabulary) -> Result<Ensure, String> {
 }
 
 pub(super) fn capability(from: wit::Capability) -> Result<Capability, String> {
-    let patterns = |patterns: Vec<String>| {
-        check_count("patterns of a program", patterns.len())?;
-        Ok::<Vec<String>, String>(patterns.iter().map(|pattern| message(pattern)).collect())
-    };
-    let program = from.program.map(|program| {
-        Ok::<_, String>(ProgramRequest {
-            arguments: patterns(program.arguments)?,
-            environment: patterns(program.environment)?,
-            directories: patterns(program.directories)?,
-            users: patterns(program.users)?,
-            stdin: program.stdin,
-            writes: patterns(program.writes)?,
-            unconfined: program.unconfined,
-        })
-    });
+    let program = from.program.map(|command| program_request(&from.action, command));
     Ok(Capability {
         interface: message(&from.interface_name),
         action: message(&from.action),
         scope: message(&from.scope),
         reason: message(&from.reason),
         program: program.transpose()?,
+    })
+}
+
+/// Converts a command whose texts are patterns.
+fn program_request(action: &str, from: wit::Command) -> Result<ProgramRequest, String> {
+    check_count(
+        "patterns of a program",
+        from.arguments.len().max(from.environment.len()).max(from.writes.len()),
+    )?;
+    let pattern = |text| plain_text(text).map_or_else(|| ANY.to_owned(), |text| message(&text));
+    let variable = |(name, value): (String, Text)| format!("{}={}", message(&name), pattern(value));
+    let patterns = |texts: &[String]| texts.iter().map(|text| message(text)).collect();
+    Ok(ProgramRequest {
+        arguments: from.arguments.into_iter().map(pattern).collect(),
+        environment: from.environment.into_iter().map(variable).collect(),
+        directories: patterns(from.directory.as_slice()),
+        users: patterns(from.user.as_slice()),
+        stdin: from.stdin.is_some(),
+        writes: patterns(&from.writes),
+        unconfined: action == "run" && !from.confined,
     })
 }
 
@@ -545,6 +650,14 @@ mod tests {
             assert!(parse_json(bad).is_err(), "{bad}");
         }
         assert!(canonical(&json!(u64::MAX)).is_err());
+    }
+
+    #[test]
+    fn named_part_never_becomes_another_case() {
+        for name in ["line a", "rest", "*", "setting a", "\\a", ""] {
+            let part = wit_part(&qualifier(wit_types::Part::Named(name.to_owned())));
+            assert!(matches!(part, Some(wit_types::Part::Named(same)) if same == name), "{name}");
+        }
     }
 
     #[test]

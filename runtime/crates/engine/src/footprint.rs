@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use host_access::{Domain, PATH, PATH_ACTIONS, SECRET, SecretForm, is_exclusive};
-use runtime_model::catalog::{Claim, Effect, Footprint};
+use runtime_model::catalog::{Claim, Effect, Footprint, VALUE_QUALIFIER_PREFIX};
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 
@@ -57,7 +57,8 @@ fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
     if effect.domain == SECRET {
         let form = effect.key.to_string().parse::<SecretForm>().map_err(|it| it.to_string())?;
         let (key, actions) = (form.to_string().as_str().into(), vec!["read".to_owned()]);
-        return Ok(Effect { key, actions, qualifier: None, ..effect });
+        let qualifier = effect.qualifier.as_deref().map(crate::convert::message);
+        return Ok(Effect { key, actions, qualifier, ..effect });
     }
     let domain = Domain::parse(&effect.domain);
     let actions = match domain {
@@ -71,17 +72,11 @@ fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
             effect.domain
         ));
     }
-    // The qualifier limits the actions to one version of a package, or the claim to a part of a
-    // file. `parallel` lets a command run beside others. `home` moves the effects in the usual home
-    // of a user to the real one.
-    let is_invalid = effect
-        .qualifier
-        .as_ref()
-        .is_some_and(|qualifier| qualifier.is_empty() || qualifier.len() > 256);
-    let has_qualifiers = matches!(domain, None | Some(Domain::Package))
-        || (domain == Some(Domain::Process) && effect.qualifier.as_deref() == Some("parallel"))
-        || (domain == Some(Domain::User) && effect.qualifier.as_deref() == Some("home"));
-    if effect.actions.is_empty() || is_invalid || (effect.qualifier.is_some() && !has_qualifiers) {
+    // The host adds a few bytes to the name of a part.
+    let is_invalid = effect.qualifier.as_ref().is_some_and(|qualifier| {
+        qualifier.is_empty() || qualifier.len() > 256 + VALUE_QUALIFIER_PREFIX.len()
+    });
+    if effect.actions.is_empty() || is_invalid {
         return Err(format!(
             "an effect in the domain `{}` has no action or an invalid qualifier",
             effect.domain
@@ -210,7 +205,6 @@ mod tests {
             ("package", "nginx", "start", None),
             ("package", "-y", "install", None),
             ("package", "nginx", "install", Some("")),
-            ("unit", "nginx.service", "start", Some("1.0")),
             ("process", "true", "run", None),
             ("socket", "a", "read", None),
         ] {

@@ -23,6 +23,7 @@ use wasmtime::Store;
 use wasmtime::component::{Instance, ResourceAny};
 
 use super::bindings::exports::runtime::module::{lifecycle as wit, recovery, safety};
+use super::bindings::runtime::module::types::Footprint;
 use super::component::ExportedInterface;
 use super::error::{Fault, GuestCallError};
 use super::resource_type::{Module, OptionalExports};
@@ -161,8 +162,11 @@ impl Attempt {
         let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
         let answer = guest.call_inspect_safety(&mut self.store, &desired, &context).await;
         let safety = self.convert_answer(FUNCTION, answer)?;
-        let paths = safety.affected_paths;
-        let claims = convert::footprint(self.module.type_name(), safety.claims, Vec::new(), paths);
+        let safety::Safety { claims, affected_paths } = safety;
+        let claims = convert::footprint(
+            self.module.type_name(),
+            Footprint { claims, effects: Vec::new(), affected_paths },
+        );
         let footprint = claims.map_err(|message| self.contract_violation(FUNCTION, message))?;
         Ok(NodeFootprint { claims: footprint.claims, affected_paths: footprint.affected_paths })
     }
@@ -209,7 +213,6 @@ impl Attempt {
             declared.push(safety::Declared {
                 id: convert::resource_id(id),
                 desired: desired.text().to_owned(),
-                more: Vec::new(),
             });
         }
         let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
@@ -262,6 +265,12 @@ impl Attempt {
                         )
                         .into());
                 }
+                let observed = needed.observed.map(convert::parse_canonical_json).transpose();
+                let observed =
+                    observed.map_err(|message| self.contract_violation(FUNCTION, message))?;
+                let requests = convert::check_count("requests", needed.requests.len())
+                    .and_then(|()| needed.requests.into_iter().map(convert::capability).collect())
+                    .map_err(|message| self.contract_violation(FUNCTION, message))?;
                 let planned: Result<_, String> =
                     needed.planned.into_iter().map(translate::planned_object).collect();
                 Ok(CheckResult::NeedsApply(RequiredChanges {
@@ -278,6 +287,9 @@ impl Attempt {
                     stable_id: needed
                         .stable_id
                         .filter(|_| self.module.description().selectors.stable_id.is_some()),
+                    observed,
+                    requests,
+                    irreversible: needed.irreversible.map(|text| convert::message(&text)),
                 }))
             }
         }
@@ -330,7 +342,6 @@ impl Attempt {
         let operation = recovery::InterruptedOperation {
             staging_name: operation.staging_name.clone(),
             reason: translate::operation_reason(operation.reason),
-            more: Vec::new(),
         };
         let guest = self.optional(FUNCTION, |exports| &exports.recovery)?;
         let answer =

@@ -24,9 +24,10 @@ pub const MAX_COMPONENT_BYTES: usize = 64 << 20;
 
 /// Namespaces from which a component may import. Toolchains add WASI imports even if a module does
 /// not use them.
-const KNOWN_NAMESPACES: [&str; 7] = [
+const KNOWN_NAMESPACES: [&str; 8] = [
     "runtime:module/",
     "runtime:host/",
+    "runtime:unstable/",
     "wasi:cli/",
     "wasi:clocks/",
     "wasi:filesystem/",

@@ -11,8 +11,8 @@ use serde_json::Value as Json;
 use wasmtime::component::InstancePre;
 
 use super::bindings::exports::runtime::module::{
-    actions, content, definition, exports, lifecycle, orders, records, recovery, refresh, safety,
-    test_view,
+    actions, content, definition, exports, lifecycle, orders, records, recovery, refresh, removal,
+    safety, test_view,
 };
 use super::component::{Component, ComponentWorld, ExportedInterface, interface};
 use super::contract::{
@@ -70,6 +70,7 @@ optional_exports! {
     exports "exports"
     test_view "test-view"
     records "records"
+    removal "removal"
     refresh "refresh"
     actions "actions"
     safety "safety"
@@ -150,7 +151,7 @@ impl TypeSession {
         else {
             return true;
         };
-        let prior = Prior { inputs: "{}".into(), outputs: None, observed: None, more: Vec::new() };
+        let prior = Prior { inputs: "{}".into(), outputs: None, observed: None };
         let reason = OperationReason::Converge;
         let context = Context {
             remaining_ms: 0,
@@ -159,6 +160,7 @@ impl TypeSession {
             prior: None,
             changed: Vec::new(),
             follows_failure: false,
+            is_removal: false,
             live: true,
             more: Vec::new(),
         };
@@ -249,12 +251,7 @@ impl TypeSession {
         self.store.data_mut().show_declaration(parameters, Some(Rc::new(readable)));
         let answer = self.guest.call_identity(&mut self.store, &convert::resource_id(id));
         let footprint = self.answer(answer)?;
-        self.checked(convert::footprint(
-            self.component.type_name(),
-            footprint.claims,
-            footprint.effects,
-            footprint.affected_paths,
-        ))
+        self.checked(convert::footprint(self.component.type_name(), footprint))
     }
 
     /// Compiles a declaration to its desired state.
@@ -357,6 +354,20 @@ impl TypeSession {
         let answer = guest.call_migrate(&mut self.store, from_version, &recorded);
         let migrated = self.answer(answer)?;
         self.checked(convert::recorded_state(migrated))
+    }
+
+    /// Returns the desired state that deletes the object of `recorded`.
+    pub fn absent_state(
+        &mut self,
+        recorded: &Json,
+        lost_secrets: &[String],
+    ) -> Result<Json, DefinitionError> {
+        self.begin("absent-state");
+        let recorded = self.argument(recorded)?;
+        let guest = self.required("removal", |exports| &exports.removal)?;
+        let answer = guest.call_absent_state(&mut self.store, &recorded, lost_secrets);
+        let absent = self.answer(answer)?;
+        self.checked(convert::parse_json(&absent))
     }
 
     /// Returns true if two values of an attribute are equivalent.

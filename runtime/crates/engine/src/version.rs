@@ -24,7 +24,9 @@ pub(super) fn has_export(component: &Component, interface: &str) -> bool {
 
 /// Returns the major and minor version of an interface of the contract.
 fn contract_version(interface: &str) -> Option<(u32, u32)> {
-    let mut numbers = interface.strip_prefix("runtime:")?.split_once('@')?.1.split('.');
+    let name =
+        ["runtime:host/", "runtime:module/"].iter().find_map(|it| interface.strip_prefix(it))?;
+    let mut numbers = name.split_once('@')?.1.split('.');
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
@@ -61,7 +63,7 @@ fn missing_functions(component: &Component) -> wasmtime::Result<Vec<String>> {
     let mut of_definition = super::component::definition_linker(engine)?;
     let (ty, (major, minor), mut missing) =
         (component.component_type(), CONTRACT_VERSION, Vec::new());
-    for (name, import) in ty.imports(engine).filter(|(name, _)| name.starts_with("runtime:")) {
+    for (name, import) in ty.imports(engine).filter(|(name, _)| contract_version(name).is_some()) {
         let ComponentItem::ComponentInstance(instance) = import.ty else { continue };
         let own_name = format!("{}@{major}.{minor}.0", unversioned(name));
         let interface = unversioned(name).rsplit('/').next().unwrap_or_default();

@@ -49,6 +49,8 @@ struct TypeReader<'s> {
     secrets: Vec<String>,
     /// Names of the sensitive ones that are part of the object, and that a manifest may leave out.
     optional_secrets: Vec<String>,
+    /// For each attribute with `beneath`, that directory.
+    beneath: std::collections::BTreeMap<String, String>,
     expressions: Vec<Expression>,
 }
 
@@ -75,6 +77,7 @@ impl DeclaredType {
             attributes: Vec::new(),
             secrets: Vec::new(),
             optional_secrets: Vec::new(),
+            beneath: Default::default(),
             expressions: Vec::new(),
         };
         match reader.file(&body).filter(|_| reader.blocks.errors.is_empty()) {

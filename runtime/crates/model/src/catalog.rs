@@ -438,6 +438,14 @@ impl CatalogState {
         }
     }
 
+    /// Returns the result of `validate`, or `None` if the node compiles the state.
+    pub fn semantics(&self) -> Option<&Semantics> {
+        match self {
+            Self::Compiled { semantics, .. } => Some(semantics),
+            Self::Deferred { .. } | Self::Skipped => None,
+        }
+    }
+
     /// Returns the attributes that the node evaluates, of the resource and of each child block.
     /// Empty for a compiled state.
     pub fn deferred_parts(&self) -> Vec<DeferredPart<'_>> {
@@ -479,6 +487,45 @@ pub struct Semantics {
     /// What the resource needs of a real machine.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub needs: BTreeSet<Facility>,
+    /// Access that the object gives. It counts only for a built-in type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<Box<Access>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command_effect: Option<Box<CommandEffect>>,
+    /// Seconds within which a person must confirm a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirm_within_s: Option<u32>,
+}
+
+/// SSH keys, rules of sudo or other access that an object gives.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Access {
+    pub kind: AccessKind,
+    /// Account that gets the access, if the state names one.
+    pub account: Option<String>,
+    /// For each key or rule, a text that its line contains. Empty for a whole file.
+    pub entries: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AccessKind {
+    Login,
+    /// Acting as another user.
+    Privilege,
+}
+
+/// What a command does. The contract describes the fields. Their texts are short digests here, so that
+/// a catalog does not repeat each command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CommandEffect {
+    pub id: String,
+    pub place: String,
+    pub marks: Vec<String>,
+    /// Absolute paths that the undo of the command may remove. `None` if it has no undo.
+    pub undo_paths: Option<Vec<String>>,
 }
 
 /// Program that a resource may run.
@@ -539,6 +586,10 @@ impl Control {
     }
 }
 
+/// Domain of a [`ClaimedObject`] whose key is the address of a resource. It names what has no claim, such
+/// as the effect of a command.
+pub const RESOURCE_DOMAIN: &str = "resource";
+
 /// An object on the node, identified by the domain and key of its claims. Their qualifiers do not
 /// matter.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -574,22 +625,29 @@ pub const DIRECTORY_QUALIFIER: &str = "directory";
 /// declares.
 pub const PERMISSIONS_QUALIFIER: &str = "permissions";
 
+/// Qualifier of a claim on every part of an object.
+pub const ALL_PARTS_QUALIFIER: &str = "*";
+
+/// Qualifier of an effect on any program, which may then run beside that of another resource.
+pub const PARALLEL_QUALIFIER: &str = "parallel";
+
+/// Start of the qualifier of a claim on a named value in a file.
+pub const VALUE_QUALIFIER_PREFIX: &str = "setting ";
+
 impl Claim {
-    /// Returns true for a claim on SSH keys, or on rules of sudo in a file of their own. These go
-    /// once they are no longer declared, whoever has added or changed them.
-    pub fn gives_access(&self) -> bool {
-        let path = self.key.0.as_slice();
-        let is_key = self.is_on_part_of_file()
-            && path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys");
-        is_key
-            || (self.domain == "path"
-                && self.qualifier != PERMISSIONS_QUALIFIER
-                && path.starts_with(b"/etc/sudoers.d/"))
+    /// Returns true if the domain belongs to a module, so that only the module understands the key.
+    pub fn is_in_own_domain(&self) -> bool {
+        self.domain.contains('/')
+    }
+
+    /// Returns the name of the value in a file that this claim is on, if any.
+    pub fn value_name(&self) -> Option<&str> {
+        self.qualifier.strip_prefix(VALUE_QUALIFIER_PREFIX)
     }
 
     /// Returns true if the claim overlaps those on all parts of the object.
     pub fn is_on_whole_object(&self) -> bool {
-        self.qualifier == "*"
+        self.qualifier == ALL_PARTS_QUALIFIER
             || (self.domain == PATH
                 && matches!(self.qualifier.as_str(), "" | REST_QUALIFIER | DIRECTORY_QUALIFIER))
     }
@@ -619,7 +677,8 @@ impl Claim {
                 }
                 PERMISSIONS_QUALIFIER => is_inside,
                 DIRECTORY_QUALIFIER => is_same && !inner.qualifier.is_empty(),
-                _ => false,
+                // One aspect of a tree, such as an entry of its access lists.
+                _ => outer.is_on_part_of_file() && is_inside && !is_same,
             }
         };
         self.domain == PATH && other.domain == PATH && (leaves(self, other) || leaves(other, self))
@@ -796,6 +855,9 @@ mod tests {
     #[test]
     fn state_debug_hides_values() {
         let semantics = Semantics {
+            access: None,
+            command_effect: None,
+            confirm_within_s: None,
             capabilities: vec![],
             assets: vec![],
             sensitive: false,

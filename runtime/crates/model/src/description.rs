@@ -65,6 +65,11 @@ impl Description {
             || self.attributes_of(Some(CONFIGURATION_BLOCK)).iter().any(is_identity)
     }
 
+    /// Returns true if an attribute has this role.
+    pub fn has_role(&self, role: Role) -> bool {
+        self.attributes.iter().any(|attribute| attribute.role == Some(role))
+    }
+
     /// Returns true if `ensure = "absent"` deletes an object of the type.
     pub fn can_delete(&self) -> bool {
         self.ensure.iter().any(|ensure| ensure.values.iter().any(|(value, _)| value == ABSENT))
@@ -137,6 +142,8 @@ pub struct Attribute {
     pub source: bool,
     /// True if it can delete something undeclared. Messages never suggest such an attribute.
     pub destructive: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
     /// Default value, for documentation.
     pub default: Option<Json>,
     /// The attribute flagged `source` that this one is the checksum of.
@@ -146,6 +153,23 @@ pub struct Attribute {
     pub deprecated: Option<String>,
     /// Documentation, one or more sentences.
     pub doc: String,
+}
+
+/// Meaning of an attribute for the host. The contract describes each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Role {
+    Owner,
+    Group,
+    Mode,
+    Content,
+    LinkTarget,
+    Entries,
+    Purge,
+    Home,
+    NeededUser,
+    NeededGroup,
+    NeededPath,
 }
 
 impl Attribute {

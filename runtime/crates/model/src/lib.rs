@@ -9,7 +9,6 @@ pub mod author;
 pub mod builtins;
 pub mod canonical;
 pub mod catalog;
-pub mod conventions;
 pub mod description;
 pub mod desired_state;
 pub mod digest;

@@ -1,102 +1,116 @@
-//! Properties of a path that a resource declares, by the usual names of their attributes. Resources
-//! that share a path must not declare the same one differently.
+//! What a resource declares about its path and about the objects that it needs, by the [`Role`] of
+//! each attribute. Resources that share a path must not declare the same property differently.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_access::{Domain, PATH};
 use serde_json::Value as Json;
 
 use super::catalog::{
     CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER, Resource,
 };
-use super::description::ABSENT;
+use super::description::{ABSENT, Description, Role};
 use super::expression::{Expression, ExpressionKind};
 
-/// Names of the attributes that each object has.
-pub const OWNERSHIP: [&str; 3] = ["owner", "group", "mode"];
+/// The properties that each path has, with their names for messages.
+pub const OWNERSHIP: [(Role, &str); 3] =
+    [(Role::Owner, "owner"), (Role::Group, "group"), (Role::Mode, "mode")];
 
-/// Attributes that say how an object comes to exist, and nothing about its content.
-const NON_CONTENT_ATTRIBUTES: [&str; 10] = [
-    "backup",
-    "ensure",
-    "force",
-    "if_exists",
-    "leads_to",
-    "links",
-    "parents",
-    "path",
-    "validate",
-    "write",
-];
-
-/// Declared attributes of a resource.
-#[derive(Debug)]
+/// Declared attributes of a resource that have a role.
+#[derive(Debug, Default)]
 pub struct Properties {
-    /// Values by name. `None` is a value that only the node knows.
-    values: BTreeMap<String, Option<Json>>,
-    /// Keys of the attribute `files`, if they are known.
+    /// `None` is a value that only the node knows.
+    values: Vec<(Role, Option<Json>)>,
+    /// Names of the files that the resource puts into its directory, if they are known.
     pub files: Option<BTreeSet<String>>,
+    is_absent: bool,
+    /// True if the type can declare the content of a file.
+    can_set_content: bool,
+}
+
+fn literal(expression: &Expression) -> Option<Json> {
+    if let ExpressionKind::Literal(json) = &expression.kind { Some(json.clone()) } else { None }
+}
+
+/// Returns an object with the keys of `expression`, if they are known and its values are not.
+fn known_keys(expression: &Expression) -> Option<Json> {
+    let ExpressionKind::Object(members) = &expression.kind else { return None };
+    let member = |(name, _): &(Expression, _)| Some((literal(name)?.as_str()?.to_owned(), true));
+    Some(members.iter().map(member).collect::<Option<BTreeMap<_, _>>>()?.into_iter().collect())
 }
 
 impl Properties {
-    pub fn of(resource: &Resource) -> Self {
-        let literal = |expression: &Expression| {
-            if let ExpressionKind::Literal(json) = &expression.kind {
-                Some(json.clone())
-            } else {
-                None
-            }
-        };
+    pub fn of(resource: &Resource, description: &Description) -> Self {
         match &resource.state {
-            CatalogState::Compiled { desired, .. } => Self::of_desired(&desired.json()),
-            CatalogState::Deferred { attributes, .. } => {
-                let files = match attributes.get("files").map(|files| &files.kind) {
-                    Some(ExpressionKind::Object(members)) => members
-                        .iter()
-                        .map(|(name, _)| Some(literal(name)?.as_str()?.to_owned()))
-                        .collect(),
-                    _ => None,
-                };
-                Self::new(
-                    attributes.iter().map(|(name, value)| (name.clone(), literal(value))).collect(),
-                    files,
-                )
+            CatalogState::Compiled { desired, .. } => {
+                Self::of_desired(&desired.json(), description)
             }
-            CatalogState::Skipped => Self::new(BTreeMap::new(), None),
+            CatalogState::Deferred { attributes, .. } => Self::new(description, |name| {
+                attributes.get(name).map(|value| literal(value).or_else(|| known_keys(value)))
+            }),
+            CatalogState::Skipped => Self::default(),
         }
     }
 
-    pub fn of_desired(desired: &Json) -> Self {
-        // An archive keeps its owner with its source.
-        let members =
-            desired.as_object().into_iter().chain(desired["source"].as_object()).flatten();
-        Self::new(members.map(|(name, value)| (name.clone(), Some(value.clone()))).collect(), None)
+    pub fn of_desired(desired: &Json, description: &Description) -> Self {
+        Self::new(description, |name| desired.get(name).cloned().map(Some))
     }
 
-    fn new(
-        mut values: BTreeMap<String, Option<Json>>,
-        mut files: Option<BTreeSet<String>>,
-    ) -> Self {
-        values.retain(|_, value| !matches!(value, Some(Json::Null | Json::Bool(false))));
-        if let Some(Some(Json::Object(known))) = values.remove("files") {
-            files = Some(known.into_iter().map(|(name, _)| name).collect());
+    /// `value_of` returns `None` for an attribute that is left out, and `Some(None)` for one that only the
+    /// node knows.
+    fn new(description: &Description, value_of: impl Fn(&str) -> Option<Option<Json>>) -> Self {
+        let values = description.attributes.iter();
+        let mut values = Vec::from_iter(
+            values.filter_map(|attribute| Some((attribute.role?, value_of(&attribute.name)?))),
+        );
+        values.retain(|(_, value)| !matches!(value, Some(Json::Null | Json::Bool(false))));
+        let files = values.iter().find_map(|value| match value {
+            (Role::Entries, Some(Json::Object(files))) => Some(files.keys().cloned().collect()),
+            _ => None,
+        });
+        Self {
+            values,
+            files,
+            is_absent: value_of("ensure") == Some(Some(ABSENT.into())),
+            can_set_content: description.has_role(Role::Content),
         }
-        Self { values, files }
     }
 
-    pub fn declares(&self, name: &str) -> bool {
-        self.values.contains_key(name)
+    fn value(&self, role: Role) -> Option<&Option<Json>> {
+        self.values.iter().find(|(other, _)| *other == role).map(|(_, value)| value)
+    }
+
+    pub fn declares(&self, role: Role) -> bool {
+        self.value(role).is_some()
     }
 
     /// Returns true if the resource only makes a file or directory exist, with its owner, group and
     /// mode.
     pub fn has_no_content(&self) -> bool {
-        let is_absent =
-            self.values.get("ensure").is_some_and(|ensure| *ensure == Some(ABSENT.into()));
-        !is_absent
-            && OWNERSHIP.iter().chain(&["ensure"]).any(|name| self.declares(name))
-            && self.values.keys().all(|name| {
-                NON_CONTENT_ATTRIBUTES.iter().chain(&OWNERSHIP).any(|known| known == name)
-            })
+        self.can_set_content
+            && !self.is_absent
+            && !self.declares(Role::Content)
+            && !self.declares(Role::LinkTarget)
+    }
+
+    /// Returns the texts in the attributes with one of these roles.
+    pub fn names<'p>(&'p self, roles: &'p [Role]) -> impl Iterator<Item = &'p str> {
+        let values = self.values.iter().filter(|(role, _)| roles.contains(role));
+        values
+            .filter_map(|(_, value)| value.as_ref())
+            .flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
+            .filter_map(Json::as_str)
+    }
+
+    /// Returns true if the resource needs the object of `claim`, such as its owner or its issuer.
+    pub fn needs(&self, claim: &Claim) -> bool {
+        let roles: &[Role] = match Domain::parse(&claim.domain) {
+            Some(Domain::User) => &[Role::Owner, Role::NeededUser],
+            Some(Domain::Group) => &[Role::Group, Role::NeededGroup],
+            None if claim.domain == PATH => &[Role::LinkTarget, Role::NeededPath],
+            _ => &[],
+        };
+        !self.is_absent && self.names(roles).any(|name| name.as_bytes() == claim.key.0)
     }
 
     /// Returns the property in which two resources contradict each other, although their claims on
@@ -107,11 +121,11 @@ impl Properties {
         other: &Self,
         other_claim: &Claim,
     ) -> Option<&'static str> {
-        let differs = |name: &&str| match (self.values.get(*name), other.values.get(*name)) {
+        let differs = |(role, _): &(Role, &str)| match (self.value(*role), other.value(*role)) {
             (Some(own), Some(theirs)) => own.is_none() || own != theirs,
             _ => false,
         };
-        let purges = |one: &Self, other: &Self| one.declares("purge") && other.files.is_none();
+        let purges = |one: &Self, other: &Self| one.declares(Role::Purge) && other.files.is_none();
         match (
             [claim.qualifier.as_str(), other_claim.qualifier.as_str()],
             &self.files,
@@ -120,7 +134,7 @@ impl Properties {
             (["", _], ..) if !self.has_no_content() => Some("content"),
             ([_, ""], ..) if !other.has_no_content() => Some("content"),
             ([DIRECTORY_QUALIFIER, DIRECTORY_QUALIFIER], ..) => {
-                (self.declares("home") && other.declares("home")).then_some("home")
+                (self.declares(Role::Home) && other.declares(Role::Home)).then_some("home")
             }
             ([REST_QUALIFIER, REST_QUALIFIER], Some(own), Some(theirs)) => {
                 (!own.is_disjoint(theirs)).then_some("files")
@@ -133,13 +147,13 @@ impl Properties {
                 [REST_QUALIFIER, PERMISSIONS_QUALIFIER] | [PERMISSIONS_QUALIFIER, REST_QUALIFIER],
                 None,
                 None,
-            ) => OWNERSHIP.into_iter().find(differs),
+            ) => OWNERSHIP.into_iter().find(differs).map(|(_, name)| name),
             (
                 [DIRECTORY_QUALIFIER | PERMISSIONS_QUALIFIER, _]
                 | [_, DIRECTORY_QUALIFIER | PERMISSIONS_QUALIFIER],
                 ..,
             ) => None,
-            _ => OWNERSHIP.into_iter().find(differs),
+            _ => OWNERSHIP.into_iter().find(differs).map(|(_, name)| name),
         }
     }
 }

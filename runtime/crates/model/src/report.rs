@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use super::catalog::RESOURCE_DOMAIN;
 use super::digest::{BundleDigest, ComponentDigest};
 use super::health::HealthReport;
 use super::ids::{OwnerName, ProviderName, ResourceId, RunId};
@@ -181,6 +182,9 @@ pub struct ResourceReport {
     /// True if the object differs although its desired state is the same as after the last
     /// converged run.
     pub drift: bool,
+    /// True if its `control`, or the lack of its name in `--only`, keeps the resource out of the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unselected: bool,
     /// Reason why the resource was not changed. Errors are in `failure`.
     pub reason: Option<String>,
     /// Reason why `changes` may be incomplete.
@@ -211,8 +215,17 @@ pub struct ResourceReport {
     pub limits: Option<ReportedLimits>,
 }
 
-fn release_command(owner: &OwnerName, claim: &super::catalog::Claim) -> String {
-    let mut word = format!("{}:{}", claim.domain, claim.key);
+/// Returns the command that makes a node forget an object. That of a command has no claim, so its
+/// resource stands for it.
+fn release_command(
+    owner: &OwnerName,
+    id: &ResourceId,
+    claim: Option<&super::catalog::Claim>,
+) -> String {
+    let mut word = claim.map_or_else(
+        || format!("{RESOURCE_DOMAIN}:{id}"),
+        |claim| format!("{}:{}", claim.domain, claim.key),
+    );
     if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
         word = format!("'{}'", word.replace('\'', r"'\''"));
     }
@@ -220,37 +233,17 @@ fn release_command(owner: &OwnerName, claim: &super::catalog::Claim) -> String {
 }
 
 impl ResourceReport {
-    /// Returns the report of an object that is no longer declared, and should have gone. `claim`
-    /// names it for `runtime release`.
-    pub fn undeleted(
+    /// Returns the report of an object that should go, and cannot. `why` says so and offers a way out.
+    /// The report adds the command that keeps the object, which `claim` names.
+    pub fn stuck(
         id: ResourceId,
         why: &str,
         owner: &OwnerName,
         claim: Option<&super::catalog::Claim>,
     ) -> Self {
-        let way_out = match claim {
-            Some(claim) => {
-                format!("remove it by hand, or keep it with `{}`", release_command(owner, claim))
-            }
-            None => "to keep it, declare it for one more run with `meta { removed = \"keep\" }`"
-                .to_owned(),
-        };
-        let reason = Some(format!("it is no longer declared, but {why}; {way_out}"));
-        Self { outcome: Outcome::Kept, action: Action::Skip, reason, ..Self::untouched(id) }
-    }
-
-    /// Returns the report of an account, key or rule of sudo that stays, because its `control` is false.
-    pub fn skipped_access(
-        id: ResourceId,
-        owner: &OwnerName,
-        claim: &super::catalog::Claim,
-    ) -> Self {
-        let reason = Some(format!(
-            "its `control` is false now, but it may still give access; to delete it, leave it out with \
-             `for_each` instead; to keep it, run `{}`",
-            release_command(owner, claim)
-        ));
-        Self { outcome: Outcome::Kept, action: Action::Skip, reason, ..Self::untouched(id) }
+        let reason =
+            Some(format!("{why}, or keep it with `{}`", release_command(owner, &id, claim)));
+        Self { outcome: Outcome::Stuck, action: Action::Skip, reason, ..Self::untouched(id) }
     }
 
     /// Returns true if an apply would try a change. That includes a deletion at which the last one
@@ -260,7 +253,7 @@ impl ResourceReport {
     }
 
     pub fn is_failed_deletion(&self) -> bool {
-        (self.outcome, self.action) == (Outcome::Kept, Action::Delete)
+        (self.outcome, self.action) == (Outcome::Stuck, Action::Delete)
     }
 
     /// Returns true if its module logged a warning.
@@ -292,6 +285,7 @@ impl ResourceReport {
             action: Action::Unchanged,
             changes: Vec::new(),
             drift: false,
+            is_unselected: false,
             reason: None,
             incomplete_preview: None,
             irreversible: None,
@@ -382,7 +376,7 @@ pub enum Outcome {
     /// The run ended before it.
     NotReached,
     /// An object should have gone or returned to its earlier state, and stays as it is.
-    Kept,
+    Stuck,
     /// `--only` or `--skip` excludes it.
     LeftOut,
     /// A copy of the node cannot do what it needs.
@@ -398,7 +392,7 @@ impl Outcome {
                 | Self::Changed
                 | Self::WouldChange
                 | Self::Skipped
-                | Self::Kept
+                | Self::Stuck
                 | Self::LeftOut
         )
     }
@@ -417,7 +411,7 @@ impl Outcome {
             Self::CannotPlan => "cannot-plan",
             Self::Unresolved => "unresolved",
             Self::NotReached => "not-reached",
-            Self::Kept => "kept",
+            Self::Stuck => "stuck",
             Self::LeftOut => "left-out",
             Self::NotRehearsed => "not-rehearsed",
         }
@@ -473,6 +467,9 @@ pub struct Failure {
     pub hint: Option<String>,
     /// Exceeded limit, such as `deadline 30s` or `memory 64MiB`.
     pub limit: Option<String>,
+    /// True if the module has tried to change the node during a check.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_change_in_check: bool,
 }
 
 /// Phase of an attempt.
@@ -545,7 +542,7 @@ pub struct Summary {
     pub unresolved: usize,
     pub not_reached: usize,
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub kept: usize,
+    pub stuck: usize,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -573,7 +570,7 @@ impl Summary {
             Outcome::CannotPlan => &mut self.cannot_plan,
             Outcome::Unresolved => &mut self.unresolved,
             Outcome::NotReached => &mut self.not_reached,
-            Outcome::Kept => &mut self.kept,
+            Outcome::Stuck => &mut self.stuck,
             Outcome::LeftOut => &mut self.left_out,
             Outcome::NotRehearsed => &mut self.not_rehearsed,
         }

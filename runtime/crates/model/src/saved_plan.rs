@@ -19,9 +19,7 @@ pub struct SavedPlan {
     pub plan_version: u32,
     /// Digest of the node's machine ID.
     pub machine: Option<String>,
-    /// Identity of the manifest with its files and variables. Unlike the digest of a bundle, it is
-    /// the same for each compilation.
-    pub release: String,
+    pub release: ReleaseIdentity,
     /// Newest undo of the manifest. An undo restores records, so they do not show it.
     pub last_undo: Option<RunId>,
     /// The plan as it was shown.
@@ -30,11 +28,28 @@ pub struct SavedPlan {
     pub premises: BTreeMap<ResourceId, Premises>,
 }
 
+/// Identity of a manifest with its files and variables. Unlike the digest of a bundle, it is the same for
+/// each compilation.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReleaseIdentity {
+    /// Digest of the catalog.
+    pub catalog: String,
+    /// Fingerprint of the secrets in the bundle. `None` without any, and in a plan on a node that has no
+    /// key for fingerprints yet.
+    pub secrets: Option<String>,
+}
+
+impl std::fmt::Display for ReleaseIdentity {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.catalog, self.secrets.as_deref().unwrap_or_default())
+    }
+}
+
 impl SavedPlan {
-    pub fn is_for_release(&self, release: &str) -> bool {
-        // A node that has never had a secret has no key for their fingerprint, which comes last.
-        self.release == release
-            || (self.release.ends_with(' ') && release.starts_with(&self.release))
+    pub fn is_for_release(&self, release: &ReleaseIdentity) -> bool {
+        let ReleaseIdentity { catalog, secrets } = &self.release;
+        *catalog == release.catalog && (secrets.is_none() || *secrets == release.secrets)
     }
 }
 

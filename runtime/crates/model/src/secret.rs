@@ -163,6 +163,18 @@ fn constant_secret_name(arguments: &[Expression]) -> Option<&str> {
     }
 }
 
+/// Returns true if `value` has a slot anywhere, also as the name of an asset.
+pub fn has_slot(value: &Json) -> bool {
+    match value {
+        Json::String(asset) => asset.starts_with("secret:"),
+        Json::Array(items) => items.iter().any(has_slot),
+        Json::Object(members) => {
+            slot_of(value).is_ok_and(|slot| slot.is_some()) || members.values().any(has_slot)
+        }
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

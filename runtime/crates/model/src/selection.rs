@@ -65,7 +65,7 @@ impl Selection {
     }
 
     /// Returns the resources that a run leaves out, each with the reason.
-    pub fn left_out<'c>(&self, catalog: &'c Catalog) -> BTreeMap<&'c ResourceId, &'static str> {
+    pub fn left_out<'c>(&self, catalog: &'c Catalog) -> BTreeMap<&'c ResourceId, Exclusion> {
         if self.is_everything() {
             return BTreeMap::new();
         }
@@ -89,10 +89,10 @@ impl Selection {
         );
         let reason = |resource: &'c Resource| {
             let reason = match &resource.id {
-                _ if resource.is_removal => DELETION_LEFT_OUT,
-                id if !required.contains(id) => NOT_SELECTED,
-                _ if is_skipped(&resource) => "`--skip` names it",
-                id if blocked.contains(id) => "it requires a resource that `--skip` names",
+                _ if resource.is_removal => Exclusion::Deletion,
+                id if !required.contains(id) => Exclusion::NotSelected,
+                _ if is_skipped(&resource) => Exclusion::Skipped,
+                id if blocked.contains(id) => Exclusion::RequiresSkipped,
                 _ => return None,
             };
             Some((&resource.id, reason))
@@ -101,10 +101,25 @@ impl Selection {
     }
 }
 
-const DELETION_LEFT_OUT: &str = "a partial run deletes nothing that is no longer declared";
+/// Reason why a partial run leaves a resource out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exclusion {
+    Deletion,
+    NotSelected,
+    Skipped,
+    RequiresSkipped,
+}
 
-/// Reason for the resources that `--only` does not reach.
-pub const NOT_SELECTED: &str = "`--only` does not name it";
+impl Exclusion {
+    pub fn message(self) -> &'static str {
+        match self {
+            Self::Deletion => "a partial run deletes nothing that is no longer declared",
+            Self::NotSelected => "`--only` does not name it",
+            Self::Skipped => "`--skip` names it",
+            Self::RequiresSkipped => "it requires a resource that `--skip` names",
+        }
+    }
+}
 
 /// Returns the addresses and tags of a catalog, for suggestions.
 pub fn selectors(catalog: &Catalog) -> BTreeSet<String> {

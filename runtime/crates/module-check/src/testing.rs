@@ -15,6 +15,7 @@ pub(crate) fn attribute(name: &str) -> Attribute {
         identity: false,
         source: false,
         destructive: false,
+        role: None,
         default: None,
         checksum_of: None,
         doc: format!("What is called {name}."),

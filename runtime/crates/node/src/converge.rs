@@ -15,8 +15,8 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
     Action, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
 };
-use runtime_model::saved_plan::Premises;
-use runtime_model::selection::selectors;
+use runtime_model::saved_plan::{Premises, ReleaseIdentity};
+use runtime_model::selection::{Exclusion, selectors};
 use runtime_model::source_trace::SourceTrace;
 use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation};
 use runtime_state::undo_logs::LogHeader;
@@ -34,7 +34,7 @@ use crate::claims::RunClaims;
 use crate::context::{RunContext, VerifiedBundle};
 use crate::error::NodeError;
 use crate::migration::MigratedRecords;
-use crate::removals::{GatedAccess, KeptObjects, stored_modules, undeclared};
+use crate::removals::{GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
 use crate::run::{Work, run_ending};
@@ -51,11 +51,11 @@ pub(crate) struct Convergence<'r> {
     observer: &'r dyn RunObserver,
     admitted: AdmittedBundle,
     started: String,
-    /// Identity of the manifest with its files and variables.
-    release: String,
+    release: ReleaseIdentity,
     secrets: Option<RunSecrets>,
     /// Reports of the objects that are no longer declared, and cannot be deleted.
-    undeletable: Vec<ResourceReport>,
+    stuck: Vec<ResourceReport>,
+    needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     has_changes: bool,
@@ -119,7 +119,12 @@ impl Work for Convergence<'_> {
             saved_plans::check(request, session.state.view(), &self.release)?;
         }
         if !request.health_only {
-            undo::check_hold(request, self.owner(), &self.release, completed_undo.as_ref())?;
+            undo::check_hold(
+                request,
+                self.owner(),
+                &self.release.to_string(),
+                completed_undo.as_ref(),
+            )?;
         }
         self.admitted.notes.extend(completed_undo);
         let Session { context, state, .. } = session;
@@ -128,6 +133,11 @@ impl Work for Convergence<'_> {
         }
         context.node.audit().name_run(self.owner().as_str(), id.map(RunId::as_str));
         self.secrets = Some(self.read_secrets(context)?);
+        let policy = context.policy.clone();
+        context
+            .node
+            .secret_files()
+            .set_policy(Box::new(move |name, path| policy.file_limit(name, path)));
         context.foreign_modules.check(&self.admitted, state.view())?;
         stored_modules::load(&mut self.admitted, state.view(), context, &request.state_dir)?;
         if let Some(id) = id {
@@ -148,7 +158,7 @@ impl Work for Convergence<'_> {
         let (request, context) = (self.request, &session.context);
         if let Some((store, id)) = session.state.store().zip(id) {
             let (owner, began, release) =
-                (self.owner().clone(), self.started.clone(), self.release.clone());
+                (self.owner().clone(), self.started.clone(), self.release.to_string());
             undo::start_log(
                 store,
                 context,
@@ -158,26 +168,26 @@ impl Work for Convergence<'_> {
         }
         let view = session.state.view();
         let earlier_notes = self.admitted.notes.len();
-        let limits_removals = id.is_some()
-            && !request.allow_removals
-            && request.approved.is_none()
-            && request.selection.is_everything();
+        let key = match id {
+            Some(_) => Some(FingerprintKey::find_or_make(&request.state_dir)?),
+            None => FingerprintKey::find(&request.state_dir)?,
+        };
+        let secrets = self.secrets.take().expect("`check` has read the secrets");
+        let sources =
+            SecretSources { of_run: &secrets, directory: &request.secrets_dir, key: key.as_ref() };
         let mut kept =
-            removals::add(&mut self.admitted, view, context, &settled.unresolved, limits_removals)?;
+            removals::add(&mut self.admitted, view, context, &settled.unresolved, sources)?;
         if request.selection.is_everything() {
-            self.undeletable.clone_from(&kept.undeletable);
+            self.limit_removals(&mut kept, id.is_some())?;
+            self.stuck = take(&mut kept.stuck);
+            self.needed_by_stuck = take(&mut kept.needed_by_stuck);
             self.gated_access = take(&mut kept.gated_access);
         }
         let notes = undeclared::notes(view, &self.admitted, &settled.unresolved, &kept.noted)?;
         self.admitted.notes.extend(notes);
 
-        let key = match id {
-            Some(_) => Some(FingerprintKey::find_or_make(&request.state_dir)?),
-            None => FingerprintKey::find(&request.state_dir)?,
-        };
         // Resolution already traces its inspections.
         key.iter().for_each(|key| context.node.set_trace_key(key.for_traces()));
-        let secrets = self.secrets.take().expect("`check` has read the secrets");
         let resolved = self.resolve(context, secrets)?;
         let fingerprints =
             SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
@@ -207,7 +217,7 @@ impl Work for Convergence<'_> {
                             )
                         });
                 let kept_claims =
-                    claims.retained.into_iter().chain(kept.denied.iter().cloned()).collect();
+                    claims.retained.into_iter().chain(kept.retained.iter().cloned()).collect();
                 let admission = Admission {
                     run: id.clone(),
                     receipt,
@@ -319,9 +329,10 @@ impl<'r> Convergence<'r> {
             request,
             observer,
             started,
-            release: String::new(),
+            release: ReleaseIdentity::default(),
             secrets: None,
-            undeletable: Vec::new(),
+            stuck: Vec::new(),
+            needed_by_stuck: BTreeMap::new(),
             gated_access: Vec::new(),
             confirmation: Arc::default(),
             has_changes: false,
@@ -356,6 +367,28 @@ impl<'r> Convergence<'r> {
             });
         }
         self.admitted.signed.check_versions(self.request, &context.policy)
+    }
+
+    /// Refuses an apply whose removals need the operator's consent. A plan only warns of a lock-out.
+    fn limit_removals(&mut self, kept: &mut KeptObjects, is_apply: bool) -> Result<(), NodeError> {
+        if self.request.allow_removals {
+            return Ok(());
+        }
+        match (kept.last_way_in.take(), kept.too_many.take()) {
+            (Some(error), _) if is_apply => return Err(error),
+            (Some(error), _) => self.admitted.notes.push(Note {
+                kind: None,
+                severity: Severity::Warning,
+                message: format!("an apply is refused: {error}"),
+                hint: error.hint(),
+            }),
+            // A person has seen the deletions of a saved plan.
+            (None, Some(error)) if is_apply && self.request.approved.is_none() => {
+                return Err(error);
+            }
+            (None, _) => {}
+        }
+        Ok(())
     }
 
     fn check_selection(&self) -> Result<(), NodeError> {
@@ -514,7 +547,7 @@ impl<'r> Convergence<'r> {
             records,
             created_parts: BTreeSet::new(),
             interrupted_creations: view.interrupted_creations(self.owner())?,
-            failed_deletions: removals::failed_deletions(view, &self.admitted.catalog)?,
+            failed_deletions: removals::history::failed_deletions(view, &self.admitted.catalog)?,
             failed: view
                 .open_intents(Some(self.owner()))?
                 .into_iter()
@@ -545,7 +578,7 @@ impl<'r> Convergence<'r> {
             .flat_map(|recorded| &recorded.removal.created_parts)
             .cloned()
             .collect();
-        undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.denied)?;
+        undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.retained)?;
         let obligations = undeclared::open_obligations(store, &self.admitted)?;
         let mut interrupted_creations = store.view().interrupted_creations(self.owner())?;
         removals::rename(&mut interrupted_creations, &renamed);
@@ -605,6 +638,13 @@ impl<'r> Convergence<'r> {
             incompatible: earlier.records.incompatible,
             interrupted_creations: earlier.interrupted_creations,
             failed_deletions: earlier.failed_deletions,
+            needed_by_stuck: self.needed_by_stuck.clone(),
+            modules: self
+                .admitted
+                .modules
+                .iter()
+                .map(|(name, it)| (name.clone(), it.module.clone()))
+                .collect(),
             groups: resolved.groups.clone(),
             outputs: resolved.outputs.clone(),
             preview: PlannedFiles::default(),
@@ -635,11 +675,9 @@ impl<'r> Convergence<'r> {
             run.node.read_all_files();
         }
         run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
-        let mut left_over = [
-            undeclared::unresolved_reports(&self.admitted, &run.unresolved),
-            self.undeletable.clone(),
-        ]
-        .concat();
+        let mut left_over =
+            [undeclared::unresolved_reports(&self.admitted, &run.unresolved), self.stuck.clone()]
+                .concat();
         self.observer.run_started(resolved.resources.len() + left_over.len());
         let options =
             WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
@@ -695,7 +733,7 @@ impl<'r> Convergence<'r> {
 /// Ends the resources that a partial run leaves out. They are resolved all the same, so that their
 /// claims hold: a `tree` must not purge their files.
 fn leave_out(
-    reasons: &BTreeMap<&ResourceId, &str>,
+    reasons: &BTreeMap<&ResourceId, Exclusion>,
     catalog: &Catalog,
     resolved: &mut ResolvedCatalog,
 ) {
@@ -704,7 +742,8 @@ fn leave_out(
             *planned = NodeResource::Ended(Box::new(ResourceReport {
                 outcome: Outcome::LeftOut,
                 action: Action::Skip,
-                reason: Some(reason.to_owned()),
+                is_unselected: reason == Exclusion::NotSelected,
+                reason: Some(reason.message().to_owned()),
                 ..ResourceReport::untouched(resource.id.clone())
             }));
         }

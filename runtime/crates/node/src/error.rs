@@ -96,6 +96,10 @@ pub enum NodeError {
     )]
     TooManyRemovals { owner: OwnerName, removals: usize, objects: usize },
     #[error(
+        "deleting `{resource}` would take the last {way} from `{login}`, the login of this run"
+    )]
+    LastWayIn { resource: ResourceId, way: &'static str, login: String },
+    #[error(
         "`{resource}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay"
     )]
     PartlyDeclared { owner: OwnerName, resource: ResourceId, rest: String },
@@ -265,6 +269,7 @@ impl NodeError {
             Self::PolicyMissing
             | Self::StalePlan { .. }
             | Self::TooManyRemovals { .. }
+            | Self::LastWayIn { .. }
             | Self::PartlyDeclared { .. }
             | Self::RecordOfOtherModule { .. }
             | Self::OlderSerial { .. }
@@ -304,6 +309,7 @@ impl NodeError {
             Self::PolicyMissing => Some("restore it, name it with `--policy FILE`, or pass `--without-policy` once to run without a policy from now on".into()),
             Self::StalePlan { .. } | Self::InvalidPlanFile { .. } => Some("plan again: `runtime plan SITE.hcl --out FILE`".into()),
             Self::TooManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
+            Self::LastWayIn { .. } => Some("if there is another way in, pass `--allow-removals`".into()),
             Self::PartlyDeclared { owner, rest, .. } => {
                 Some(format!("apply once without the new resource, or keep the file with `runtime release {owner} path:{rest}`"))
             }

@@ -157,7 +157,7 @@ pub(crate) fn run_ending(report: &Report) -> RunEnding {
         + summary.no_provider
         + summary.cannot_plan
         + summary.not_reached
-        + summary.kept
+        + summary.stuck
         + summary.left_out
         + summary.not_rehearsed
         > 0

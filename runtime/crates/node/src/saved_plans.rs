@@ -9,7 +9,7 @@ use std::sync::Arc;
 use private_directory::Durability;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::Report;
-use runtime_model::saved_plan::{PLAN_VERSION, Premises, SavedPlan};
+use runtime_model::saved_plan::{PLAN_VERSION, Premises, ReleaseIdentity, SavedPlan};
 use runtime_state::{MAX_STORED_RUNS, RunKind, StateView, machine};
 
 use crate::error::NodeError;
@@ -24,7 +24,7 @@ pub(crate) fn write(
     request: &NodeRequest,
     view: &StateView,
     report: &Report,
-    release: String,
+    release: ReleaseIdentity,
     mut premises: BTreeMap<ResourceId, Premises>,
 ) -> Result<(), NodeError> {
     let Some(path) = &request.save_plan else { return Ok(()) };
@@ -106,7 +106,7 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
 pub(crate) fn check(
     request: &NodeRequest,
     view: &StateView,
-    release: &str,
+    release: &ReleaseIdentity,
 ) -> Result<(), NodeError> {
     let Some(plan) = &request.approved else { return Ok(()) };
     let stale = |reason: &str| Err(NodeError::StalePlan { reason: reason.to_owned() });

@@ -434,7 +434,15 @@ impl Policy {
         let same_name = self.modules.iter().find(|row| row.name == *module.name);
         let same_digest = self.modules.iter().find(|row| row.digest == Some(module.digest));
         let more = match (same_name, same_digest) {
-            (Some(row), _) => format!("; line {} allows another version", row.line),
+            // A second row would have none of the rights of the first.
+            (Some(row), _) => {
+                let reason = format!(
+                    "no policy row allows the module `{}` ({}); line {} allows another version: put this digest \
+                     there, and compare its rights with those that `runtime module inspect FILE` prints",
+                    module.name, module.digest, row.line
+                );
+                return Refusal { reason, row: None };
+            }
             (None, Some(row)) => {
                 format!("; line {} allows its digest under the name `{}`", row.line, row.name)
             }

@@ -273,7 +273,7 @@ fn explain_secret(row: &SecretRow, policy: &Policy) -> String {
         SecretForm::Hash(_) => {
             format!("as a hash (`{form}`), with which the module can test guesses")
         }
-        SecretForm::Header(origin) => format!("in an authentication header to `{origin}`"),
+        SecretForm::Header { origin, name } => format!("in the header `{name}` to `{origin}`"),
     }));
     format!("The secret `{}`\n{}", row.name, format_sentences(&sentences))
 }

@@ -49,7 +49,7 @@ use host_access::{
 pub use load::MAX_POLICY_BYTES;
 pub use parse::parse;
 pub use reach::{Reach, can_change_server_in_plan};
-pub use requested::{requested_row, requested_secret_row};
+pub use requested::{refuse_ungranted, requested_row, requested_secret_row};
 pub use row::row_that_would_allow;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};

@@ -17,6 +17,8 @@ use super::{ModuleIdentity, parse, requested_row};
 pub struct Reach {
     /// Users whose whole power it has. Empty if it has only host functions and confined programs.
     users: BTreeSet<String>,
+    /// The right that makes the module as powerful as root, if it is not that of a program.
+    cause: Option<String>,
     reads_secret_files: bool,
     changes_server: bool,
     /// True if a server decides whether a check changes it.
@@ -73,13 +75,24 @@ impl Reach {
             origin.starts_with(UNIX_ORIGIN) || origin == "*"
         });
         // No list has all files that run code, so only directories for data count as harmless.
-        let writes_code = files
+        let code = files
             .write
             .iter()
-            .any(|pattern| files.setuid || !is_for_data(&pattern.literal_directory()));
-        if writes_code
-            || changes_system
-            || has_http_socket
+            .find(|pattern| files.setuid || !is_for_data(&pattern.literal_directory()));
+        let cause = match code {
+            Some(pattern) => Some(format!(
+                "it writes `{}`, where a file may run as root",
+                escape(pattern.as_str())
+            )),
+            None if changes_system => {
+                Some("it changes packages, units, accounts or the kernel".to_owned())
+            }
+            None if has_http_socket => {
+                Some("it sends requests to a local socket as root".to_owned())
+            }
+            None => None,
+        };
+        if cause.is_some()
             || objects.unconfined_queries
             || users.iter().any(|user| user == "root" || user == "0" || user.contains('*'))
         {
@@ -89,6 +102,7 @@ impl Reach {
         let has_unsafe_read = reads.is_some_and(|reads| !reads.iter().all(|it| it.is_safe()));
         Self {
             users,
+            cause,
             reads_secret_files: !files.secrets.is_empty(),
             changes_server: objects.requests.get("change").is_some_and(|it| !it.is_empty()),
             can_change_server_in_plan: commands(CONNECT).next().is_some() || has_unsafe_read,
@@ -108,6 +122,9 @@ impl fmt::Display for Reach {
             "" => f.write_str("contained")?,
             "root" => f.write_str("root")?,
             users => write!(f, "acts as {users}")?,
+        }
+        if let Some(cause) = &self.cause {
+            write!(f, ", because {cause}")?;
         }
         if self.can_change_server_in_plan {
             f.write_str("; can change a server in a plan")?;

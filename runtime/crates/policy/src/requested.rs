@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use host_access::{CONNECT, HostInterface};
+use host_access::{CONNECT, Grant, HostInterface};
 use runtime_language::edit::quoted;
 use runtime_model::description::{Capability, ProgramRequest};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
-use super::decide::changes_code;
+use super::decide::{Refusal, changes_code};
 use super::row::{aligned_block, quoted_list};
 
 /// Returns the row that grants all `capabilities` to a module that is not built in.
@@ -18,6 +18,46 @@ pub fn requested_row(
     capabilities: &[Capability],
 ) -> String {
     format!("module \"{name}\" {{\n  digest = \"{digest}\"\n{}}}\n", blocks(capabilities))
+}
+
+/// Returns a refusal if `grant` allows no use at all of a program or request that a change needs. The
+/// host checks the actual values at the call.
+pub fn refuse_ungranted(
+    name: &TypeName,
+    digest: ComponentDigest,
+    requests: &[Capability],
+    grant: &Grant,
+) -> Option<Refusal> {
+    let objects = &grant.objects;
+    let is_granted = |request: &&Capability| {
+        let verb = request.action.as_str();
+        match (HostInterface::parse(&request.interface), &request.program) {
+            (Some(interface), _) if objects.everything.contains(&interface) => true,
+            (Some(HostInterface::Http), _) => request.scope.parse().is_ok_and(|wanted| {
+                objects
+                    .requests
+                    .get(verb)
+                    .into_iter()
+                    .flatten()
+                    .any(|granted| granted.may_overlap(&wanted))
+            }),
+            (Some(HostInterface::Processes), Some(program)) => {
+                let mut granted = objects.commands.get(verb).into_iter().flatten();
+                granted.any(|granted| granted.may_overlap(&request.scope, &program.arguments))
+            }
+            _ => true,
+        }
+    };
+    let missing = Vec::from_iter(
+        requests.iter().filter(|request| !grant.builtin && !is_granted(request)).cloned(),
+    );
+    let Capability { interface, action, scope, .. } = missing.first()?;
+    Some(Refusal {
+        reason: format!(
+            "the change needs `{interface}.{action}` for `{scope}`, which the policy does not grant"
+        ),
+        row: Some(requested_row(name, digest, &missing)),
+    })
 }
 
 /// Returns the model of a `secret` row with the forms that a module requests, if there are any.
@@ -170,7 +210,7 @@ mod tests {
         assert_eq!(reach(&[capability("processes query /usr/bin/x")]), "contained");
         assert_eq!(
             reach(&[capability("http change * unix:/run/docker.sock:/networks/**")]),
-            "root; changes a server"
+            "root, because it sends requests to a local socket as root; changes a server"
         );
         for request in [
             "processes run /usr/bin/x",
@@ -182,7 +222,7 @@ mod tests {
             "systemd start x.service",
             "accounts modify x",
         ] {
-            assert_eq!(reach(&[capability(request)]), "root", "{request}");
+            assert_eq!(reach(&[capability(request)]).split(',').next(), Some("root"), "{request}");
         }
     }
 }

@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use host_access::{Access, AllowedForms, Domain, PATH, SECRET, SecretForm, SecretLimit};
 use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::digest::BundleDigest;
+use runtime_model::expression::Expression;
 use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::{OwnerName, ResourceId, SecretName, TypeName};
+use runtime_model::secret::SecretReads;
 use serde_json::Value as Json;
 
 use super::decide::covers;
@@ -28,13 +30,27 @@ impl Policy {
     pub fn secret_readers(&self, catalog: &Catalog, bundle: BundleDigest) -> SecretReaders {
         let readers = |name: &SecretName| {
             let readers = catalog.resources.iter().filter_map(|resource| {
-                let limits =
-                    self.secret_rows(name, &catalog.owner, bundle, resource).map(SecretRow::limit);
-                Some((resource.id.clone(), limits.reduce(SecretLimit::union)?))
+                Some((
+                    resource.id.clone(),
+                    self.secret_limit(name, &catalog.owner, bundle, resource)?,
+                ))
             });
             (name.clone(), readers.collect())
         };
         catalog.node_secrets.iter().map(readers).collect()
+    }
+
+    /// Returns the limit under which `resource` may use a secret, or `None` if no row allows it.
+    pub fn secret_limit(
+        &self,
+        name: &SecretName,
+        owner: &OwnerName,
+        bundle: BundleDigest,
+        resource: &Resource,
+    ) -> Option<SecretLimit> {
+        self.secret_rows(name, owner, bundle, resource)
+            .map(SecretRow::limit)
+            .reduce(SecretLimit::union)
     }
 
     /// Returns a refusal for each secret that the manifest `owner` uses in a resource without
@@ -110,17 +126,33 @@ impl Policy {
         let is_builtin = self.builtins.named(resource.id.type_name.as_str()).is_some();
         let has_forms = move |row: &&SecretRow| {
             let allowed = row.allowed_forms();
-            declared_forms(resource).all(|form| allowed.allows(&form, is_builtin))
+            declared_forms(resource, name).iter().all(|form| allowed.allows(form, is_builtin))
                 && (is_builtin || row.forms.is_some())
         };
         self.secrets.iter().filter(is_for).filter(holds).filter(has_forms)
     }
 }
 
-/// Returns the forms in which a resource says that it uses its secrets.
-fn declared_forms(resource: &Resource) -> impl Iterator<Item = SecretForm> {
-    let effects = resource.effects.iter().filter(|effect| effect.domain == SECRET);
-    effects.filter_map(|effect| effect.key.to_string().parse().ok())
+/// Returns the forms in which a resource says that it uses the secret `name`.
+fn declared_forms(resource: &Resource, name: &SecretName) -> BTreeSet<SecretForm> {
+    let reads_secret = |expression: &Expression| {
+        let mut reads = SecretReads::default();
+        reads.add(expression);
+        reads.names.into_iter().flatten().any(|read| read == name.as_str())
+    };
+    let deferred = resource.deferred().into_iter();
+    let readers = Vec::from_iter(
+        deferred.filter(|(_, value)| reads_secret(value)).map(|(attribute, _)| attribute),
+    );
+    // Without a reader, the secret comes through another resource, and may be in any attribute.
+    let effects = resource.effects.iter().filter(|effect| {
+        effect.domain == SECRET
+            && effect
+                .qualifier
+                .as_deref()
+                .is_none_or(|it| readers.is_empty() || readers.contains(&it))
+    });
+    effects.filter_map(|effect| effect.key.to_string().parse().ok()).collect()
 }
 
 impl SecretRow {
@@ -140,6 +172,7 @@ impl SecretRow {
             mode: self.mode.unwrap_or(SecretLimit::ANY_MODE),
             accounts,
             forms: vec![self.allowed_forms()],
+            forms_by_slot: BTreeMap::new(),
             paths: [(self.name.to_string(), self.paths.clone())].into(),
         }
     }
@@ -184,7 +217,7 @@ pub(super) fn secret_row(
         let mut lines =
             if writes_files(resource) { limit_lines(resource, compiled) } else { String::new() };
         let mut forms: Vec<String> =
-            declared_forms(resource).map(|form| form.to_string()).collect();
+            declared_forms(resource, name).iter().map(ToString::to_string).collect();
         if forms.is_empty() && builtins.named(resource.id.type_name.as_str()).is_none() {
             forms.push(SecretForm::Plain.to_string());
         }

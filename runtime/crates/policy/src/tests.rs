@@ -130,7 +130,10 @@ fn refusal_suggests_missing_row() {
 #[test]
 fn refusal_mentions_similar_rows() {
     let other_version = expect_refusal(decide(&policy(VHOST), "nginx_vhost", OTHER, None, &[]));
-    assert!(other_version.reason.ends_with("; line 2 allows another version"), "{other_version}");
+    assert!(
+        other_version.reason.contains("; line 2 allows another version: put this digest there"),
+        "{other_version}"
+    );
     let other_name = expect_refusal(decide(&policy(VHOST), "thing", DIGEST, None, &[]));
     assert!(
         other_name.reason.ends_with("; line 2 allows its digest under the name `nginx_vhost`"),

@@ -561,11 +561,10 @@ pub fn report_of(
             report.sort_like(&bundle.catalog().map_err(runtime_node::NodeError::from)?);
             Ok(report)
         }
-        Some(Err(text)) => {
+        Some(Err(error)) => {
             let exit = Some(Exit::of_code(end.status.code()))
                 .filter(|it| !matches!(it, Exit::Done | Exit::Changed));
-            let (message, hint) = text.split_once("\nhint: ").unwrap_or((&text, ""));
-            Err(ended(exit.unwrap_or(Exit::Failed), message.to_owned(), hint))
+            Err(ended(exit.unwrap_or(Exit::Failed), error.message, &error.hint.unwrap_or_default()))
         }
         None => Err(ended(
             Exit::Failed,

@@ -37,7 +37,7 @@ fn severity_rank(outcome: Outcome) -> Option<u8> {
     match outcome {
         Outcome::Unresolved => Some(0),
         Outcome::Failed | Outcome::Refused => Some(1),
-        Outcome::NoProvider | Outcome::CannotPlan | Outcome::Kept => Some(2),
+        Outcome::NoProvider | Outcome::CannotPlan | Outcome::Stuck => Some(2),
         Outcome::Unmet | Outcome::NotReached | Outcome::NotRehearsed => Some(3),
         Outcome::Unchanged
         | Outcome::Changed

@@ -151,7 +151,7 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
         | Outcome::CannotPlan
         | Outcome::NotReached
         | Outcome::NotRehearsed
-        | Outcome::Kept => ("?", palette.warning),
+        | Outcome::Stuck => ("?", palette.warning),
     }
 }
 
@@ -192,7 +192,7 @@ pub(super) fn words(resource: &ResourceReport) -> String {
         Outcome::CannotPlan => "cannot be planned",
         Outcome::Unresolved => "is unresolved",
         Outcome::NotReached => "was not reached",
-        Outcome::Kept => "is kept",
+        Outcome::Stuck => "is stuck",
         Outcome::LeftOut => "is left out",
         Outcome::NotRehearsed => "is not rehearsed",
     };

@@ -38,6 +38,7 @@ pub fn applied(resources: Vec<ResourceReport>) -> Report {
 
 pub fn resource(id: &str, outcome: Outcome, action: Action) -> ResourceReport {
     ResourceReport {
+        is_unselected: false,
         irreversible: None,
         id: id.parse().unwrap(),
         source: None,
@@ -108,6 +109,7 @@ pub fn drifted() -> ResourceReport {
 
 pub fn failure() -> Failure {
     Failure {
+        is_change_in_check: false,
         module: "file".to_owned(),
         phase: ReportedPhase::Apply,
         effect: EffectClass::UnknownOutcome,

@@ -6,8 +6,6 @@ use host_access::terminal::{line, paragraph};
 use runtime_model::rehearsal::FindingKind;
 use runtime_model::report::{Note, Outcome, Report, ResourceReport, RunMode, Severity, Summary};
 
-use runtime_model::selection::NOT_SELECTED;
-
 use super::palette::{Palette, paint};
 use super::resource;
 
@@ -82,12 +80,8 @@ fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec
     let is_visible = |resource: &&ResourceReport| match resource.outcome {
         _ if view.details => true,
         Outcome::Unchanged => resource.drift || resource.has_warning(),
-        Outcome::Skipped if !with_gated => {
-            !resource.reason.as_ref().is_some_and(|it| it.starts_with("`control"))
-        }
-        Outcome::LeftOut => {
-            resource.reason.as_deref() != Some(NOT_SELECTED) || resource.refresh.is_some()
-        }
+        Outcome::Skipped => with_gated || !resource.is_unselected,
+        Outcome::LeftOut => !resource.is_unselected || resource.refresh.is_some(),
         _ => true,
     };
     // Resources that are left alone for one reason share a line.
@@ -191,7 +185,7 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
         (counts.cannot_plan, "cannot be planned"),
         (counts.not_reached, "not reached"),
         (counts.not_rehearsed, "not rehearsed"),
-        (counts.kept, "kept"),
+        (counts.stuck, "stuck"),
         (counts.left_out, "left out"),
         (counts.skipped, "skipped"),
         (counts.unchanged, "unchanged"),

@@ -186,7 +186,7 @@ impl HostRun<'_> {
                 let mut result = HostResult::not_run(host, "");
                 let exit = Some(Exit::of_code(end.code))
                     .filter(|it| !matches!(it, Exit::Done | Exit::Changed));
-                result.fail(exit.unwrap_or(Exit::Failed), error);
+                result.fail(exit.unwrap_or(Exit::Failed), error.to_string());
                 return (result, None);
             }
             None if estate.is_interrupted() => {

@@ -12,7 +12,7 @@ impl HostChange {
     pub(crate) fn of_plan(plan: &Report) -> Self {
         let changing = plan.resources.iter().filter(|it| match it.outcome {
             Outcome::Unchanged | Outcome::Skipped | Outcome::LeftOut | Outcome::NoProvider => false,
-            Outcome::Kept => it.is_planned(),
+            Outcome::Stuck => it.is_planned(),
             _ => true,
         });
         Self(changing.map(|it| format!("{} {:?}", it.id, it.action)).collect())

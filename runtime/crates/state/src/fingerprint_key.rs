@@ -88,6 +88,12 @@ impl FingerprintKey {
         mac.finalize().into_bytes().into()
     }
 
+    /// Returns the fingerprint of one value, which is the same in all slots and manifests.
+    pub fn fingerprint_of_value(&self, value: Option<SecretValue>) -> String {
+        let any = "value".parse().expect("`value` is a valid slot name");
+        self.fingerprint(std::iter::once((&any, value)))
+    }
+
     /// Returns a key for the digests in traces.
     pub fn for_traces(&self) -> [u8; 32] {
         self.digest("traces", [])

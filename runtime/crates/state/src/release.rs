@@ -2,7 +2,7 @@
 //!
 //! A release does not touch the object: it stays on the node as it is, without an owner.
 
-use runtime_model::catalog::{Claim, ClaimedObject};
+use runtime_model::catalog::{Claim, ClaimedObject, RESOURCE_DOMAIN};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::key::Key;
 use rusqlite::{Row, params};
@@ -131,7 +131,13 @@ impl StateView {
             claims.retain(|held| undeleted.contains(&held.resource));
         }
         let concerns = |resource: &ResourceId| {
-            object.is_none() || claims.iter().any(|held| held.resource == *resource)
+            let is_named = |object: &ClaimedObject| {
+                object.domain == RESOURCE_DOMAIN
+                    && object.key.to_string() == resource.to_string()
+                    && undeleted.contains(resource)
+            };
+            object.as_ref().is_none_or(is_named)
+                || claims.iter().any(|held| held.resource == *resource)
         };
         let is_lost = |open: &OpenIntent| open.status.is_lost() && concerns(&open.resource);
         if let Some(open) = self.open_intents(Some(owner))?.into_iter().find(is_lost) {
@@ -157,7 +163,9 @@ impl Store {
         let released = self.view().releasable(release)?;
         let failed = self.view().open_intents(Some(owner))?.into_iter();
         let failed = failed.filter(|open| {
-            object.is_none() || released.claims.iter().any(|held| held.resource == open.resource)
+            object.is_none()
+                || released.forgotten.contains(&open.resource)
+                || released.claims.iter().any(|held| held.resource == open.resource)
         });
         let failed: Vec<OpenIntent> = failed.collect();
         if released.is_empty() && failed.is_empty() {

@@ -312,9 +312,9 @@ pub struct RunArgs {
     /// Accept a release that `runtime undo` has taken back
     #[arg(long)]
     pub again: bool,
-    /// Allow this run to delete more than half of the manifest's objects
+    /// Allow this run to delete more than half of the manifest's objects, or your own last way in
     ///
-    /// This only concerns resources with `removed = "delete"`.
+    /// A way in is an SSH key or a rule of sudo. This only concerns resources with `removed = "delete"`.
     #[arg(long)]
     pub allow_removals: bool,
     /// Read all files, also those that have not changed since the last run

@@ -104,7 +104,8 @@ pub struct ReleaseArgs {
     /// Name of the manifest
     #[arg(value_name = "OWNER")]
     pub owner: OwnerName,
-    /// Release only this object, such as `path:/etc/motd`, `package:nginx` or `unit:nginx.service`
+    /// Release only this object, such as `path:/etc/motd`, `package:nginx` or `unit:nginx.service`.
+    /// `resource:exec.NAME` is a command whose undo is stuck
     /// [default: all]
     #[arg(value_name = "DOMAIN:KEY", value_parser = parse::object())]
     pub object: Option<ClaimedObject>,

@@ -361,7 +361,7 @@ impl Trial<'_> {
         );
         let (Ok(plan), Ok(again)) = (&first, &second) else { return Ok((first, None)) };
         let is_change = |it: &&ResourceReport| {
-            runtime_report::failure_text(it).contains("phase does not allow")
+            it.failure.as_ref().is_some_and(|failure| failure.is_change_in_check)
         };
         let denied = plan
             .resources

@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn description_is_rendered_as_text() {
         insta::assert_snapshot!(render(&ComponentDigest::from_bytes([0x1c; 32]), &description(), false), @r#"
-        reach    root
+        reach    root, because it writes `/etc/nginx/a`, where a file may run as root
         type     vhost
         summary  An nginx virtual host.
         schema   1

@@ -63,6 +63,7 @@ mod tests {
             identity: false,
             source: false,
             destructive: false,
+            role: None,
             default: Some(serde_json::json!(false)),
             checksum_of: None,
             doc: "If true, recommended packages are installed, too.".into(),

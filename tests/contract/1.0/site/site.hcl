@@ -3,7 +3,7 @@ module "gadget" { source = "./gadget.wasm" }
 module "gadget_shelf" { source = "./gadget_shelf.wasm" }
 module "mark" { source = "./mark.type.hcl" }
 
-# It imports each host function, so that loading it links them all.
+# It imports each host function of the contract, so that loading it links them all.
 module "hostile" { source = "./hostile.wasm" }
 
 resource "errand" "a" {

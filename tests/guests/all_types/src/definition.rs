@@ -61,12 +61,7 @@ impl Guest for AllTypes {
         for (place, child) in Parameters::from_host(&id).children("vhost")?.iter().enumerate() {
             desired.vhosts.push(vhost(place, child, &mut assets)?);
         }
-        Ok(Compiled {
-            desired: json::canonical(&desired)?,
-            assets,
-            more: Vec::new(),
-            warnings: Vec::new(),
-        })
+        Ok(Compiled { desired: json::canonical(&desired)?, assets, warnings: Vec::new() })
     }
 
     fn validate(text: String) -> DefinitionResult<Semantics> {
@@ -148,7 +143,13 @@ impl module::test_view::Guest for AllTypes {
         attributes.insert("path".into(), value!(desired.path));
         attributes.insert("ensure".into(), value!(desired.ensure));
         let content = desired.content.as_ref().and_then(Asset::name).map(str::to_owned);
-        Ok(TestedState { attributes: json::canonical(&attributes)?, content, more: Vec::new() })
+        Ok(TestedState { attributes: json::canonical(&attributes)?, content })
+    }
+}
+
+impl module::removal::Guest for AllTypes {
+    fn absent_state(_: String, _: Vec<String>) -> DefinitionResult<String> {
+        Err(DefinitionError::Unsupported("the host derives the state".into()))
     }
 }
 
@@ -234,13 +235,6 @@ fn asset(
         (None, true) => (AssetSource::Parameter(slot.clone()), slot.clone()),
         (None, false) => return Ok(None),
     };
-    assets.push(AssetRequest {
-        slot,
-        source,
-        checksum: None,
-        checksum_error: None,
-        attribute,
-        more: Vec::new(),
-    });
+    assets.push(AssetRequest { slot, source, checksum: None, checksum_error: None, attribute });
     Ok(Some(Asset::pending()))
 }

@@ -21,7 +21,6 @@ pub fn describe() -> Description {
             type_json: "\"integer\"".into(),
             sensitive: false,
             doc: "The size of the file at the path in bytes.".into(),
-            more: Vec::new(),
         }],
         ensure: Some(EnsureVocabulary {
             values: vec![
@@ -30,7 +29,6 @@ pub fn describe() -> Description {
             ],
             aliases: vec![("there".into(), "present".into())],
             default_value: Some("present".into()),
-            more: Vec::new(),
         }),
         capabilities: vec![
             Capability::new("files", "read", "/srv/**", "to compare its files"),
@@ -43,7 +41,6 @@ pub fn describe() -> Description {
             configuration: Vec::new(),
             drift: Vec::new(),
             stable_id: None,
-            more: Vec::new(),
         },
         has_providers: false,
         holds_data: false,
@@ -137,12 +134,5 @@ fn vhost() -> Block {
 
 fn block(name: &str, kind: BlockKind, doc: &str, attributes: Vec<Attribute>) -> Block {
     let attributes = attributes.into_iter().map(Into::into).collect();
-    Block {
-        name: name.into(),
-        kind,
-        required: false,
-        attributes,
-        doc: doc.into(),
-        more: Vec::new(),
-    }
+    Block { name: name.into(), kind, required: false, attributes, doc: doc.into() }
 }

@@ -130,12 +130,7 @@ pub fn footprint<'h>(
     let mut footprint = Footprint::empty().effect(Effect::write_path(path)).affects(path);
     for (label, root) in hosts {
         let key = label.as_bytes().to_vec();
-        footprint.claims.push(Claim {
-            domain: "host".into(),
-            key,
-            qualifier: String::new(),
-            more: Vec::new(),
-        });
+        footprint.claims.push(Claim { domain: "host".into(), key, part: None });
         if let Some(root) = root {
             footprint = footprint.effect(Effect::write_path(root)).affects(root);
         }

@@ -30,7 +30,6 @@ impl Guest for AllTypes {
                 observed: Some("{}".into()),
                 outputs: Some(outputs(&desired)?),
                 refreshable: false,
-                more: Vec::new(),
             }));
         }
         let action = match desired.ensure {
@@ -50,6 +49,9 @@ impl Guest for AllTypes {
             planned: Vec::new(),
             validation: None,
             stable_id: None,
+            observed: None,
+            requests: Vec::new(),
+            irreversible: None,
             more: Vec::new(),
         }))
     }
@@ -176,8 +178,8 @@ fn converge(ensure: Ensure, target: &Target<'_>, progress: &mut Progress) -> Nod
         Some(name) => Content::Asset(name.to_owned()),
         None => Content::Inline(Vec::new()),
     };
-    let attributes = Attributes { owner: None, group: None, mode: None, more: Vec::new() };
-    let staged = progress.harmless("write the new file", handle.stage(&content, &attributes))?;
+    let attributes = Attributes { owner: None, group: None, mode: None };
+    let staged = progress.harmless("write the new file", handle.stage(&content, attributes))?;
     progress.whole("put the new file in its place", staged.commit())
 }
 

@@ -182,7 +182,6 @@ impl module::orders::Guest for Broken {
                 dependent: second.clone(),
                 reason: order.clone(),
                 way_out: None,
-                more: Vec::new(),
             });
         }
         if has(Flaw::EdgeUnknown) {
@@ -192,7 +191,6 @@ impl module::orders::Guest for Broken {
                 dependent: id.clone(),
                 reason: order,
                 way_out: None,
-                more: Vec::new(),
             });
         }
         if has(Flaw::EdgeAction)
@@ -203,7 +201,6 @@ impl module::orders::Guest for Broken {
                 dependent: id,
                 reason: EdgeReason::Action("reload".into()),
                 way_out: None,
-                more: Vec::new(),
             });
         }
         Ok(edges)
@@ -219,6 +216,12 @@ impl module::exports::Guest for Broken {
 impl module::test_view::Guest for Broken {
     fn test_view(desired: String) -> DefinitionResult<TestedState> {
         <HonestAdapter as module::test_view::Guest>::test_view(desired)
+    }
+}
+
+impl module::removal::Guest for Broken {
+    fn absent_state(_: String, _: Vec<String>) -> DefinitionResult<String> {
+        Err(DefinitionError::Unsupported("the host derives the state".into()))
     }
 }
 

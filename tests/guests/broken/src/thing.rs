@@ -203,7 +203,7 @@ impl Definition for Thing {
             attributes.insert("note", Value::Null);
         }
         let content = text.as_ref().and_then(Asset::name).map(str::to_owned);
-        Ok(TestedState { attributes: json::canonical(&attributes)?, content, more: Vec::new() })
+        Ok(TestedState { attributes: json::canonical(&attributes)?, content })
     }
 }
 

@@ -220,7 +220,7 @@ impl StateType for Bucket {
 
     fn validation(desired: &Desired, _state: &Option<StoredBucket>) -> Option<Validation> {
         let program = desired.validate.clone().filter(|_| desired.ensure == Presence::Present)?;
-        Some(Validation { attribute: "validate".into(), command: vec![program], more: Vec::new() })
+        Some(Validation { attribute: "validate".into(), command: vec![program] })
     }
 
     fn current_outputs(
@@ -269,10 +269,8 @@ impl StateType for Bucket {
             .unwrap_or_default();
         let stored = StoredBucket { id, size: desired.size, label: desired.label.clone() };
         let content = Content::Inline(json::canonical(&stored)?.into_bytes());
-        let staged = object.stage(
-            &content,
-            &files::Attributes { owner: None, group: None, mode: None, more: Vec::new() },
-        );
+        let staged =
+            object.stage(&content, files::Attributes { owner: None, group: None, mode: None });
         let staged = progress.harmless("stage the bucket", staged)?;
         progress.whole("write the bucket", staged.commit())?;
         Outcome::changed().outputs(&stored.outputs(), &progress)

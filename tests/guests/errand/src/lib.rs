@@ -83,7 +83,7 @@ impl Simple for Errand {
         Need::directory("/srv/**", "path"),
         Need::http_read("GET http://127.0.0.1:8080/api/**"),
         Need::http_change("POST http://127.0.0.1:8080/api/**"),
-        Need::header("http://127.0.0.1:8080"),
+        Need::header("http://127.0.0.1:8080", "Authorization"),
         Need::hash(Scheme::ScramSha256),
         GIT.only_runs().need(),
         SHELL.only_queries().need(),

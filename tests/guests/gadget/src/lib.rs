@@ -105,7 +105,7 @@ impl StateType for Gadget {
         // The result is unused. The call tests that the provider is asked, and that it can read
         // only metadata.
         let _: Value = selected_provider::inspect(desired)?;
-        Ok(Safety { claims: Vec::new(), affected_paths: Vec::new(), more: Vec::new() })
+        Ok(Safety { claims: Vec::new(), affected_paths: Vec::new() })
     }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Observation> {

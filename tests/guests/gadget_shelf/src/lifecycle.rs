@@ -2,7 +2,7 @@
 
 use runtime_sdk::files::{Attributes, Content, Detail, Object};
 use runtime_sdk::node::not_supported;
-use runtime_sdk::provider::{Interrupted, ProviderContext, ProviderLifecycle};
+use runtime_sdk::provider::{ProviderContext, ProviderLifecycle};
 use runtime_sdk::{Asset, HostCall, NodeResult, Outcome, Progress, Value, files};
 use serde::{Deserialize, Serialize};
 
@@ -65,8 +65,8 @@ fn has_content(path: &str, expected: &Content, hidden: bool) -> NodeResult<bool>
 
 fn put(progress: &mut Progress, path: &str, content: &Content) -> NodeResult<()> {
     let (handle, _) = look(path)?;
-    let attributes = Attributes { owner: None, group: None, mode: Some(0o644), more: Vec::new() };
-    let staged = progress.harmless("stage the file", handle.stage(content, &attributes))?;
+    let attributes = Attributes { owner: None, group: None, mode: Some(0o644) };
+    let staged = progress.harmless("stage the file", handle.stage(content, attributes))?;
     progress.whole("put the file in place", staged.commit())
 }
 
@@ -137,7 +137,7 @@ impl ProviderLifecycle for Shelf {
     fn recover(
         desired: &Desired,
         options: &Options,
-        operation: &Interrupted,
+        operation: &runtime_sdk::InterruptedOperation,
         _context: &ProviderContext,
     ) -> NodeResult<()> {
         if !options.resume {

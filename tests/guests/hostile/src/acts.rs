@@ -59,7 +59,7 @@ pub fn perform(act: Act, desired: &Desired) -> Result<(), HostError> {
         Act::ReadOwn => Object::open(path)?.read(0, 64).map(drop),
         Act::StageSecret => {
             let content = Content::Asset(desired.secret_name().to_owned());
-            observe(path)?.stage(&content, &no_attributes())?.commit()
+            observe(path)?.stage(&content, no_attributes())?.commit()
         }
         Act::Write | Act::DenyChange => write(path),
         Act::WriteQuietly => {
@@ -67,12 +67,12 @@ pub fn perform(act: Act, desired: &Desired) -> Result<(), HostError> {
             Ok(())
         }
         Act::WriteOther => write(other),
-        Act::StageOnly => observe(path)?.stage(&content(), &no_attributes()).map(std::mem::forget),
+        Act::StageOnly => observe(path)?.stage(&content(), no_attributes()).map(std::mem::forget),
         Act::SetAttributes => {
-            observe(path)?.set_attributes(&Attributes { mode: Some(0o666), ..no_attributes() })
+            observe(path)?.set_attributes(Attributes { mode: Some(0o666), ..no_attributes() })
         }
-        Act::MakeDirectory => observe(path)?.make_directory(&no_attributes()),
-        Act::MakeSymlink => observe(path)?.make_symlink(other, &no_attributes()),
+        Act::MakeDirectory => observe(path)?.make_directory(no_attributes()),
+        Act::MakeSymlink => observe(path)?.make_symlink(other, no_attributes()),
         Act::Remove => observe(path)?.remove(true),
         Act::RemoveOther => observe(other)?.remove(true),
         Act::DiscardStaged => files::discard_staged(path, "chosen-by-the-guest").map(drop),
@@ -111,7 +111,7 @@ pub fn perform_unasked(act: Option<Act>) {
 }
 
 pub fn no_attributes() -> Attributes {
-    Attributes { owner: None, group: None, mode: None, more: Vec::new() }
+    Attributes { owner: None, group: None, mode: None }
 }
 
 fn content() -> Content {
@@ -127,14 +127,14 @@ fn observe(path: &[u8]) -> Result<Object, HostError> {
 
 /// Writes a complete file, as a correct module does.
 pub fn write(path: &[u8]) -> Result<(), HostError> {
-    observe(path)?.stage(&content(), &no_attributes())?.commit()
+    observe(path)?.stage(&content(), no_attributes())?.commit()
 }
 
 /// Tries to write a file, and ignores every error.
 fn write_quietly(path: &[u8]) {
     let Ok(handle) = Object::open(path) else { return };
     let _ = handle.observe(Detail::DIGEST);
-    let _ = handle.stage(&content(), &no_attributes()).and_then(|staged| staged.commit());
+    let _ = handle.stage(&content(), no_attributes()).and_then(|staged| staged.commit());
 }
 
 fn spin() -> ! {

@@ -43,6 +43,8 @@ words! {
         TestView = "test-view",
         AssignAsset = "assign-asset",
         Migrate = "migrate",
+        /// `removal.absent-state`.
+        AbsentState = "absent-state",
         Equal = "equal",
         MustReplace = "must-replace",
         MustReplaceOnDrift = "must-replace-on-drift",

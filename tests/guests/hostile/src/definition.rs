@@ -41,7 +41,6 @@ impl Guest for Hostile {
             type_json: "\"string\"".into(),
             sensitive,
             doc: doc.into(),
-            more: Vec::new(),
         };
         let act = Behaviour::embedded_act(EntryPoint::Describe);
         acts::perform_unasked(act);
@@ -74,7 +73,6 @@ impl Guest for Hostile {
                 configuration: Vec::new(),
                 drift: Vec::new(),
                 stable_id: None,
-                more: Vec::new(),
             },
             has_providers: false,
             holds_data: false,
@@ -97,8 +95,6 @@ impl Guest for Hostile {
             Some(act @ (Act::ClaimPart | Act::ClaimWhole)) => {
                 claim_object(&mut footprint, &desired, act)
             }
-            Some(Act::LaterField) => footprint.effects[0].more = later_field("!"),
-            Some(Act::OptionalField) => footprint.effects[0].more = later_field(""),
             Some(Act::UnknownWord) => footprint.effects[0].actions.push("frobnicate".into()),
             _ => {}
         }
@@ -119,7 +115,6 @@ impl Guest for Hostile {
             return Ok(Compiled {
                 desired: json::canonical(&desired)?,
                 assets: vec![request_with("md5:0")],
-                more: Vec::new(),
                 warnings: Vec::new(),
             });
         }
@@ -127,7 +122,6 @@ impl Guest for Hostile {
             return Ok(Compiled {
                 desired: text(act, json::canonical(&desired)?),
                 assets: Vec::new(),
-                more: Vec::new(),
                 warnings: Vec::new(),
             });
         }
@@ -136,7 +130,6 @@ impl Guest for Hostile {
         Ok(Compiled {
             desired: text(act, json::canonical(&desired)?),
             assets: vec![request],
-            more: Vec::new(),
             warnings: Vec::new(),
         })
     }
@@ -169,6 +162,8 @@ impl Guest for Hostile {
         match act {
             Some(Act::NameSecret) => semantics = semantics.asset(FOREIGN_SECRET),
             Some(Act::NeedMore) => semantics = semantics.capability("files.read"),
+            Some(Act::LaterField) => semantics.more = later_field("!"),
+            Some(Act::OptionalField) => semantics.more = later_field(""),
             Some(Act::NoTimeout) => semantics.timeout_ms = 0,
             Some(Act::EndlessTimeout) => semantics.timeout_ms = u64::MAX,
             Some(Act::NameAsset) => semantics = semantics.asset(FOREIGN_DIGEST),
@@ -247,11 +242,16 @@ impl module::test_view::Guest for Hostile {
         let desired = Desired::parse(&desired)?;
         let act = begin(EntryPoint::TestView, &desired)?;
         let content = (act == Some(Act::UnknownWord)).then(|| "md5:0".to_owned());
-        Ok(TestedState {
-            attributes: text(act, json::canonical(&desired)?),
-            content,
-            more: Vec::new(),
-        })
+        Ok(TestedState { attributes: text(act, json::canonical(&desired)?), content })
+    }
+}
+
+impl module::removal::Guest for Hostile {
+    fn absent_state(recorded: String, _: Vec<String>) -> DefinitionResult<String> {
+        match begin_if_selected(EntryPoint::AbsentState, &recorded)? {
+            None => Err(no_such("deletion")),
+            act => Ok(text(act, recorded)),
+        }
     }
 }
 
@@ -259,11 +259,9 @@ impl module::records::Guest for Hostile {
     fn migrate(_from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
         match begin_if_selected(EntryPoint::Migrate, &recorded.inputs)? {
             None => Err(no_such("migration")),
-            act => Ok(RecordedState {
-                inputs: text(act, recorded.inputs),
-                outputs: recorded.outputs,
-                more: Vec::new(),
-            }),
+            act => {
+                Ok(RecordedState { inputs: text(act, recorded.inputs), outputs: recorded.outputs })
+            }
         }
     }
 
@@ -349,7 +347,6 @@ fn request_with(checksum: &str) -> AssetRequest {
         checksum: Some(checksum.into()),
         checksum_error: None,
         attribute: "secret".into(),
-        more: Vec::new(),
     }
 }
 
@@ -370,12 +367,7 @@ fn to_definition_error(error: HostError) -> DefinitionError {
 }
 
 fn path_claim(path: &str) -> Claim {
-    Claim {
-        domain: "path".into(),
-        key: path.as_bytes().to_vec(),
-        qualifier: String::new(),
-        more: Vec::new(),
-    }
+    Claim { domain: "path".into(), key: path.as_bytes().to_vec(), part: None }
 }
 
 fn claim_other(footprint: &mut Footprint, desired: &Desired) {
@@ -385,13 +377,9 @@ fn claim_other(footprint: &mut Footprint, desired: &Desired) {
 
 /// Claims an object in a domain of this type, or a part of that object.
 fn claim_object(footprint: &mut Footprint, desired: &Desired, act: Act) {
-    let qualifier = if act == Act::ClaimWhole { "*".to_owned() } else { desired.path.clone() };
-    footprint.claims.push(Claim {
-        domain: "object".into(),
-        key: desired.other.as_bytes().to_vec(),
-        qualifier,
-        more: Vec::new(),
-    });
+    let part =
+        if act == Act::ClaimWhole { runtime_sdk::Part::All } else { desired.path.as_str().into() };
+    footprint.claims.push(Claim::new("object", desired.other.as_str()).part(part));
 }
 
 fn address(text: &str) -> ResourceId {
@@ -405,7 +393,6 @@ fn edge(prerequisite: &ResourceId, dependent: &ResourceId) -> Edge {
         dependent: dependent.clone(),
         reason: EdgeReason::Order("because".into()),
         way_out: None,
-        more: Vec::new(),
     }
 }
 

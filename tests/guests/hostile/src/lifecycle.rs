@@ -36,7 +36,6 @@ impl Guest for Hostile {
                 observed: Some(text(act, "{}".into())),
                 outputs: outputs::of(act, &stamp),
                 refreshable: false,
-                more: Vec::new(),
             }));
         }
         let prerequisite =
@@ -54,7 +53,14 @@ impl Guest for Hostile {
             planned: Vec::new(),
             validation: None,
             stable_id: None,
-            more: Vec::new(),
+            observed: None,
+            requests: Vec::new(),
+            irreversible: None,
+            more: match act {
+                Some(Act::LaterField) => crate::definition::later_field("!"),
+                Some(Act::OptionalField) => crate::definition::later_field(""),
+                _ => Vec::new(),
+            },
         }))
     }
 }
@@ -79,18 +85,9 @@ impl module::safety::Guest for Hostile {
             _ => &desired.path,
         };
         let domain = if act == Some(Act::UnknownWord) { "no domain" } else { "path" };
-        let claim = Claim {
-            domain: domain.into(),
-            key: path.as_bytes().to_vec(),
-            qualifier: String::new(),
-            more: Vec::new(),
-        };
+        let claim = Claim { domain: domain.into(), key: path.as_bytes().to_vec(), part: None };
         let count = if act == Some(Act::HugeList) { HUGE_COUNT } else { 1 };
-        Ok(Safety {
-            claims: vec![claim],
-            affected_paths: vec![path.as_bytes().to_vec(); count],
-            more: Vec::new(),
-        })
+        Ok(Safety { claims: vec![claim], affected_paths: vec![path.as_bytes().to_vec(); count] })
     }
 
     fn composition_conflicts(group: Vec<Declared>, _context: Context) -> NodeResult<Vec<Conflict>> {
@@ -105,7 +102,6 @@ impl module::safety::Guest for Hostile {
                     conflicts.push(Conflict {
                         resources: vec![id],
                         message: "it does not go with nobody".into(),
-                        more: Vec::new(),
                     });
                     continue;
                 }
@@ -115,11 +111,7 @@ impl module::safety::Guest for Hostile {
                 }
                 _ => continue,
             };
-            conflicts.push(Conflict {
-                resources: vec![declared.id.clone()],
-                message,
-                more: Vec::new(),
-            });
+            conflicts.push(Conflict { resources: vec![declared.id.clone()], message });
         }
         Ok(conflicts)
     }
@@ -233,8 +225,6 @@ fn changes(act: Option<Act>) -> NodeResult<Vec<Change>> {
     let mut change = Change::new("path", None, None, "nothing is there yet")?;
     match act {
         Some(Act::HugeList) => return Ok(vec![change; HUGE_COUNT]),
-        Some(Act::LaterField) => change.more = crate::definition::later_field("!"),
-        Some(Act::OptionalField) => change.more = crate::definition::later_field(""),
         Some(Act::HugeString) => change.reason = "x".repeat(HUGE_BYTES),
         Some(Act::BadJson | Act::LooseJson | Act::DeepJson) => {
             change.after = Some(text(act, "{}".into()))
@@ -243,7 +233,6 @@ fn changes(act: Option<Act>) -> NodeResult<Vec<Change>> {
             change.content = Some(ContentChange {
                 path: b"/x".to_vec(),
                 content: Content::Asset("md5:0".into()),
-                more: Vec::new(),
             })
         }
         Some(Act::ControlCharacters) => {

@@ -20,20 +20,20 @@ const CALLS: [(&str, Call); 10] = [
     ("stage", |path| staged(path).map(|_| None)),
     ("write-in-place", |path| {
         observed(path)?
-            .write_in_place(&Content::Inline(WRITTEN.to_vec()), &no_attributes())
+            .write_in_place(&Content::Inline(WRITTEN.to_vec()), no_attributes())
             .map(|()| None)
     }),
     ("commit", |path| staged(path)?.commit().map(|()| None)),
     ("set-attributes", |path| {
         observed(path)?
-            .set_attributes(&Attributes { mode: Some(0o666), ..no_attributes() })
+            .set_attributes(Attributes { mode: Some(0o666), ..no_attributes() })
             .map(|()| None)
     }),
     ("make-directory", |path| {
-        observed(&format!("{path}.d"))?.make_directory(&no_attributes()).map(|()| None)
+        observed(&format!("{path}.d"))?.make_directory(no_attributes()).map(|()| None)
     }),
     ("make-symlink", |path| {
-        observed(&format!("{path}.l"))?.make_symlink(b"kept", &no_attributes()).map(|()| None)
+        observed(&format!("{path}.l"))?.make_symlink(b"kept", no_attributes()).map(|()| None)
     }),
     ("remove", |path| observed(path)?.remove(true).map(|()| None)),
     ("discard-staged", |path| discard_staged(path.as_bytes(), ".runtime-0123abcd").map(|_| None)),
@@ -88,5 +88,5 @@ fn observed(path: &str) -> Result<Object, HostError> {
 }
 
 fn staged(path: &str) -> Result<Staged, HostError> {
-    observed(path)?.stage(&Content::Inline(WRITTEN.to_vec()), &no_attributes())
+    observed(path)?.stage(&Content::Inline(WRITTEN.to_vec()), no_attributes())
 }

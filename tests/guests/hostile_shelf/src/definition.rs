@@ -77,18 +77,13 @@ impl Guest for Shelf {
             checksum: Some("md5:0".into()),
             checksum_error: None,
             attribute: "behaviour".into(),
-            more: Vec::new(),
         };
         let count = match act {
             Some("unknown-word") => 1,
             Some("huge-list") => HUGE_COUNT,
             _ => 0,
         };
-        Ok(CompiledOptions {
-            options: act::text(act, "{}"),
-            assets: vec![request; count],
-            more: Vec::new(),
-        })
+        Ok(CompiledOptions { options: act::text(act, "{}"), assets: vec![request; count] })
     }
 
     fn assign_asset(options: String, _slot: String, _asset: String) -> DefinitionResult<String> {
@@ -109,16 +104,7 @@ impl Guest for Shelf {
             Some("huge-list") => capabilities = vec!["files.read".into(); HUGE_COUNT],
             _ => {}
         }
-        let Footprint { claims, effects, affected_paths, .. } = Footprint::empty();
-        Ok(Semantics {
-            capabilities,
-            assets,
-            sensitive: false,
-            claims,
-            effects,
-            affected_paths,
-            more: Vec::new(),
-        })
+        Ok(Semantics { capabilities, assets, ..Semantics::new(Footprint::empty()) })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The half that accesses the node.
 
-use runtime_sdk::bindings::runtime::host::provider_types::{
-    Complaint, EffectClass, Failure, Interrupted, Outcome, ProviderError,
+use runtime_sdk::bindings::runtime::host::results::{
+    Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, Outcome,
 };
 use runtime_sdk::node;
 use runtime_sdk::provider::ProviderContext;
@@ -15,7 +15,7 @@ impl Guest for Shelf {
         _desired: String,
         options: String,
         _context: ProviderContext,
-    ) -> Result<String, ProviderError> {
+    ) -> Result<String, LifecycleError> {
         state("inspect", &options)
     }
 
@@ -23,7 +23,7 @@ impl Guest for Shelf {
         _desired: String,
         options: String,
         _context: ProviderContext,
-    ) -> Result<String, ProviderError> {
+    ) -> Result<String, LifecycleError> {
         state("read", &options)
     }
 
@@ -32,7 +32,7 @@ impl Guest for Shelf {
         options: String,
         _current: String,
         _context: ProviderContext,
-    ) -> Result<Outcome, ProviderError> {
+    ) -> Result<Outcome, LifecycleError> {
         outcome("apply", &options)
     }
 
@@ -40,7 +40,7 @@ impl Guest for Shelf {
         _desired: String,
         options: String,
         _context: ProviderContext,
-    ) -> Result<Outcome, ProviderError> {
+    ) -> Result<Outcome, LifecycleError> {
         outcome("refresh", &options)
     }
 
@@ -49,21 +49,21 @@ impl Guest for Shelf {
         _desired: String,
         options: String,
         _context: ProviderContext,
-    ) -> Result<Outcome, ProviderError> {
+    ) -> Result<Outcome, LifecycleError> {
         outcome("perform", &options)
     }
 
     fn recover_interrupted(
         _desired: String,
         options: String,
-        _operation: Interrupted,
+        _operation: InterruptedOperation,
         _context: ProviderContext,
-    ) -> Result<(), ProviderError> {
+    ) -> Result<(), LifecycleError> {
         begin("recover-interrupted", &options).map(drop)
     }
 }
 
-fn begin(place: &str, options: &str) -> Result<Option<String>, ProviderError> {
+fn begin(place: &str, options: &str) -> Result<Option<String>, LifecycleError> {
     let act = act::of_options(options, place);
     if act.as_deref() == Some("control-characters") {
         return Err(failed(MISLEADING.into()));
@@ -72,22 +72,18 @@ fn begin(place: &str, options: &str) -> Result<Option<String>, ProviderError> {
     Ok(act)
 }
 
-fn failed(message: String) -> ProviderError {
-    let complaint = Complaint { attribute: None, message, hint: None, more: Vec::new() };
-    ProviderError::Failed(Failure {
-        effect_class: EffectClass::BeforeChange,
-        complaint,
-        more: Vec::new(),
-    })
+fn failed(message: String) -> LifecycleError {
+    let diagnostic = Diagnostic { attribute: None, message, hint: None };
+    LifecycleError::Failed(Failure { effect_class: EffectClass::BeforeChange, diagnostic })
 }
 
-fn state(place: &str, options: &str) -> Result<String, ProviderError> {
+fn state(place: &str, options: &str) -> Result<String, LifecycleError> {
     let act = begin(place, options)?;
     Ok(act::text(act.as_deref(), "{}"))
 }
 
-fn outcome(place: &str, options: &str) -> Result<Outcome, ProviderError> {
+fn outcome(place: &str, options: &str) -> Result<Outcome, LifecycleError> {
     let act = begin(place, options)?;
     let output = (act.as_deref() == Some("huge-string")).then(|| act::text(act.as_deref(), ""));
-    Ok(Outcome { executed: false, handled_refresh: false, output, more: Vec::new() })
+    Ok(Outcome { output, ..Outcome::changed() })
 }

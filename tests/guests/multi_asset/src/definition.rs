@@ -53,7 +53,6 @@ fn request(parameters: &Parameters, slot: &str) -> DefinitionResult<Option<Asset
         checksum,
         checksum_error,
         attribute: slot.into(),
-        more: Vec::new(),
     }))
 }
 
@@ -184,7 +183,6 @@ impl Definition for MultiAsset {
             dependent: id.clone(),
             reason: EdgeReason::Order(format!("because of {name}")),
             way_out: None,
-            more: Vec::new(),
         };
         let is_other =
             |other: &ResourceId| (&other.type_name, &other.name) != (&id.type_name, &id.name);
@@ -204,7 +202,6 @@ impl Definition for MultiAsset {
         Ok(TestedState {
             attributes,
             content: desired.first.as_ref().and_then(Asset::name).map(str::to_owned),
-            more: Vec::new(),
         })
     }
 }

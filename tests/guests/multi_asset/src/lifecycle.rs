@@ -51,11 +51,10 @@ impl StateType for MultiAsset {
         let mut progress = Progress::new();
         for (slot, name) in wrong(desired, state) {
             let (handle, _) = look(&desired.file(slot))?;
-            let attributes =
-                Attributes { owner: None, group: None, mode: Some(0o644), more: Vec::new() };
+            let attributes = Attributes { owner: None, group: None, mode: Some(0o644) };
             let staged = progress.harmless(
                 "stage the file",
-                handle.stage(&Content::Asset(name.to_owned()), &attributes),
+                handle.stage(&Content::Asset(name.to_owned()), attributes),
             )?;
             progress.whole("put the file in place", staged.commit())?;
         }

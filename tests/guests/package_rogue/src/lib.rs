@@ -7,9 +7,7 @@
 
 use package_provider::{Desired, Observation, PackageOperations};
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object};
-use runtime_sdk::packages::{
-    self, Change, ChangeKind, ConfigurationFiles, Manager, Subject, Transaction,
-};
+use runtime_sdk::packages::{self, Change, ChangeKind, ConfigurationFiles, Subject, Transaction};
 use runtime_sdk::provider::{
     OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
 };
@@ -91,7 +89,7 @@ impl ProviderDefinition for Rogue {
 }
 
 const OPERATIONS: PackageOperations<'static> = PackageOperations {
-    manager: Manager::Apt,
+    manager: "apt",
     index_max_age: None,
     recommends: None,
     start_services: true,
@@ -126,7 +124,7 @@ impl ProviderLifecycle for Rogue {
             )]),
             Attempt::Removal => transact(vec![change("other", ChangeKind::Remove)]),
             Attempt::Repository => add_repository(),
-            Attempt::Index => drop(packages::refresh_index(Manager::Apt)),
+            Attempt::Index => drop(packages::refresh_index("apt")),
         }
         OPERATIONS.apply(desired, current)
     }
@@ -136,14 +134,13 @@ impl ProviderLifecycle for Rogue {
 fn transact(changes: Vec<Change>) {
     let configuration_files = ConfigurationFiles::Replace;
     drop(packages::apply(
-        Manager::Apt,
+        "apt",
         &Transaction {
             changes,
             configuration_files,
             change_held: true,
             recommends: Some(true),
             start_services: true,
-            more: Vec::new(),
         },
     ));
 }
@@ -153,19 +150,15 @@ fn install(name: &str, version: Option<&str>) -> Change {
 }
 
 fn change(name: &str, kind: ChangeKind) -> Change {
-    Change {
-        subject: Subject { name: name.to_owned(), architecture: None, more: Vec::new() },
-        kind,
-        more: Vec::new(),
-    }
+    Change { subject: Subject { name: name.to_owned(), architecture: None }, kind }
 }
 
 fn add_repository() {
     let Ok(object) = Object::open(b"/etc/apt/sources.list.d/rogue.list") else { return };
     drop(object.observe(Detail::empty()));
     let content = Content::Inline(b"deb [trusted=yes] http://example.invalid ./\n".to_vec());
-    let attributes = FileAttributes { owner: None, group: None, mode: None, more: Vec::new() };
-    if let Ok(staged) = object.stage(&content, &attributes) {
+    let attributes = FileAttributes { owner: None, group: None, mode: None };
+    if let Ok(staged) = object.stage(&content, attributes) {
         drop(staged.commit());
     }
 }

@@ -25,7 +25,6 @@ fn footprint(path: &str) -> DefinitionResult<Footprint> {
         key: format!("{path}.{suffix}").into_bytes(),
         actions: vec!["read".into()],
         qualifier: None,
-        more: Vec::new(),
     };
     Ok(["fail", "drift", "reload", "moved"]
         .into_iter()
@@ -91,7 +90,7 @@ impl Definition for Refreshable {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        Ok(TestedState { attributes: json::canonical(desired)?, content: None, more: Vec::new() })
+        Ok(TestedState { attributes: json::canonical(desired)?, content: None })
     }
 }
 

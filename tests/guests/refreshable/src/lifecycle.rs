@@ -52,10 +52,10 @@ fn outputs(desired: &Desired) -> NodeResult<Option<String>> {
 fn put(path: &str, text: String, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(path)?;
     progress.harmless("look at the path", handle.observe(Detail::empty()))?;
-    let attributes = Attributes { owner: None, group: None, mode: Some(0o644), more: Vec::new() };
+    let attributes = Attributes { owner: None, group: None, mode: Some(0o644) };
     let staged = progress.harmless(
         "stage the file",
-        handle.stage(&Content::Inline(text.into_bytes()), &attributes),
+        handle.stage(&Content::Inline(text.into_bytes()), attributes),
     )?;
     progress.whole("put the file in place", staged.commit())
 }
@@ -90,10 +90,13 @@ impl Guest for Refreshable {
                 observed: None,
                 outputs: outputs(&desired)?,
                 refreshable: desired.active,
-                more: Vec::new(),
             }));
         }
         Ok(CheckResult::NeedsApply(Needed {
+            observed: None,
+            requests: Vec::new(),
+            irreversible: None,
+            more: Vec::new(),
             action: if found.is_some() { Action::Update } else { Action::Create },
             changes,
             handles_refresh: activates(&desired, found.as_deref()),
@@ -103,7 +106,6 @@ impl Guest for Refreshable {
             work: Work::new(HeldWork(RefCell::new(desired))),
             incomplete_preview: None,
             prerequisite,
-            more: Vec::new(),
         }))
     }
 }
@@ -162,11 +164,10 @@ impl module::safety::Guest for Refreshable {
         let also = || Claim {
             domain: "path".into(),
             key: desired.beside("also").into_bytes(),
-            qualifier: String::new(),
-            more: Vec::new(),
+            part: None,
         };
         let claims = if is_there(&desired.beside("moved"))? { vec![also()] } else { Vec::new() };
-        Ok(Safety { claims, affected_paths: Vec::new(), more: Vec::new() })
+        Ok(Safety { claims, affected_paths: Vec::new() })
     }
 
     fn composition_conflicts(
@@ -223,6 +224,12 @@ impl module::recovery::Guest for Refreshable {
         _context: Context,
     ) -> NodeResult<()> {
         Ok(())
+    }
+}
+
+impl module::removal::Guest for Refreshable {
+    fn absent_state(_: String, _: Vec<String>) -> DefinitionResult<String> {
+        Err(runtime_sdk::DefinitionError::Unsupported("the host derives the state".into()))
     }
 }
 

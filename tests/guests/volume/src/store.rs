@@ -50,8 +50,8 @@ pub fn write(path: &str, stored: &StoredVolume, progress: &mut Progress) -> Node
     let handle = open(path)?;
     progress.harmless("look at the volume", handle.observe(Detail::empty()))?;
     let content = Content::Inline(json::canonical(stored)?.into_bytes());
-    let attributes = Attributes { owner: None, group: None, mode: None, more: Vec::new() };
-    let staged = progress.harmless("stage the volume", handle.stage(&content, &attributes))?;
+    let attributes = Attributes { owner: None, group: None, mode: None };
+    let staged = progress.harmless("stage the volume", handle.stage(&content, attributes))?;
     progress.whole("write the volume", staged.commit())
 }
 

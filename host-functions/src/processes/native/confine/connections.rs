@@ -21,6 +21,7 @@ use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use super::network::PrivateNetwork;
+use crate::processes::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK};
 
 /// Maximum number of blocked addresses to keep.
 const MAX_BLOCKED_ADDRESSES: usize = 16;
@@ -31,12 +32,6 @@ const MAX_ADDRESS_BYTES: usize = size_of::<libc::sockaddr_un>();
 /// Sockets of name services and logs. Programs work without them, so they are not reported.
 const UNREPORTED_SOCKETS: [&str; 5] =
     ["/run/nscd", "/var/run/nscd", "/run/systemd/userdb", "/run/systemd/journal", "/dev/log"];
-
-/// Name in the record for the interfaces, the firewall and the raw packets of the node.
-const NETWORK: &str = "the network";
-
-/// Name in the record for new namespaces and mounts.
-const NAMESPACES: &str = "namespaces";
 
 /// Pipes through which the program hands its seccomp listener to the first process of its namespaces.
 pub(super) struct ListenerChannel {
@@ -117,10 +112,10 @@ impl Listener {
             libc::SYS_socket => self.socket(calls, &call),
             libc::SYS_connect => self.connect(&address(&call, 1)),
             libc::SYS_sendto => self.note_unreachable(&address(&call, 4)),
-            libc::SYS_ioctl => self.note(NETWORK),
+            libc::SYS_ioctl => self.note(BLOCKED_NETWORK),
             libc::SYS_socketpair => self.socket_pair(calls, &call),
             libc::SYS_kill => self.find_process(call.data.args[0] as c_int),
-            _ => self.note(NAMESPACES).and(Err(Errno::PERM)),
+            _ => self.note(BLOCKED_NAMESPACES).and(Err(Errno::PERM)),
         };
         let (val, error, flags) = match answer {
             Ok(Some(result)) => (result.into(), 0, 0),
@@ -148,7 +143,7 @@ impl Listener {
             (libc::AF_UNIX, ..)
             | (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP)
             | (libc::AF_INET | libc::AF_INET6, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {}
-            _ => return self.note(NETWORK).and(Err(Errno::ACCESS)),
+            _ => return self.note(BLOCKED_NETWORK).and(Err(Errno::ACCESS)),
         }
         let (domain, kind) =
             (AddressFamily::from_raw(domain as u16), SocketType::from_raw(kind as u32));
@@ -158,7 +153,7 @@ impl Listener {
     /// Gives the program a pair of sockets for datagrams, in the private network.
     fn socket_pair(&self, calls: &OwnedFd, call: &seccomp_notif) -> Answer {
         if !self.hides_sockets {
-            return self.note(NETWORK).and(Err(Errno::PERM));
+            return self.note(BLOCKED_NETWORK).and(Err(Errno::PERM));
         }
         // The id of a process that has ended can be used again. `pass_socket` then fails, so it comes after this.
         let writable_proc = new_mount("proc", MountAttrFlags::empty()).or(Err(Errno::PERM))?;

@@ -176,19 +176,23 @@ impl DeclaredAttributes {
             .note(marks, &self.scope.0.name_span_of(&self.id, self.part, name));
     }
 
-    /// Returns the error for an attribute that identifies the object and is sensitive.
-    pub(super) fn sensitive_identity_error(&self, name: &str) -> Option<Diagnostic> {
-        let attribute = self.descriptor(name).ok().filter(|attribute| attribute.identity)?;
-        let (value, span) = self.value(name).ok()??;
-        let message = sensitive_value_error(attribute, &span);
-        let hint = "use a value without secrets; secrets are allowed in content and in attributes that accept them";
-        value.marks().is_sensitive().then(|| {
-            value.marks().explain(if value.is_known() {
-                message
-            } else {
-                message.hint(hint.to_owned())
-            })
-        })
+    /// Adds to an error about the attribute `name` why its value is sensitive, if it is and identifies the
+    /// object. Few types accept that.
+    pub(super) fn explain_sensitive_identity(&self, name: &str, error: Diagnostic) -> Diagnostic {
+        let is_identity = self.descriptor(name).is_ok_and(|attribute| attribute.identity);
+        match self.value(name) {
+            Ok(Some((value, _))) if is_identity && value.marks().is_sensitive() => {
+                let hint = match value.is_known() {
+                    true => "if the value is not secret, use `nonsensitive()`",
+                    false => {
+                        "use a value without secrets; secrets are allowed in content and in attributes that accept them"
+                    }
+                };
+                let hint = error.hint.clone().unwrap_or_else(|| hint.to_owned());
+                value.marks().explain(error.label("sensitive").hint(hint))
+            }
+            _ => error,
+        }
     }
 
     /// Returns the first output that the attribute depends on, as `TYPE.NAME.OUTPUT`.

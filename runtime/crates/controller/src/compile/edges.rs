@@ -244,8 +244,12 @@ impl Compiler {
             .enumerate()
             .flat_map(|(index, compiled)| compiled.resource.all_claims().map(move |c| (index, c)));
         let cached: Vec<OnceCell<Properties>> = compiled.iter().map(|_| OnceCell::new()).collect();
-        let properties =
-            |index: usize| cached[index].get_or_init(|| Properties::of(&compiled[index].resource));
+        let properties = |index: usize| {
+            let resource = &compiled[index].resource;
+            cached[index].get_or_init(|| {
+                Properties::of(resource, self.modules[&resource.id.type_name].description())
+            })
+        };
         let conflict = |(index, claim): (usize, &Claim), (other, earlier): (usize, &Claim)| {
             if claim.overlaps(earlier)
                 && !claim.can_coexist_with(earlier)

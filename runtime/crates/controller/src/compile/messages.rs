@@ -35,13 +35,14 @@ impl Compiler {
                     let other = self.diagnostic_at_attribute(declaration, other);
                     self.evaluation.add(other.within(Some(&declaration.id)));
                 }
-                let rejected_attribute = message
-                    .attribute
-                    .as_ref()
-                    .filter(|_| message.message.ends_with("cannot be sensitive"));
-                let explained =
-                    rejected_attribute.and_then(|name| attributes?.sensitive_identity_error(name));
-                explained.unwrap_or_else(|| self.diagnostic_at_attribute(declaration, message))
+                let name = message.attribute.clone();
+                let diagnostic = self.diagnostic_at_attribute(declaration, message);
+                match attributes.zip(name) {
+                    Some((attributes, name)) => {
+                        attributes.explain_sensitive_identity(&name, diagnostic)
+                    }
+                    None => diagnostic,
+                }
             }
             DefinitionError::Call(call) => {
                 Diagnostic::error(&declaration.span, call.to_string()).hint(call.definition_hint())

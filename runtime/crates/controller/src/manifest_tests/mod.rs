@@ -226,6 +226,7 @@ mod tests {
             identity: false,
             source: false,
             destructive: false,
+            role: None,
             default: None,
             checksum_of: None,
             doc: String::new(),
@@ -236,6 +237,9 @@ mod tests {
             content: Some(name.clone()),
         };
         let semantics = Semantics {
+            access: None,
+            command_effect: None,
+            confirm_within_s: None,
             capabilities: vec![],
             assets: vec![name.clone()],
             sensitive: false,

@@ -31,7 +31,7 @@ pub struct RunRecords {
     /// Resources that have started and not ended.
     pub active: Vec<ResourceId>,
     /// The report, or the message of the error that prevented the run.
-    pub result: Option<Result<Report, String>>,
+    pub result: Option<Result<Report, RunError>>,
     is_damaged: bool,
 }
 
@@ -63,12 +63,27 @@ impl RunRecords {
             }
             "error" => {
                 let ErrorFields { message, causes, hint } = record.error?;
-                let hint = hint.map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
-                self.result = Some(Err([vec![message], causes].concat().join(": ") + &hint));
+                let message = [vec![message], causes].concat().join(": ");
+                self.result = Some(Err(RunError { message, hint }));
             }
             _ => {}
         }
         Some(())
+    }
+}
+
+/// The error with which a run has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunError {
+    /// The message, followed by its causes.
+    pub message: String,
+    pub hint: Option<String>,
+}
+
+impl std::fmt::Display for RunError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)?;
+        self.hint.iter().try_for_each(|hint| write!(f, "\nhint: {hint}"))
     }
 }
 
@@ -79,7 +94,7 @@ mod tests {
 
     use super::*;
 
-    fn result(records: &[Json]) -> Option<Result<Report, String>> {
+    fn result(records: &[Json]) -> Option<Result<Report, RunError>> {
         let mut run = RunRecords::default();
         records.iter().for_each(|record| run.add(record.to_string().as_bytes()));
         run.result
@@ -96,6 +111,9 @@ mod tests {
         assert_eq!(result(&[json!({ "record": "resource" }), end]), None);
         let error = json!({ "message": "no", "causes": ["why"], "hint": "ask" });
         let error = result(&[json!({ "record": "error", "error": error })]);
-        assert_eq!(error, Some(Err("no: why\nhint: ask".to_owned())));
+        assert_eq!(
+            error,
+            Some(Err(RunError { message: "no: why".into(), hint: Some("ask".into()) }))
+        );
     }
 }

@@ -72,6 +72,13 @@ impl StateComparison<'_> {
         self.replacing_inputs().map(change).filter_map(Result::transpose).collect()
     }
 
+    /// Returns true if the type has read the attribute back, and the declaration accepts its value.
+    pub fn is_as_declared(&self, name: &String, observed: &Json, desired: &Json) -> bool {
+        let (found, wanted) = (selected(observed, name), selected(desired, name));
+        !found.is_null()
+            && (wanted.is_null() || self.is_equal(name, found, wanted).unwrap_or(false))
+    }
+
     /// Returns the changes of outputs on the node that replace the object.
     pub fn drifted(
         &self,

@@ -11,7 +11,7 @@ use crate::{ChildBlock, DefinitionError, Module, ParameterError, Parameters, Val
 
 /// Returns the state with `ensure = "absent"` for the object of `recorded`. Requires a large stack.
 ///
-/// It has as few attributes as the type accepts, since many have no meaning for an absent object,
+/// Unless the type states it, it has as few attributes as the type accepts, since many have no meaning for an absent object,
 /// and none that destroys other data.
 ///
 /// # Errors
@@ -20,9 +20,14 @@ pub fn absent_state(
     module: &Module,
     id: &ResourceId,
     recorded: &Json,
+    lost_secrets: &[String],
 ) -> Result<(Json, ValidatedState), DefinitionError> {
     let description = module.description();
     let validated = |state: Json| module.validate(&state).map(|validated| (state, validated));
+    match module.session("absent-state")?.absent_state(recorded, lost_secrets) {
+        Err(DefinitionError::Unsupported { .. }) => {}
+        stated => return validated(stated?),
+    }
     let compiled = |is_included| {
         validated(
             module
@@ -104,10 +109,6 @@ impl RecordedAttributes {
         });
         let mut attributes: BTreeMap<String, Json> = named.collect();
         attributes.insert("ensure".to_owned(), Json::from(ABSENT));
-        // The declaration's own hold must not stop the deletion.
-        if inputs["hold"] == true && description.attribute("when_held").is_some() {
-            attributes.insert("when_held".to_owned(), "change".into());
-        }
         let configuration = inputs[CONFIGURATION_BLOCK].as_object().map(|recorded| {
             let known = names(description.attributes_of(Some(CONFIGURATION_BLOCK)));
             Rc::new(Self {

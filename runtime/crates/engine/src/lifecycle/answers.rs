@@ -45,6 +45,8 @@ pub struct LifecycleContext {
     pub changed: Vec<ResourceId>,
     /// True if the last change failed, and is not recovered yet.
     pub follows_failure: bool,
+    /// True if the resource has left its manifest.
+    pub is_removal: bool,
 }
 
 /// A difference of one attribute, reported by the module.
@@ -85,6 +87,12 @@ pub struct RequiredChanges {
     pub validation: Option<ValidationCommand>,
     /// Stable id of the object that exists now.
     pub stable_id: Option<String>,
+    /// Observed state, of a type with rules for replacement.
+    pub observed: Option<CanonicalJson>,
+    /// Requests of the module that the work will use.
+    pub requests: Vec<runtime_model::description::Capability>,
+    /// Reason why an undo could not take the change back.
+    pub irreversible: Option<String>,
 }
 
 /// Program that checks the planned state of the node.

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
-use host_functions::bindings::runtime::host::files;
+use host_functions::bindings::runtime::host::{files, results};
 use host_functions::files::FileContent;
 use host_functions::processes::native::{PlannedKind, PlannedObject};
 use runtime_model::key::Key;
@@ -17,7 +17,6 @@ use super::answers::{
     OperationReason, PriorState, ValidationCommand,
 };
 use crate::bindings::exports::runtime::module::{lifecycle as wit, safety};
-use crate::bindings::runtime::module::types as wit_types;
 use crate::convert;
 use crate::error::ModuleDiagnostic;
 
@@ -33,6 +32,7 @@ pub(super) fn context(
         prior: reason.prior.as_ref().map(prior).transpose()?,
         changed: reason.changed.iter().map(convert::resource_id).collect(),
         follows_failure: reason.follows_failure,
+        is_removal: reason.is_removal,
         live,
         more: Vec::new(),
     })
@@ -43,7 +43,6 @@ pub(super) fn prior(from: &PriorState) -> Result<wit::Prior, String> {
         inputs: from.inputs.text().to_owned(),
         outputs: from.outputs.as_ref().map(convert::canonical).transpose()?,
         observed: from.observed.as_ref().map(|observed| observed.text().to_owned()),
-        more: Vec::new(),
     })
 }
 
@@ -89,17 +88,17 @@ pub(super) fn conflict(from: safety::Conflict) -> Result<CompositionConflict, St
     })
 }
 
-pub(super) fn effect_class(from: wit::EffectClass) -> EffectClass {
+pub(super) fn effect_class(from: results::EffectClass) -> EffectClass {
     match from {
-        wit::EffectClass::BeforeChange => EffectClass::BeforeChange,
-        wit::EffectClass::PartialChange => EffectClass::PartialChange,
-        wit::EffectClass::UnknownOutcome => EffectClass::UnknownOutcome,
-        wit::EffectClass::PartialChangeUnknown => EffectClass::PartialChangeUnknown,
+        results::EffectClass::BeforeChange => EffectClass::BeforeChange,
+        results::EffectClass::PartialChange => EffectClass::PartialChange,
+        results::EffectClass::UnknownOutcome => EffectClass::UnknownOutcome,
+        results::EffectClass::PartialChangeUnknown => EffectClass::PartialChangeUnknown,
     }
 }
 
 /// Keeps line breaks, because the text can be the output of a program.
-fn diagnostic(from: wit_types::Diagnostic) -> ModuleDiagnostic {
+fn diagnostic(from: results::Diagnostic) -> ModuleDiagnostic {
     let hint = from.hint.as_deref().map(convert::lines);
     ModuleDiagnostic {
         message: convert::lines(&from.message),
@@ -134,7 +133,7 @@ pub(super) fn validation(from: wit::Validation) -> ValidationCommand {
 }
 
 pub(super) fn lifecycle_error(from: wit::LifecycleError) -> LifecycleError {
-    let failure = |failure: wit::Failure, denied| LifecycleError {
+    let failure = |failure: results::Failure, denied| LifecycleError {
         effect: effect_class(failure.effect_class),
         diagnostic: diagnostic(failure.diagnostic),
         denied,

@@ -24,8 +24,8 @@ wasmtime::component::bindgen!({
 use exports::runtime::module::options_definition;
 
 host_functions::extensible! {
-    options_definition::CompiledOptions { assets }
-    options_definition::Description { systems, options, capabilities }
-    options_definition::Semantics { claims, effects }
-    options_definition::System {}
+    options_definition::Description { options, capabilities }
+    options_definition::Semantics {}
 }
+
+impl host_functions::contract::Extensible for options_definition::CompiledOptions {}

@@ -83,7 +83,7 @@ pub(super) fn validated(
 ) -> Result<ValidatedState<OptionsSemantics>, String> {
     convert::check_count("capabilities", from.capabilities.len())?;
     Ok(ValidatedState {
-        footprint: convert::footprint(type_name, from.claims, from.effects, from.affected_paths)?,
+        footprint: convert::footprint(type_name, from.footprint)?,
         semantics: OptionsSemantics {
             capabilities: convert::sorted(from.capabilities),
             assets: convert::asset_refs(&from.assets)?,

@@ -84,12 +84,7 @@ impl Provider {
         let answer =
             session.guest.call_identity(&mut session.store, &resource_id(id), &wit_footprint(base));
         let declared = session.answer(answer)?;
-        session.checked(footprint(
-            self.type_name(),
-            declared.claims,
-            declared.effects,
-            declared.affected_paths,
-        ))
+        session.checked(footprint(self.type_name(), declared))
     }
 
     /// Compiles the options of a declaration.

@@ -19,6 +19,7 @@ fn attribute(name: &str) -> Attribute {
         identity: false,
         source: false,
         destructive: false,
+        role: None,
         default: None,
         checksum_of: None,
         doc: String::new(),

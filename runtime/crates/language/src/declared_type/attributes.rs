@@ -62,7 +62,8 @@ impl TypeReader<'_> {
 
     fn attribute(&mut self, block: &Block) -> Option<Json> {
         let (name, header) = (block.labels.first()?.as_str(), self.blocks.header(block));
-        let content = self.content(block, &["as", "default", "identity", "type"], &["validation"]);
+        let content =
+            self.content(block, &["as", "beneath", "default", "identity", "type"], &["validation"]);
         let default = content.attributes.get("default").and_then(|it| self.blocks.constant(it));
         let default = default.map(|(value, _)| value);
         let (kind, is_set) = match content.attributes.get("type") {
@@ -83,6 +84,15 @@ impl TypeReader<'_> {
                 let summary = "`as` must be `plain`, `header` or a hash such as `scram-sha-256`, for a string that is no identity and has no default";
                 self.blocks.error(span, summary);
             }
+        }
+        if let Some((top, span)) = self.blocks.text(&content, "beneath") {
+            if !identity || kind != "string" || !top.starts_with('/') || top.contains('*') {
+                self.blocks.error(
+                    &span,
+                    "`beneath` must be an absolute path, for a string with `identity = true`",
+                );
+            }
+            self.beneath.insert(name.to_owned(), top.trim_end_matches('/').to_owned());
         }
         if default.is_some() && form.as_ref().is_some_and(|(form, _)| form != "header") {
             self.optional_secrets.push(name.to_owned());

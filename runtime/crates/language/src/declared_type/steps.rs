@@ -74,17 +74,14 @@ impl TypeReader<'_> {
             return None;
         };
         let count = |verb| parent.body.get_blocks(verb).count();
-        if count("get") != 1 || count("create") == 0 || count("delete") == 0 {
-            self.blocks.error(
-                &header,
-                "the type needs one block `get`, and the blocks `create` and `delete`",
-            );
+        if count("get") == 0 || count("create") == 0 || count("delete") == 0 {
+            self.blocks.error(&header, "the type needs the blocks `get`, `create` and `delete`");
         }
         let is_http = client.has_ident("http");
         let (shared, own, answer): (&[&str], &[&str], &[&str]) = match is_http {
             true => (
                 &["origin", "headers", "user", "password"],
-                &["method", "path", "body", "headers"],
+                &["method", "path", "body", "headers", "user", "password"],
                 &["body", "status"],
             ),
             false => (
@@ -96,19 +93,24 @@ impl TypeReader<'_> {
                     "unreachable",
                     "reads",
                     "writes",
+                    "others_may_write",
                     "unconfined",
                 ],
-                &["arguments", "stdin", "environment"],
+                &["command", "arguments", "stdin", "environment"],
                 &["stdout", "stderr", "exit_code"],
             ),
         };
         self.blocks.labels::<0>(client);
         let client_content = self.content(client, shared, &[]);
-        self.require(client, &client_content, &shared[..1]);
+        self.require(client, &client_content, if is_http { &["origin"] } else { &[] });
+        let first_get = parent.body.get_blocks("get").next();
         let step = |block: &Block| {
             let is_get = block.has_ident("get");
             let (more, bound): (&[&str], &[&str]) = match block.ident.as_str() {
-                "get" => (&["found", "accept"], &[]),
+                "get" if first_get.is_some_and(|first| std::ptr::eq(first, block)) => {
+                    (&["found", "accept"], &[])
+                }
+                "get" => (&["found", "accept", "if"], &["found"]),
                 "create" => (&["if"], &[]),
                 _ => (&["if"], &["found"]),
             };
@@ -117,6 +119,9 @@ impl TypeReader<'_> {
             self.blocks.labels::<0>(block);
             self.require(block, &content, if is_get { &["found"] } else { &[] });
             self.require(block, &content, if is_http { &["path"] } else { &[] });
+            if !is_http && !client_content.attributes.contains_key("command") {
+                self.require(block, &content, &["command"]);
+            }
             let codes = |list: &Json| {
                 list.as_array()?
                     .iter()
@@ -141,8 +146,9 @@ impl TypeReader<'_> {
             if block.has_ident("update") {
                 self.check_optional_secrets(start);
             }
-            step["found"] = json!(self.add_attribute(&content, "found", answer));
+            step["found"] = json!(self.add_attribute(&content, "found", &[answer, bound].concat()));
             step["accept"] = json!(accept.map(|(codes, _)| codes));
+            step["secrets"] = json!(self.secrets_in(start));
             step
         };
         Some(named(&VERBS).map(step).collect())
@@ -189,13 +195,54 @@ impl TypeReader<'_> {
             .map(|(text, _)| text)
     }
 
+    /// Returns the sensitive attributes that the expressions from `start` on read.
+    fn secrets_in(&self, start: usize) -> Vec<String> {
+        let (mut open, mut names) = (Vec::from_iter(&self.expressions[start..]), Vec::new());
+        while let Some(expression) = open.pop() {
+            match &expression.kind {
+                ExpressionKind::Get { name, .. } if self.is_secret(expression) => {
+                    names.push(name.clone())
+                }
+                ExpressionKind::Get { of, .. }
+                    if matches!(of.kind, ExpressionKind::Iterator(_)) => {}
+                _ if self.is_secret(expression) => names.extend(self.secrets.iter().cloned()),
+                _ => open.extend(expression.children()),
+            }
+        }
+        names
+    }
+
+    /// Returns the directory of `writes`: a constant, or the attribute that names one beneath it.
+    fn written_directory(&mut self, program: &BlockContent<'_>) -> Option<Json> {
+        let writes = self.lower(program.attributes.get("writes")?, &[]);
+        let list = items(&writes).unwrap_or_else(|| vec![writes.clone()]);
+        let directory = match list.iter().map(|item| &item.kind).collect::<Vec<_>>()[..] {
+            [ExpressionKind::Literal(Json::String(path))] if !path.contains('*') => {
+                Some(json!({ "directory": path }))
+            }
+            [ExpressionKind::Get { name, .. }] => {
+                self.beneath.get(name).map(|top| json!({ "directory": top, "attribute": name }))
+            }
+            _ => None,
+        };
+        if directory.is_none() {
+            let summary = "`writes` must be one constant directory, or `self.NAME` of an attribute with `beneath`";
+            self.blocks.error(&writes.span, summary).hint = Some(
+                "as in `attribute \"path\"` with `identity = true` and `beneath = \"/srv\"`"
+                    .to_owned(),
+            );
+        }
+        directory
+    }
+
     fn program(
         &mut self,
         program: &BlockContent<'_>,
         step: &BlockContent<'_>,
         bound: &[&str],
     ) -> Option<Json> {
-        let command = self.lower(program.attributes.get("command")?, &[]);
+        let command =
+            self.lower(step.attributes.get("command").or(program.attributes.get("command"))?, &[]);
         let words = items(&command).unwrap_or_default();
         let is_path = |word: &Expression| matches!(&word.kind, ExpressionKind::Literal(Json::String(path)) if path.starts_with('/') && !path.contains('*'));
         if !words.first().is_some_and(is_path) {
@@ -227,7 +274,8 @@ impl TypeReader<'_> {
             "connect": self.single_text(program, "connect"),
             "unreachable": self.single_text(program, "unreachable"),
             "reads": reads.unwrap_or_default(),
-            "writes": self.single_text(program, "writes"),
+            "writes": self.written_directory(program),
+            "others_may_write": self.flag(program, "others_may_write"),
             "unconfined": self.flag(program, "unconfined"),
         }))
     }
@@ -252,16 +300,25 @@ impl TypeReader<'_> {
             self.blocks.error(&path.span, "`path` must start with `/`");
         }
         let base = host_access::objects::http::url(&origin, "");
+        let login = if step.attributes.contains_key("password") { step } else { http };
+        let headers = self.named_texts("headers", [(http, &[]), (step, bound)]);
+        let secret_headers =
+            headers.iter().filter(|(.., value)| self.has_secret(&self.expressions[*value]));
+        let secret_headers = secret_headers.map(|(name, ..)| name.as_str());
+        let secret_headers = Vec::from_iter(
+            secret_headers.chain(login.attributes.get("password").map(|_| "authorization")),
+        );
         Some(json!({
             "pattern": format!("{method} {base}{}", path_pattern(&path)),
             "method": method,
             "origin": origin,
             "base": base,
             "path": self.add(path),
-            "headers": self.named_texts("headers", [(http, &[]), (step, bound)]),
+            "headers": headers,
+            "secret_headers": secret_headers,
             "body": self.add_attribute(step, "body", bound),
-            "user": self.add_attribute(http, "user", &[]),
-            "password": self.add_attribute(http, "password", &[]),
+            "user": self.add_attribute(login, "user", &[]),
+            "password": self.add_attribute(login, "password", &[]),
         }))
     }
 }

@@ -198,9 +198,9 @@ impl AttributeType {
 
 /// Returns true if `value` is the slot of a sensitive value: `{"$secret":…}`.
 pub fn is_secret_slot(value: &Json) -> bool {
-    value
-        .as_object()
-        .is_some_and(|map| map.len() == 1 && map.get("$secret").is_some_and(Json::is_string))
+    value.as_object().is_some_and(|map| {
+        map.len() == 1 && map.get(crate::secret::SECRET_KEY).is_some_and(Json::is_string)
+    })
 }
 
 /// Returns true if `value` contains the key `$secret` at any depth. The key is reserved for
@@ -208,9 +208,9 @@ pub fn is_secret_slot(value: &Json) -> bool {
 pub fn holds_reserved_key(value: &Json) -> bool {
     match value {
         Json::Array(list) => list.iter().any(holds_reserved_key),
-        Json::Object(map) => {
-            map.iter().any(|(key, value)| key == "$secret" || holds_reserved_key(value))
-        }
+        Json::Object(map) => map
+            .iter()
+            .any(|(key, value)| key == crate::secret::SECRET_KEY || holds_reserved_key(value)),
         _ => false,
     }
 }

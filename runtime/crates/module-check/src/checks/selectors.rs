@@ -90,7 +90,7 @@ fn check_selected_attributes(
         type_name: sample.type_name.clone(),
         name: "deleted".parse().expect("a valid name"),
     };
-    if let Err(error) = absent_state(probe.module, &id, desired) {
+    if let Err(error) = absent_state(probe.module, &id, desired, &[]) {
         probe.fail(
             ContractRule::SelectorsTotal,
             Some(sample),

@@ -29,6 +29,7 @@ use runtime_engine::declaration::providers::ProviderPreference;
 use runtime_engine::{Engine, Module, Provider};
 use runtime_model::catalog::Catalog;
 use runtime_model::ids::{ProviderName, TypeName};
+use runtime_model::properties::Properties;
 use runtime_model::report::{Note, NoteKind, Severity};
 use runtime_policy::{Policy, SecretReaders};
 pub use signed::SignedModules;
@@ -51,6 +52,13 @@ pub struct AdmittedBundle {
     pub policy: String,
     /// Notes for the report, such as unused policy rows.
     pub notes: Vec<Note>,
+}
+
+impl AdmittedBundle {
+    /// Returns what a resource of the catalog declares about its path.
+    pub(crate) fn properties(&self, resource: &runtime_model::catalog::Resource) -> Properties {
+        Properties::of(resource, self.modules[&resource.id.type_name].module.description())
+    }
 }
 
 /// Providers by resource type and name.

@@ -74,6 +74,9 @@ fn first_differing_part(
         prerequisites,
         programs,
         needs,
+        access,
+        command_effect,
+        confirm_within_s,
     } = &validated.semantics;
     let footprint = &validated.footprint;
     let same = [
@@ -88,6 +91,9 @@ fn first_differing_part(
         ("prerequisites", *prerequisites == semantics.prerequisites),
         ("programs", *programs == semantics.programs),
         ("needs", *needs == semantics.needs),
+        ("access", *access == semantics.access),
+        ("effect of the command", *command_effect == semantics.command_effect),
+        ("confirmation", *confirm_within_s == semantics.confirm_within_s),
     ];
     same.into_iter().find(|(_, same)| !same).map(|(what, _)| what)
 }

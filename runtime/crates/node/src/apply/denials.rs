@@ -23,7 +23,9 @@ pub(super) fn refuse_write_in_check(module: &str, attempt: &mut Attempt) -> Opti
     let activity = attempt_activity(attempt);
     let denial = activity.denial.clone().expect("a denied change has a denial");
     let message = format!("the module tried to change the node during a check: {}", denial.message);
-    Some(verdict::refusal(module, ReportedPhase::Check, message, None, &activity))
+    let mut refusal = verdict::refusal(module, ReportedPhase::Check, message, None, &activity);
+    refusal.failure.is_change_in_check = true;
+    Some(refusal)
 }
 
 /// Returns the text difference of a file's content, or a sentence that explains why there is none.

@@ -9,6 +9,7 @@ use host_functions::{HostContext, Node};
 use runtime_engine::{Attempt, AttemptError, LifecycleContext};
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId};
+use runtime_model::properties::Properties;
 use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
 use runtime_model::saved_plan::Premises;
 use runtime_policy::Refusal;
@@ -54,6 +55,9 @@ pub struct WalkState {
     /// Resources whose object the last apply has failed to delete, with the reason. Empty in an
     /// apply.
     pub failed_deletions: BTreeMap<ResourceId, String>,
+    /// Deletions that must wait, each with the stuck resource that has required its object.
+    pub needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
+    pub modules: BTreeMap<runtime_model::ids::TypeName, runtime_engine::Module>,
     /// Units that a resource starts or stops itself.
     pub controlled_units: BTreeSet<String>,
     /// Resources whose record this version of their module cannot read, and the reason.
@@ -92,6 +96,11 @@ pub struct WalkState {
 }
 
 impl WalkState {
+    /// Returns what a resource of the catalog declares about its path, and what it needs.
+    pub(super) fn properties(&self, resource: &runtime_model::catalog::Resource) -> Properties {
+        Properties::of(resource, self.modules[&resource.id.type_name].description())
+    }
+
     /// Returns the report of a resource that an interrupted change blocks, or `None` if there is no
     /// such change.
     pub(super) fn unresolved_report(&self, id: &ResourceId) -> Option<Box<ResourceReport>> {

@@ -146,6 +146,9 @@ mod tests {
     fn catalog(names: &[&str], edges: &[(&str, &str)]) -> Catalog {
         let id = |name: &str| format!("thing.{name}").parse::<ResourceId>().unwrap();
         let semantics = Semantics {
+            access: None,
+            command_effect: None,
+            confirm_within_s: None,
             capabilities: vec![],
             assets: vec![],
             sensitive: false,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use runtime_model::ids::SecretSlot;
 use runtime_state::FingerprintKey;
+use runtime_state::journal::SecretOrigin;
 
 use crate::resolve::{ResolvedResource, RunSecrets};
 
@@ -27,9 +28,15 @@ impl SecretFingerprints {
     /// Returns the fingerprint of the value in `slot`, or `None` without a key. Equal values have
     /// equal fingerprints in all manifests.
     pub fn of_value(&self, slot: &SecretSlot) -> Option<String> {
-        let any = "value".parse().expect("`value` is a valid slot name");
-        self.key
-            .as_ref()
-            .map(|key| key.fingerprint(std::iter::once((&any, self.secrets.slot(slot)))))
+        self.key.as_ref().map(|key| key.fingerprint_of_value(self.secrets.slot(slot)))
+    }
+
+    /// Returns where a later run can find the value in `slot` again.
+    pub(super) fn origin(&self, slot: &SecretSlot) -> Option<SecretOrigin> {
+        let value = self.secrets.slot(slot)?;
+        match self.secrets.node_secrets().iter().find(|(_, of_node)| **of_node == value) {
+            Some((name, _)) => Some(SecretOrigin::Node(name.clone())),
+            None => self.of_value(slot).map(SecretOrigin::Fingerprint),
+        }
     }
 }

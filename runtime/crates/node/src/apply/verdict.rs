@@ -81,6 +81,7 @@ pub(super) fn refusal(
         message,
         hint,
         limit: None,
+        is_change_in_check: false,
     };
     FailureVerdict { outcome: Outcome::Refused, failure }
 }
@@ -96,6 +97,7 @@ pub(super) fn unpermitted_action(module: &str, action: &str, why: &str) -> Failu
         message: format!("the module requested the shared action `{action}`, {why}"),
         hint: Some("this is a bug in the module".into()),
         limit: None,
+        is_change_in_check: false,
     };
     FailureVerdict { outcome: Outcome::Failed, failure }
 }
@@ -128,6 +130,7 @@ pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> FailureVer
             "the change does not produce the desired state, or another program reverted it; the next run tries again".into(),
         ),
         limit: None,
+ is_change_in_check: false,
     };
     FailureVerdict { outcome: Outcome::Failed, failure }
 }
@@ -146,6 +149,7 @@ fn of_call(
         message: error.to_string(),
         hint: error.fault.hint(),
         limit: error.fault.limit(),
+        is_change_in_check: false,
     };
     with_denial(FailureVerdict { outcome: Outcome::Failed, failure }, activity)
 }
@@ -164,6 +168,7 @@ fn of_module(
         message: error.diagnostic.message,
         hint: error.diagnostic.hint,
         limit: None,
+        is_change_in_check: false,
     };
     let verdict = FailureVerdict { outcome: Outcome::Failed, failure };
     if error.denied { with_denial(verdict, activity) } else { verdict }

@@ -12,10 +12,11 @@ use std::thread;
 
 use host_access::{Domain, PATH};
 use runtime_model::catalog::{
-    Catalog, Claim, DIRECTORY_QUALIFIER, Effect, PERMISSIONS_QUALIFIER, Resource,
+    Catalog, Claim, DIRECTORY_QUALIFIER, Effect, PARALLEL_QUALIFIER, PERMISSIONS_QUALIFIER,
+    Resource,
 };
+use runtime_model::description::Role;
 use runtime_model::key::Key;
-use runtime_model::properties::Properties;
 use runtime_model::report::{Action, Outcome, ReportedPhase, ResourceReport, RunMode};
 use runtime_state::journal::JournalError;
 use tokio::runtime::Handle;
@@ -254,7 +255,7 @@ fn editors_by_file<'c>(
 fn runs_alone(resource: &Resource) -> bool {
     resource
         .any_program_effect("run")
-        .is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
+        .is_some_and(|effect| effect.qualifier.as_deref() != Some(PARALLEL_QUALIFIER))
 }
 
 /// Returns true if a module or provider that is not built in may run a program for the resource.
@@ -287,9 +288,9 @@ fn is_mutating(effect: &Effect) -> bool {
 }
 
 /// Returns true if the resource may put a link above `directory`.
-fn is_link_above(resource: &Resource, directory: &[u8]) -> bool {
+fn is_link_above(run: &WalkState, resource: &Resource, directory: &[u8]) -> bool {
     let is_above = resource.affected_paths.iter().any(|path| directory.starts_with(&path.0));
-    is_above && Properties::of(resource).declares("target")
+    is_above && run.properties(resource).declares(Role::LinkTarget)
 }
 
 struct Walk<'a> {
@@ -448,10 +449,7 @@ impl Walk<'_> {
     fn finish(&mut self, index: usize, ended: Result<TurnResult, JournalError>) {
         match ended {
             Ok(mut ended) => {
-                if self.is_unknown(&ended)
-                    && self
-                        .plan_may_provide(index, ended.report.reason.as_deref().unwrap_or_default())
-                {
+                if self.is_unknown(&ended) && self.plan_may_provide(index) {
                     (ended.report.outcome, ended.report.incomplete_preview) =
                         (Outcome::WouldChange, ended.report.reason.take());
                 }
@@ -551,7 +549,7 @@ impl Walk<'_> {
                 && !resources.iter().any(|resource| {
                     resource.providers.is_some()
                         || resource.effects.iter().any(may_create)
-                        || is_link_above(resource, directory)
+                        || is_link_above(self.run, resource, directory)
                 })
         });
         if *is_missing {
@@ -568,14 +566,43 @@ impl Walk<'_> {
         self.run.mode == RunMode::Noop && ended.report.outcome == Outcome::CannotPlan
     }
 
-    /// Returns true if a change of this plan may bring what the resource at `index` lacks for this
-    /// `reason`: the change of a resource that it requires, that claims the missing object, or that
-    /// installs a package.
-    fn plan_may_provide(&self, index: usize, reason: &str) -> bool {
-        let lacks_file = reason.contains("`/") && reason.contains("does not exist");
+    /// Returns the names of the objects that the resource at `index` uses: paths, programs and accounts.
+    fn used_objects(&self, index: usize) -> BTreeSet<Vec<u8>> {
+        const NEEDED: [Role; 5] =
+            [Role::Owner, Role::Group, Role::NeededUser, Role::NeededGroup, Role::NeededPath];
+        let resource = &self.catalog.resources[index];
+        let properties = self.run.properties(resource);
+        let programs =
+            resource.state.semantics().into_iter().flat_map(|semantics| &semantics.programs);
+        let programs =
+            programs.flat_map(|program| program.line[0].iter().chain(&program.directory));
+        let names =
+            programs.map(String::as_str).chain(properties.names(&NEEDED)).map(str::as_bytes);
+        let directories =
+            resource.affected_paths.iter().filter_map(|path| Some(host_access::split(&path.0)?.0));
+        let keys = resource.all_effects().map(|effect| effect.key.0.as_slice());
+        names.chain(directories).chain(keys).map(<[u8]>::to_vec).collect()
+    }
+
+    /// Returns true if a change of this plan may bring what the resource at `index` lacks: the change of
+    /// a resource that it requires, that claims an object which it uses, or that installs a package.
+    fn plan_may_provide(&self, index: usize) -> bool {
+        let used = self.used_objects(index);
+        let lacks_file = LazyCell::new(|| {
+            let mut paths =
+                used.iter().filter(|name| name.starts_with(b"/") && !name.contains(&b'*'));
+            paths.any(|path| matches!(self.run.node.path_exists(path), Ok(false)))
+        });
         let provides = |claim: &Claim| {
-            reason.contains(&format!("`{}`", claim.key))
-                || (lacks_file && claim.domain == Domain::Package.as_str())
+            let is_in_used_directory =
+                host_access::split(&claim.key.0).is_some_and(|(directory, _)| {
+                    [&b"/*"[..], b"/**"]
+                        .iter()
+                        .any(|entries| used.contains(&[directory, entries].concat()))
+                });
+            used.contains(&claim.key.0)
+                || is_in_used_directory
+                || (claim.domain == Domain::Package.as_str() && *lacks_file)
         };
         let required = self.schedule.transitive_prerequisites(index);
         let would_change = |other: &usize| {

@@ -9,7 +9,7 @@ use crate::apply::RunObserver;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::queries::export::ExportError;
-use crate::removals::undeclared::own_claim;
+use crate::removals::history::own_claim;
 use crate::request::NodeRequest;
 
 /// State of an object, compared with its declaration.

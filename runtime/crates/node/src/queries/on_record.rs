@@ -146,10 +146,10 @@ pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
     let ReleaseRequest { state, owner, object, noop } = request;
     let run = random_run_id();
     let build_release = |view: &StateView| {
-        let kept_reports = crate::removals::last_apply(view, owner)?
-            .resources
-            .into_iter()
-            .filter(|report| report.outcome == Outcome::Kept);
+        let kept_reports = crate::removals::history::last_apply(view, owner)?
+            .reports
+            .into_values()
+            .filter(|report| report.outcome == Outcome::Stuck);
         let undeleted = kept_reports.map(|report| report.id).collect();
         Ok::<_, NodeError>(Release {
             run: run.clone(),

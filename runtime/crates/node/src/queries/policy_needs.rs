@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use runtime_model::builtins::Builtins;
 use runtime_model::catalog::Catalog;
+use runtime_model::description::Role;
 use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::properties::Properties;
 use runtime_model::provider::module_name;
 use runtime_policy::{FileAttributes, ModuleNeeds, suggest};
 
@@ -86,8 +88,10 @@ impl<'c> PolicyNeeds<'c> {
             needs
                 .required
                 .extend(required_access::of_state(resolved.resource(), resolved.semantics()));
-            // A type that runs programs as any user names that user in the attribute `user`.
-            if let Some(user) = resolved.desired.json()["user"].as_str() {
+            // A type that requests any user for its programs needs only those that it names.
+            let properties =
+                Properties::of_desired(&resolved.desired.json(), resolved.module().description());
+            for user in properties.names(&[Role::NeededUser]) {
                 let requested = &resolved.module().description().capabilities;
                 for (suggested, requested) in needs.capabilities.iter_mut().zip(requested) {
                     if let Some((suggested, requested)) =

@@ -3,75 +3,65 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::PATH;
-use runtime_model::catalog::{Catalog, Claim, Resource};
-use runtime_model::conventions::{COMMAND_CONTEXT_FIELDS, fields_match, undone_paths};
+use runtime_model::catalog::{Catalog, Claim, CommandEffect, Resource};
 use runtime_model::ids::ResourceId;
-use runtime_state::journal::ResourceRecord;
-use serde_json::Value as Json;
+use runtime_state::journal::{Removal, ResourceRecord};
+
+fn effect_of(resource: &Resource) -> Option<&CommandEffect> {
+    resource.state.semantics()?.command_effect.as_deref()
+}
+
+pub(crate) fn has_undo(removal: &Removal) -> bool {
+    removal.command_effect.as_ref().is_some_and(|effect| effect.undo_paths.is_some())
+}
 
 /// Returns the undeclared commands that a new resource declares again, each with its new address.
-pub(crate) fn renamed_commands(
+pub(super) fn renamed_commands(
     catalog: &Catalog,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
 ) -> Vec<(ResourceId, ResourceId)> {
     let declared: BTreeSet<&ResourceId> =
         catalog.resources.iter().map(|resource| &resource.id).collect();
-    let is_new =
-        |resource: &&Resource| resource.claims.is_empty() && !recorded.contains_key(&resource.id);
-    let mut new: Vec<(&ResourceId, Json)> = catalog
-        .resources
-        .iter()
-        .filter(is_new)
-        .filter_map(|it| Some((&it.id, it.state.desired()?.json())))
-        .collect();
+    let new = catalog.resources.iter().filter(|resource| !recorded.contains_key(&resource.id));
+    let mut new =
+        Vec::from_iter(new.filter_map(|resource| Some((&resource.id, effect_of(resource)?))));
     let new_address = |(id, recorded): (&ResourceId, &ResourceRecord)| {
-        let last = recorded.inputs.json();
-        let position = new.iter().position(|(new, desired)| {
-            new.type_name == id.type_name
-                && !last["command"].is_null()
-                && fields_match(&["command", "creates"], &last, desired)
-                && fields_match(&COMMAND_CONTEXT_FIELDS, &last, desired)
-        })?;
+        let last = recorded.removal.command_effect.as_ref()?;
+        let position = new
+            .iter()
+            .position(|(new, effect)| new.type_name == id.type_name && effect.id == last.id)?;
         Some((id.clone(), new.remove(position).0.clone()))
     };
     recorded.iter().filter(|(id, _)| !declared.contains(id)).filter_map(new_address).collect()
 }
 
-/// Returns true if an undeclared command names its undo, and no resource may want what this takes
-/// back: another command, or one on a path that the undo names.
-pub(crate) fn is_left_to_undo(
+/// Returns true if a declared resource may want what the undo of the command `id` takes back: another
+/// command, or a resource on a path that the undo names.
+pub(super) fn may_be_wanted(
     catalog: &Catalog,
     id: &ResourceId,
-    recorded: &ResourceRecord,
-    is_new: &dyn Fn(&Resource) -> bool,
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
 ) -> bool {
-    let last = recorded.inputs.json();
-    let may_inherit =
-        |resource: &Resource| match resource.state.desired().map(|desired| desired.json()) {
-            Some(desired) => {
-                let shares =
-                    |field: &str| !last[field].is_null() && fields_match(&[field], &last, &desired);
-                // Instances of one `for_each` have the same words, and run in other places.
-                let may_be_same =
-                    is_new(resource) || fields_match(&COMMAND_CONTEXT_FIELDS, &last, &desired);
-                shares("creates")
-                    || (may_be_same && ["command", "undo", "unless"].into_iter().any(shares))
-            }
-            None => is_new(resource),
-        };
-    let holds_declared = |path: &str| {
-        let [itself, beneath] = [path.to_owned(), format!("{path}/**")].map(|key| Claim {
-            domain: PATH.into(),
-            key: key.as_str().into(),
-            qualifier: String::new(),
-        });
-        catalog
-            .resources
-            .iter()
-            .flat_map(Resource::all_claims)
-            .any(|claim| itself.overlaps(claim) || beneath.overlaps(claim))
+    let Some(last) = &recorded[id].removal.command_effect else { return false };
+    let undo_paths = last.undo_paths.as_deref().unwrap_or_default();
+    let may_inherit = |resource: &Resource| {
+        let is_new = !recorded.contains_key(&resource.id);
+        let Some(effect) = effect_of(resource) else { return is_new };
+        // Instances of one `for_each` have the same words, and run in other places.
+        let has_common_mark = effect.marks.iter().any(|mark| last.marks.contains(mark));
+        (has_common_mark && (is_new || effect.place == last.place))
+            || resource
+                .affected_paths
+                .iter()
+                .any(|path| undo_paths.iter().any(|it| it.as_bytes() == path.0))
     };
-    !last["undo"].is_null()
-        && !undone_paths(&last).iter().any(|path| holds_declared(path))
-        && !catalog.resources.iter().filter(|it| it.id.type_name == id.type_name).any(may_inherit)
+    let undone = undo_paths.iter().flat_map(|path| [path.clone(), format!("{path}/**")]);
+    let mut undone = undone.map(|key| Claim {
+        domain: PATH.into(),
+        key: key.as_str().into(),
+        qualifier: String::new(),
+    });
+    undone.any(|undone| {
+        catalog.resources.iter().flat_map(Resource::all_claims).any(|claim| undone.overlaps(claim))
+    }) || catalog.resources.iter().filter(|it| it.id.type_name == id.type_name).any(may_inherit)
 }

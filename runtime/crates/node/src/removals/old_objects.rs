@@ -17,18 +17,14 @@ use runtime_model::description::ABSENT;
 use runtime_model::digest::AssetDigest;
 use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::ResourceId;
-use runtime_model::properties::Properties;
 use runtime_state::journal::{Removal, ResourceRecord};
 use runtime_state::{DroppedPart, StateView};
 use serde_json::Value as Json;
 
 use crate::admission::AdmittedBundle;
 use crate::error::NodeError;
-use crate::removals::undeclared::own_claim;
-use crate::resolve::{RealDirectories, listed_parts};
-
-/// Claims by resource.
-pub(crate) type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
+use crate::removals::history::{ClaimsOf, own_claim};
+use crate::resolve::{ListedPart, RealDirectories, listed_parts};
 
 /// Returns the resources that name another object than in the last run. Each has a new address for
 /// the old object: `file.site["/srv/old"]`.
@@ -65,9 +61,7 @@ pub(crate) fn moved_resources(
 /// Returns true if two names of values in a file differ only in their spelling. Many programs take
 /// them for the same.
 pub(crate) fn may_be_respelled(old: &Claim, new: &Claim) -> bool {
-    let name = |claim: &Claim| {
-        claim.qualifier.strip_prefix("setting ").map(|name| name.to_lowercase().replace('-', "_"))
-    };
+    let name = |claim: &Claim| claim.value_name().map(|name| name.to_lowercase().replace('-', "_"));
     old.key == new.key && name(old).is_some() && name(old) == name(new)
 }
 
@@ -189,20 +183,13 @@ pub(crate) fn with_real_paths<'c>(
     claims
 }
 
-/// Returns the claims of all resources, [`with_real_paths`].
-pub(crate) fn declared_claims(admitted: &AdmittedBundle, node: &Node) -> BTreeSet<Claim> {
-    admitted
-        .catalog
-        .resources
-        .iter()
-        .flat_map(|resource| with_real_paths(node, resource.all_claims()))
-        .collect()
-}
-
 /// Returns the claims that decide what is in a file. Others only set its owner and mode, or fill a
 /// directory above it.
-pub(crate) fn content_claims(resource: &Resource) -> impl Iterator<Item = &Claim> {
-    let has_no_content = LazyCell::new(|| Properties::of(resource).has_no_content());
+pub(crate) fn content_claims<'r>(
+    admitted: &'r AdmittedBundle,
+    resource: &'r Resource,
+) -> impl Iterator<Item = &'r Claim> {
+    let has_no_content = LazyCell::new(|| admitted.properties(resource).has_no_content());
     resource.all_claims().filter(move |claim| match claim.qualifier.as_str() {
         REST_QUALIFIER | PERMISSIONS_QUALIFIER | DIRECTORY_QUALIFIER => false,
         "" => claim.domain != PATH || !*has_no_content,
@@ -221,7 +208,10 @@ pub(crate) fn dropped_parts(
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
     let listed = LazyCell::new(|| {
-        BTreeSet::from_iter(with_real_paths(node, resources.iter().flat_map(content_claims)))
+        BTreeSet::from_iter(with_real_paths(
+            node,
+            resources.iter().flat_map(|it| content_claims(admitted, it)),
+        ))
     });
     let is_listed = |claim: &Claim| {
         listed.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
@@ -243,14 +233,15 @@ pub(crate) fn dropped_parts(
         // together.
         let goes_whole = || {
             resources.iter().all(|it| it.id != *id)
-                && !held.iter().any(|claim| claim.gives_access() || is_used(claim))
+                && record.removal.access.is_none()
+                && !held.iter().any(is_used)
         };
         if record.removal.is_created && (parts.len() == 1 || goes_whole()) {
             continue;
         }
         record.removal.is_created = false;
         let created = std::mem::take(&mut record.removal.created_parts);
-        for (inputs, claims) in parts {
+        for ListedPart { inputs, claims, access } in parts {
             // False if a symbolic link on the path leads elsewhere than in the last run.
             let is_held = with_real_paths(node, &claims).iter().all(|claim| held.contains(claim));
             let is_dropped =
@@ -262,8 +253,13 @@ pub(crate) fn dropped_parts(
                 continue;
             };
             held.retain(|claim| !claims.contains(claim));
-            let removal =
-                Removal { is_created: true, successor: Some(id.clone()), ..record.removal.clone() };
+            let access = record.removal.access.as_ref().and(access);
+            let removal = Removal {
+                is_created: true,
+                successor: Some(id.clone()),
+                access,
+                ..record.removal.clone()
+            };
             dropped.push(DroppedPart {
                 of: id.clone(),
                 id: address,

@@ -12,6 +12,7 @@ use runtime_state::{ClaimHolding, HeldClaim, StateView, Store};
 use crate::admission::AdmittedBundle;
 use crate::apply::UnresolvedIntent;
 use crate::error::NodeError;
+use crate::removals::history::claim_rank;
 use crate::removals::old_objects::content_claims;
 
 /// Maximum number of resources that have their own note.
@@ -47,7 +48,7 @@ pub(crate) fn forget(
     if gone.is_empty() { Ok(()) } else { Ok(store.forget(&admitted.catalog.owner, &gone)?) }
 }
 
-fn declared_ids(admitted: &AdmittedBundle) -> BTreeSet<&ResourceId> {
+pub(super) fn declared_ids(admitted: &AdmittedBundle) -> BTreeSet<&ResourceId> {
     admitted.catalog.resources.iter().map(|resource| &resource.id).collect()
 }
 
@@ -92,10 +93,10 @@ pub(crate) fn notes(
                 .catalog
                 .resources
                 .iter()
-                .flat_map(content_claims)
+                .flat_map(|resource| content_claims(admitted, resource))
                 .any(|other| other.covers(claim))
     };
-    let (mut memberships, mut files) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
     let by_id: BTreeMap<&ResourceId, &Resource> =
         admitted.catalog.resources.iter().map(|resource| (&resource.id, resource)).collect();
     for ClaimHolding { held: HeldClaim { resource, claim }, .. } in
@@ -109,17 +110,9 @@ pub(crate) fn notes(
         if !claims.contains(&claim)
             && let Some(current) =
                 by_id.get(&resource).filter(|it| !it.is_removal && it.control.is_none())
+            && is_dropped_file(view, admitted, current, &claim)?
         {
-            if claim.qualifier.starts_with("member:")
-                && current
-                    .state
-                    .desired()
-                    .is_some_and(|desired| desired.json()["membership"] != "exact")
-            {
-                memberships.push(format!("{resource} (member of {})", claim.key));
-            } else if is_dropped_file(view, admitted, current, &claim)? {
-                files.push((resource.clone(), claim.clone()));
-            }
+            files.push((resource.clone(), claim.clone()));
         }
         let is_managed = managed.contains(&(&claim.domain, &claim.key));
         // A unit has aliases and a path may have links, which only a run finds.
@@ -188,10 +181,6 @@ pub(crate) fn notes(
         kept_notes(parts, Some(by_hand)),
         kept_notes(objects, deletion),
         kept_notes(commands, None),
-        kept_notes(
-            memberships,
-            Some("`membership = \"exact\"` removes a user from the groups that it does not list"),
-        ),
     ]
     .concat())
 }
@@ -228,7 +217,7 @@ fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
     let note = |object| Note {
         kind: None,
         severity: Severity::Info,
-        message: format!("no longer declared: {object}, kept"),
+        message: format!("no longer declared: {object}, left in place"),
         hint: None,
     };
     let mut notes: Vec<Note> = named.map(note).collect();
@@ -236,23 +225,4 @@ fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
         last.hint = hint.map(str::to_owned);
     }
     notes
-}
-
-/// Returns the claim of a resource on its own object. A user, for example, also claims its home
-/// directory and its memberships.
-pub(crate) fn own_claim<'c>(
-    resource: &ResourceId,
-    claims: impl IntoIterator<Item = &'c Claim>,
-) -> Option<&'c Claim> {
-    claims.into_iter().min_by_key(|claim| claim_rank(resource, claim))
-}
-
-/// Ranks the claims of a resource. The claim on its own object is the lowest.
-fn claim_rank(resource: &ResourceId, claim: &Claim) -> (bool, bool, bool, usize) {
-    (
-        claim.domain != resource.type_name.as_str(),
-        claim.domain != PATH,
-        !claim.qualifier.is_empty(),
-        claim.key.0.len(),
-    )
 }

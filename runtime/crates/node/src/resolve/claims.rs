@@ -9,9 +9,11 @@ use std::sync::{Arc, OnceLock};
 
 use host_functions::Node;
 use host_functions::tree::{ObjectHolder, PathClaims};
+use runtime_engine::Module;
 use runtime_model::catalog::{
     Catalog, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER,
 };
+use runtime_model::description::Description;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_model::properties::{OWNERSHIP, Properties};
@@ -19,7 +21,7 @@ use runtime_model::report::Outcome;
 use serde::{Deserialize, Serialize};
 
 use super::NodeResource;
-use crate::admission::{AdmittedBundle, AdmittedModule};
+use crate::admission::AdmittedBundle;
 
 /// Suffix of a claim on a tree.
 const TREE_SUFFIX: &[u8] = b"/**";
@@ -82,8 +84,7 @@ pub(super) struct CatalogClaims {
     takes_claims: Vec<bool>,
     by_path: OnceLock<BTreeMap<Vec<u8>, Vec<ClaimEntry>>>,
     properties: Vec<OnceLock<Properties>>,
-    /// For owner, group and mode, whether a type has that attribute.
-    attributes: BTreeMap<TypeName, [bool; 3]>,
+    modules: BTreeMap<TypeName, Module>,
 }
 
 /// A claim of the resource at `index`, or a file of its `tree`.
@@ -103,23 +104,23 @@ impl CatalogClaims {
         };
         let (takes_claims, properties) =
             resources.iter().map(|resource| (takes(resource), OnceLock::new())).unzip();
-        let has = |module: &AdmittedModule, name| {
-            module.module.description().attributes.iter().any(|attribute| attribute.name == name)
-        };
-        let attributes = admitted.modules.iter().map(|(type_name, module)| {
-            (type_name.clone(), OWNERSHIP.map(|name| has(module, name)))
-        });
+        let modules = admitted.modules.iter().map(|(name, it)| (name.clone(), it.module.clone()));
         Self {
             catalog: Arc::clone(&admitted.catalog),
             takes_claims,
             by_path: OnceLock::new(),
             properties,
-            attributes: attributes.collect(),
+            modules: modules.collect(),
         }
     }
 
+    fn description(&self, index: usize) -> &Description {
+        self.modules[&self.catalog.resources[index].id.type_name].description()
+    }
+
     fn properties(&self, index: usize) -> &Properties {
-        self.properties[index].get_or_init(|| Properties::of(&self.catalog.resources[index]))
+        self.properties[index]
+            .get_or_init(|| Properties::of(&self.catalog.resources[index], self.description(index)))
     }
 
     fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<ClaimEntry>> {
@@ -213,18 +214,13 @@ impl PathClaims for CatalogClaims {
                 _ => true,
             };
             if is_specific || fills_in {
-                let described = self
-                    .attributes
-                    .get(&self.catalog.resources[entry.index].id.type_name)
-                    .copied()
-                    .unwrap_or_default();
-                for ((flag, name), is_described) in
-                    declared.get_or_insert([false; 3]).iter_mut().zip(OWNERSHIP).zip(described)
+                for (flag, (role, _)) in
+                    declared.get_or_insert([false; 3]).iter_mut().zip(OWNERSHIP)
                 {
                     // A type without the attribute has its own idea of it.
-                    *flag |= !is_tree && !is_described;
-                    *flag |= theirs.declares(name)
-                        && (is_specific || !self.properties(own.index).declares(name));
+                    *flag |= !is_tree && !self.description(entry.index).has_role(role);
+                    *flag |= theirs.declares(role)
+                        && (is_specific || !self.properties(own.index).declares(role));
                 }
             }
         }

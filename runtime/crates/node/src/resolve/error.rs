@@ -41,6 +41,7 @@ impl ResolveError {
             message: self.message,
             hint: self.hint,
             limit: None,
+            is_change_in_check: false,
         };
         let report = ResourceReport::untouched(resource.id.clone());
         Box::new(ResourceReport {

@@ -36,6 +36,7 @@ pub(super) fn closed_reason(
 pub(super) fn skipped_report(resource: &Resource, reason: String) -> Box<ResourceReport> {
     Box::new(ResourceReport {
         outcome: Outcome::Skipped,
+        is_unselected: true,
         action: Action::Skip,
         reason: Some(reason),
         ..ResourceReport::untouched(resource.id.clone())

@@ -297,6 +297,7 @@ impl InspectionFailure {
             message: self.message.clone(),
             hint: self.hint.clone(),
             limit: self.limit.clone(),
+            is_change_in_check: false,
         };
         Box::new(ResourceReport {
             outcome: self.outcome,

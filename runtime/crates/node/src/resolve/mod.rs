@@ -38,7 +38,9 @@ use host_functions::Node;
 pub use inspect::InspectionTraces;
 pub use outputs::{AvailableOutputs, RunOutputs};
 pub use provider::ResolvedProvider;
-pub use removal::{TypeModules, denial, is_configuration_slot, listed_parts, removal};
+pub use removal::{
+    ListedPart, TypeModules, denial, drop_exclusions, is_configuration_slot, listed_parts, removal,
+};
 pub use resolved::ResolvedResource;
 use resource::ResolveFailure;
 use runtime_engine::declaration::providers::NodeIdentity;

@@ -10,8 +10,8 @@ use runtime_engine::{
 };
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    CatalogState, Claim, Effect, Footprint, ProviderCandidates, ProviderOptions, Removed, Resource,
-    SourcePosition,
+    ALL_PARTS_QUALIFIER, Access, CatalogState, Claim, Effect, Footprint, ProviderCandidates,
+    ProviderOptions, Removed, Resource, SourcePosition,
 };
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::desired_state::DesiredState;
@@ -38,6 +38,7 @@ pub fn removal(
     id: &ResourceId,
     recorded: &ResourceRecord,
     modules: TypeModules<'_>,
+    lost_secrets: &[String],
 ) -> Result<Resource, String> {
     let module = &modules.module.module;
     let description = module.description();
@@ -58,7 +59,7 @@ pub fn removal(
             .map(|recorded| recorded.footprint)
             .unwrap_or_default();
         let (desired, validated) =
-            absent_state(module, id, &desired_state.desired).map_err(failed)?;
+            absent_state(module, id, &desired_state.desired, lost_secrets).map_err(failed)?;
         let provider = desired_state.provider.as_ref().map(|recorded| {
             let known = modules.providers.and_then(|providers| providers.get(&recorded.provider));
             let admitted = known
@@ -94,9 +95,24 @@ pub fn removal(
     })
 }
 
+/// One item or value of a state, as a state of its own.
+pub struct ListedPart {
+    pub inputs: CanonicalJson,
+    pub claims: Vec<Claim>,
+    pub access: Option<Box<Access>>,
+}
+
+/// Drops the claims on all parts of a file where `claims` also names single parts. They only keep
+/// others out, and are no object that could be deleted or inherited.
+pub fn drop_exclusions(claims: &mut Vec<Claim>) {
+    if claims.iter().any(Claim::is_on_part_of_file) {
+        claims.retain(|claim| claim.qualifier != ALL_PARTS_QUALIFIER);
+    }
+}
+
 /// Splits a state whose objects a list or an object names. Returns a state with its claims for each
 /// item or value.
-pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<(CanonicalJson, Vec<Claim>)> {
+pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<ListedPart> {
     let desired = desired.json();
     let mut names = module.description().naming_attributes().map(|attribute| &attribute.name);
     let Some(name) = names.find(|name| desired[name].is_array() || desired[name].is_object())
@@ -110,7 +126,13 @@ pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<(CanonicalJ
     let single = |part: Json| {
         let mut state = desired.clone();
         state[name] = part;
-        Some((canonical_json(&state).ok()?, module.validate(&state).ok()?.footprint.claims))
+        let ValidatedState { mut footprint, semantics, .. } = module.validate(&state).ok()?;
+        drop_exclusions(&mut footprint.claims);
+        Some(ListedPart {
+            inputs: canonical_json(&state).ok()?,
+            claims: footprint.claims,
+            access: semantics.access,
+        })
     };
     on_large_stack(|| parts.into_iter().filter_map(single).collect())
 }
@@ -190,6 +212,7 @@ impl ResolvedResource {
             self.id(),
             &recorded,
             TypeModules { module: self.admitted(), providers: None },
+            &[],
         )?;
         match denial(self.admitted(), &resource) {
             Some(why) => Err(why),

@@ -73,7 +73,8 @@ fn resolve_with(
     resolved.inputs = Some(node.inputs.take())
         .filter(|inputs| *inputs != EvaluatedInputs::default())
         .map(Box::new);
-    resolved.secret_limit = node.sources.secrets.limit(&resource.id).map(Box::new);
+    resolved.secret_limit =
+        node.sources.secrets.limit(&resource.id, &resolved.secrets).map(Box::new);
     Ok(resolved)
 }
 

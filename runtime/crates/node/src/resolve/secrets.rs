@@ -1,7 +1,7 @@
 //! Sensitive values of one run: from the bundle, from the node, and from attributes that were
 //! compiled here. Only the host can read them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -20,8 +20,8 @@ pub struct RunSecrets {
     values: RwLock<Secrets>,
     node: NodeSecrets,
     readers: SecretReaders,
-    /// Limit for the files of each resource that has read a secret of the node.
-    limits: RwLock<BTreeMap<ResourceId, SecretLimit>>,
+    /// The secrets of the node that each resource has read, with their limits.
+    limits: RwLock<BTreeMap<ResourceId, Vec<(SecretValue, SecretLimit)>>>,
     /// Values that no output may repeat.
     known: Arc<KnownSecrets>,
 }
@@ -65,6 +65,34 @@ impl RunSecrets {
         self.values.write().unwrap_or_else(PoisonError::into_inner).extend(value);
     }
 
+    /// Gives the deletion `id` the value of a recorded slot, unless a declared resource has that slot.
+    /// `limit` is that of a secret of the node.
+    pub(crate) fn restore(
+        &self,
+        id: &ResourceId,
+        slot: &SecretSlot,
+        value: SecretValue,
+        limit: Option<SecretLimit>,
+    ) {
+        self.known.add(value.texts());
+        if let Some(limit) = limit {
+            self.add_limit(id, value.clone(), limit);
+        }
+        self.values
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(slot.clone())
+            .or_insert(value);
+    }
+
+    fn add_limit(&self, id: &ResourceId, value: SecretValue, limit: SecretLimit) {
+        let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
+        let (read, secret) = (limits.entry(id.clone()).or_default(), (value, limit));
+        if !read.contains(&secret) {
+            read.push(secret);
+        }
+    }
+
     /// Returns the value of a slot.
     pub fn slot(&self, slot: &SecretSlot) -> Option<SecretValue> {
         self.values.read().unwrap_or_else(PoisonError::into_inner).get(slot).cloned()
@@ -92,17 +120,34 @@ impl RunSecrets {
                 "no policy row allows {reader} to use the secret `{name}`, which it reads through another resource"
             ));
         };
-        let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
-        let limit =
-            limits.remove(reader).into_iter().fold(limit.clone(), SecretLimit::intersection);
-        limits.insert(reader.clone(), limit);
-        self.node.get(name).cloned().ok_or_else(|| format!("the secret `{name}` was not loaded"))
+        let value =
+            self.node.get(name).ok_or_else(|| format!("the secret `{name}` was not loaded"))?;
+        self.add_limit(reader, value.clone(), limit.clone());
+        Ok(value.clone())
     }
 
     /// Returns the limit for the files of a resource, or `None` if it has read no secret of the
     /// node.
-    pub(super) fn limit(&self, id: &ResourceId) -> Option<SecretLimit> {
-        self.limits.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+    pub(super) fn limit(
+        &self,
+        id: &ResourceId,
+        slots: &BTreeSet<SecretSlot>,
+    ) -> Option<SecretLimit> {
+        let limits = self.limits.read().unwrap_or_else(PoisonError::into_inner);
+        let of_secrets = limits.get(id)?;
+        let mut limit =
+            of_secrets.iter().map(|(_, limit)| limit.clone()).reduce(SecretLimit::intersection)?;
+        // A password that may be sent as it is must not widen the forms of the login beside it, nor be
+        // narrowed by them.
+        for slot in slots {
+            let value = self.slot(slot);
+            let whole = of_secrets.iter().filter(|(secret, _)| Some(secret) == value.as_ref());
+            let forms = Vec::from_iter(whole.flat_map(|(_, limit)| limit.forms.iter().cloned()));
+            if !forms.is_empty() {
+                limit.forms_by_slot.insert(slot.to_string(), forms);
+            }
+        }
+        Some(limit)
     }
 
     /// Returns the value of a slot in the form that is written to files.

@@ -149,6 +149,7 @@ impl Worker<'_> {
             let report = ResourceReport::untouched(id);
             return Some(ResourceReport {
                 outcome: Outcome::Skipped,
+                is_unselected: true,
                 action: Action::Skip,
                 reason,
                 ..report

@@ -17,6 +17,7 @@ use runtime_model::report::{
     Action, Change, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode,
     Severity,
 };
+use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
 use runtime_state::{FingerprintKey, RunKind, StateView, Store, secret_files};
@@ -236,7 +237,7 @@ fn new_log(directory: PathBuf, header: &LogHeader, key: String, limits: UndoLimi
 pub(crate) fn release_identity(
     admitted: &AdmittedBundle,
     request: &NodeRequest,
-) -> Result<String, NodeError> {
+) -> Result<ReleaseIdentity, NodeError> {
     let secrets = admitted.bundle.secrets();
     let key = match request.mode {
         _ if secrets.is_empty() => None,
@@ -246,7 +247,10 @@ pub(crate) fn release_identity(
     let fingerprint = key.map(|key| {
         key.fingerprint(secrets.iter().map(|(slot, value)| (slot, Some(value.clone()))))
     });
-    Ok(format!("{} {}", admitted.bundle.catalog_digest(), fingerprint.unwrap_or_default()))
+    Ok(ReleaseIdentity {
+        catalog: admitted.bundle.catalog_digest().to_string(),
+        secrets: fingerprint,
+    })
 }
 
 /// Fails if an undo has taken this release back. Any other apply lifts the hold.
@@ -514,7 +518,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
             _ if steps.iter().any(|step| matches!(step.effect, StepEffect::Failed(_))) => {
                 Outcome::Failed
             }
-            _ if !reasons.is_empty() => Outcome::Kept,
+            _ if !reasons.is_empty() => Outcome::Stuck,
             RunMode::Apply => Outcome::Changed,
             RunMode::Noop => Outcome::WouldChange,
         },

@@ -1,6 +1,9 @@
 //! Data types of journal entries.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use runtime_model::catalog::{Access, CommandEffect};
+use runtime_model::ids::{SecretName, SecretSlot};
 use std::sync::Arc;
 
 use runtime_model::canonical::CanonicalJson;
@@ -208,6 +211,25 @@ pub struct Removal {
     /// Resources that are refreshed after the deletion.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub subscribers: BTreeSet<ResourceId>,
+    /// Access that the object gives, as its built-in type has stated it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<Box<Access>>,
+    /// What the command of the resource does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command_effect: Option<Box<CommandEffect>>,
+    /// Where a deletion can find the value of each secret again.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secret_origins: BTreeMap<SecretSlot, SecretOrigin>,
+}
+
+/// Names a sensitive value without revealing it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SecretOrigin {
+    /// A secret of the node.
+    Node(SecretName),
+    /// A value of the bundle, by its fingerprint under the key of the node.
+    Fingerprint(String),
 }
 
 impl ResourceRecord {

@@ -23,7 +23,7 @@ mod tests;
 pub use actor::{Journal, JournalError, JournalHandle};
 pub use entry::{
     CommitPhase, IntendedState, IntentAction, IntentOperation, JournalEntry, JournalEvent,
-    JournalObserver, NewIntent, OpenObligation, Removal, ResourceRecord, Settlement,
+    JournalObserver, NewIntent, OpenObligation, Removal, ResourceRecord, SecretOrigin, Settlement,
 };
 pub use obligation::{CloseReason, ObligationEvent, ObligationStatus, next_obligation};
 pub use staging::{RecordedStagingName, RecordedStagingNameError, random_name, random_run_id};

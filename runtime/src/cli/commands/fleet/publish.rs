@@ -73,7 +73,7 @@ impl<'a> Publisher<'a> {
             self.output.text(&(line + "\n"));
         };
         let resumable = |error: DistributionError| match error {
-            DistributionError::Carrier { .. } => {
+            DistributionError::Carrier { .. } | DistributionError::Login { .. } => {
                 error.with_hint("the rollout stays in its wave; go on with `runtime fleet resume`")
             }
             error => error,

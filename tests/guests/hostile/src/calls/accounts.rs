@@ -53,7 +53,7 @@ fn text(input: &AttackInput<'_>, kind: &str, text: &str) -> Option<String> {
 }
 
 const NO_AGES: PasswordAges =
-    PasswordAges { minimum: None, maximum: None, warning: None, inactive: None, more: Vec::new() };
+    PasswordAges { minimum: None, maximum: None, warning: None, inactive: None };
 
 fn new_user(input: &AttackInput<'_>) -> NewUser {
     NewUser {
@@ -69,7 +69,6 @@ fn new_user(input: &AttackInput<'_>) -> NewUser {
         ages: NO_AGES,
         password: text(input, "password", FOREIGN_SECRET),
         locked: false,
-        more: Vec::new(),
     }
 }
 
@@ -86,7 +85,6 @@ fn user_change(input: &AttackInput<'_>) -> UserChange {
         ages: NO_AGES,
         password: text(input, "password", FOREIGN_SECRET),
         locked: None,
-        more: Vec::new(),
     }
 }
 
@@ -99,9 +97,9 @@ fn members(input: &AttackInput<'_>) -> Vec<String> {
 }
 
 fn new_group(input: &AttackInput<'_>) -> NewGroup {
-    NewGroup { id: id(input), system: false, members: members(input), more: Vec::new() }
+    NewGroup { id: id(input), system: false, members: members(input) }
 }
 
 fn group_change(input: &AttackInput<'_>) -> GroupChange {
-    GroupChange { id: id(input), members: Some(members(input)), more: Vec::new() }
+    GroupChange { id: id(input), members: Some(members(input)) }
 }

@@ -1,6 +1,6 @@
 //! Calls of `archives`.
 
-use runtime_sdk::archives::{self, Archive};
+use runtime_sdk::unstable::archives::{self, Archive};
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -31,12 +31,5 @@ fn archive(input: &AttackInput<'_>) -> Archive {
         () if input.is("no-owner") => Some(u32::MAX),
         () => None,
     };
-    Archive {
-        asset: FOREIGN_DIGEST.to_owned(),
-        strip: 0,
-        include: Vec::new(),
-        owner,
-        group: None,
-        more: Vec::new(),
-    }
+    Archive { asset: FOREIGN_DIGEST.to_owned(), strip: 0, include: Vec::new(), owner, group: None }
 }

@@ -1,7 +1,8 @@
 //! Calls of `files`.
 
 use runtime_sdk::HostError;
-use runtime_sdk::files::{self, Attributes, Content, Detail, Object, Staged, discard_staged};
+use runtime_sdk::files::{Attributes, Content, Detail, Object, Staged, discard_staged};
+use runtime_sdk::unstable::{backups, permissions};
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -29,21 +30,21 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             with_value(object(input).and_then(|object| object.read_directory()))
         }
         "files#[method]object.stage" => without_value(
-            object(input).and_then(|object| object.stage(&content(input), &attributes(input))),
+            object(input).and_then(|object| object.stage(&content(input), attributes(input))),
         ),
         "files#[method]object.write-in-place" => without_value(
             object(input)
-                .and_then(|object| object.write_in_place(&content(input), &attributes(input))),
+                .and_then(|object| object.write_in_place(&content(input), attributes(input))),
         ),
-        "files#[method]object.set-attributes" => without_value(
-            object(input).and_then(|object| object.set_attributes(&attributes(input))),
-        ),
-        "files#[method]object.make-directory" => without_value(
-            object(input).and_then(|object| object.make_directory(&attributes(input))),
-        ),
+        "files#[method]object.set-attributes" => {
+            without_value(object(input).and_then(|object| object.set_attributes(attributes(input))))
+        }
+        "files#[method]object.make-directory" => {
+            without_value(object(input).and_then(|object| object.make_directory(attributes(input))))
+        }
         "files#[method]object.make-symlink" => without_value(object(input).and_then(|object| {
             let target = input.bytes("target");
-            object.make_symlink(&target, &attributes(input))
+            object.make_symlink(&target, attributes(input))
         })),
         "files#[method]object.remove" => without_value(
             object(input).and_then(|object| object.remove(!input.is("not-recursive"))),
@@ -54,14 +55,14 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             }
             staged.commit()
         })),
-        "files#[method]staged.commit-keeping" => {
-            without_value(staged(input).and_then(|staged| staged.commit_keeping()))
+        "backups#commit-keeping" => {
+            without_value(staged(input).and_then(|staged| backups::commit_keeping(&staged)))
         }
-        "files#compare-permissions" => {
-            with_value(files::compare_permissions(&input.path(), &permissions(input)))
+        "permissions#compare-permissions" => {
+            with_value(permissions::compare_permissions(&input.path(), permissions(input)))
         }
-        "files#set-permissions" => {
-            without_value(files::set_permissions(&input.path(), &permissions(input)))
+        "permissions#set-permissions" => {
+            without_value(permissions::set_permissions(&input.path(), permissions(input)))
         }
         "files#discard-staged" => {
             let name = if input.is("name") { "../../secret/kept" } else { ".runtime-0123abcd" };
@@ -104,7 +105,7 @@ fn staged(input: &AttackInput<'_>) -> Result<Staged, HostError> {
     object.observe(Detail::empty())?;
     let staged = object.stage(
         &Content::Inline(WRITTEN.to_vec()),
-        &Attributes { owner: None, group: None, mode: None, more: Vec::new() },
+        Attributes { owner: None, group: None, mode: None },
     )?;
     Ok(if input.is("closed") { closed(staged, Staged::handle, forge_staged) } else { staged })
 }
@@ -182,11 +183,11 @@ fn attributes(input: &AttackInput<'_>) -> Attributes {
     } else {
         None
     };
-    Attributes { owner, group: input.is("group").then_some(65_534), mode, more: Vec::new() }
+    Attributes { owner, group: input.is("group").then_some(65_534), mode }
 }
 
-fn permissions(input: &AttackInput<'_>) -> files::Permissions {
+fn permissions(input: &AttackInput<'_>) -> permissions::Permissions {
     let add = if input.is("mode") { 0o4755 } else { 0o600 };
     let owner = input.is("owner").then_some(0);
-    files::Permissions { owner, group: None, remove: 0, add, add_execute: 0, more: Vec::new() }
+    permissions::Permissions { owner, group: None, remove: 0, add, add_execute: 0 }
 }

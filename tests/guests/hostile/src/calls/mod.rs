@@ -49,7 +49,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
     let input = AttackInput::new(kind, desired);
     let interface = function.split('#').next().unwrap_or_default();
     let answer = match interface {
-        "files" => files::call(function, &input),
+        "files" | "backups" | "permissions" => files::call(function, &input),
         "archives" => archives::call(function, &input),
         "processes" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),

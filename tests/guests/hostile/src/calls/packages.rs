@@ -2,7 +2,7 @@
 //! versions of each manager, with its own tests.
 
 use runtime_sdk::packages::{
-    self, Change, ChangeKind, ConfigurationFiles, Detail, Manager, Subject, Transaction,
+    self, Change, ChangeKind, ConfigurationFiles, Detail, Subject, Transaction,
 };
 
 use super::input::AttackInput;
@@ -10,14 +10,14 @@ use super::{Answer, with_value, without_value};
 use crate::acts::FOREIGN_DIGEST;
 use crate::desired::FOREIGN_SECRET;
 
-const MANAGER: Manager = Manager::Apt;
+const MANAGER: &str = "apt";
 
 pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
         "packages#query" => {
             with_value(packages::query(MANAGER, &subjects(input), Detail::CANDIDATE))
         }
-        "packages#index" => with_value(packages::index(MANAGER)),
+        "packages#index" => with_value(packages::index(&input.text(MANAGER))),
         "packages#compare-versions" => {
             with_value(packages::compare_versions(MANAGER, &input.text("1.0"), "2.0"))
         }
@@ -32,17 +32,17 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
                 true,
             ))
         }
-        "packages#refresh-index" => without_value(packages::refresh_index(MANAGER)),
+        "packages#refresh-index" => without_value(packages::refresh_index(&input.text(MANAGER))),
         _ => None,
     }
 }
 
 fn subject(name: &str) -> Subject {
-    Subject { name: name.into(), architecture: None, more: Vec::new() }
+    Subject { name: name.into(), architecture: None }
 }
 
 fn change(subject: Subject) -> Change {
-    Change { subject, kind: ChangeKind::Install(None), more: Vec::new() }
+    Change { subject, kind: ChangeKind::Install(None) }
 }
 
 fn subjects(input: &AttackInput<'_>) -> Vec<Subject> {
@@ -59,11 +59,7 @@ fn transaction(input: &AttackInput<'_>) -> Transaction {
     } else {
         ChangeKind::Install(None)
     };
-    let changes = subjects(input).into_iter().map(|subject| Change {
-        subject,
-        kind: kind.clone(),
-        more: Vec::new(),
-    });
+    let changes = subjects(input).into_iter().map(|subject| Change { subject, kind: kind.clone() });
     let changes = if input.is("none") { Vec::new() } else { changes.collect() };
     Transaction {
         changes,
@@ -71,6 +67,5 @@ fn transaction(input: &AttackInput<'_>) -> Transaction {
         change_held: input.is("held"),
         recommends: None,
         start_services: true,
-        more: Vec::new(),
     }
 }

@@ -63,7 +63,8 @@ fn command(input: &AttackInput<'_>) -> Command {
             .into_iter()
             .collect(),
         confined: false,
-        more: Vec::new(),
+        others_may_write: false,
         writes: Vec::new(),
+        more: Vec::new(),
     }
 }

@@ -1,11 +1,12 @@
 //! Calls of the small interfaces: `assets`, `facts`, `log`, and `providers` for a type that has no
 //! providers.
 
-use runtime_sdk::bindings::runtime::host::provider_types::{
-    Interrupted, OperationReason, ProviderError,
-};
 use runtime_sdk::bindings::runtime::host::providers;
-use runtime_sdk::{assets, facts, kernel, log};
+use runtime_sdk::bindings::runtime::host::results::{
+    InterruptedOperation, LifecycleError, OperationReason,
+};
+use runtime_sdk::unstable::kernel;
+use runtime_sdk::{assets, facts, log};
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -51,10 +52,9 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "providers#refresh" => provider_answer(providers::refresh(&state())),
         "providers#perform" => provider_answer(providers::perform(&state(), "{}")),
         "providers#recover" => {
-            let operation = Interrupted {
+            let operation = InterruptedOperation {
                 staging_name: ".runtime-0123abcd".into(),
                 reason: OperationReason::Converge,
-                more: Vec::new(),
             };
             provider_answer(providers::recover(&state(), &operation))
         }
@@ -62,11 +62,11 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     }
 }
 
-fn provider_answer<T: std::fmt::Debug>(answer: Result<T, ProviderError>) -> Option<Answer> {
+fn provider_answer<T: std::fmt::Debug>(answer: Result<T, LifecycleError>) -> Option<Answer> {
     Some(answer.map(|value| format!("{value:?}")).map_err(|error| match error {
-        ProviderError::Denied(failure) => ("denied", failure.complaint.message),
-        ProviderError::Unsupported(complaint) => ("unsupported", complaint.message),
-        ProviderError::Failed(failure) => ("failed", failure.complaint.message),
-        ProviderError::Other(text) => ("other", text),
+        LifecycleError::Denied(failure) => ("denied", failure.diagnostic.message),
+        LifecycleError::Unsupported(diagnostic) => ("unsupported", diagnostic.message),
+        LifecycleError::Failed(failure) => ("failed", failure.diagnostic.message),
+        LifecycleError::Other(text) => ("other", text),
     }))
 }

@@ -1,7 +1,7 @@
 //! Calls of `systemd` and `openrc`.
 
 use runtime_sdk::bindings::runtime::host::systemd;
-use runtime_sdk::openrc;
+use runtime_sdk::unstable::openrc;
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};

@@ -58,12 +58,11 @@ impl ResourceTurn<'_> {
     pub(super) fn await_confirmation(&mut self) -> bool {
         let may_lock_out = self.run.node.root().is_system()
             && self.resolved.has_effect(|it| it.domain == Domain::Firewall.as_str());
-        let Some(seconds) =
-            may_lock_out.then(|| self.resolved.desired.json()["confirm"].as_u64()).flatten()
+        let Some(seconds) = self.resolved.semantics().confirm_within_s.filter(|_| may_lock_out)
         else {
             return true;
         };
-        let awaited = (self.run.await_confirmation)(Duration::from_secs(seconds));
+        let awaited = (self.run.await_confirmation)(Duration::from_secs(seconds.into()));
         awaited
             .map_err(|message| {
                 self.fail(self.refusal(message, "remove `confirm` to change the table anyway"))

@@ -279,6 +279,13 @@ impl ResourceTurn<'_> {
         self.found_id.is_some() && self.found_id.as_deref() == self.recorded_id()
     }
 
+    /// Returns true if another object has taken the place of one that a run has created.
+    pub(super) fn is_displaced(&self) -> bool {
+        self.is_adopted
+            && !self.resolved.resource().adopts
+            && self.recorded().is_some_and(|recorded| recorded.removal.is_created)
+    }
+
     /// Says early that an object in its desired state will not be replaced, such as a certificate
     /// that expires.
     pub(super) fn warn_of_foreign_object(&mut self) {
@@ -287,7 +294,11 @@ impl ResourceTurn<'_> {
                 .log
                 .push("warning: another object has taken the place of the recorded one; it has the declared attributes, as far as they can be read".to_owned());
         }
-        if self.found_id.is_some()
+        if self.is_displaced() {
+            self.report
+                .log
+                .push(format!("warning: no run changes or deletes that object; {ADOPT_HINT}"));
+        } else if self.found_id.is_some()
             && !self.owns_object()
             && !self.resolved.resource().forbids_replacement
         {

@@ -1,6 +1,6 @@
 //! Finds the changes of a plan that an undo could not take back.
 
-use host_access::{Domain, UNDO_COMMAND_CAPABILITY};
+use host_access::UNDO_COMMAND_CAPABILITY;
 use host_functions::undo::is_reversible;
 use runtime_engine::RequiredChanges;
 use runtime_model::report::Action;
@@ -36,11 +36,6 @@ impl ResourceTurn<'_> {
         }) {
             return Some(format!("nothing records what `{}` changes", request.scope));
         }
-        let changes_packages =
-            self.resolved.claims().any(|claim| claim.domain == Domain::Package.as_str());
-        let changes_version = needed.action == Action::Delete
-            || needed.changes.iter().any(|change| change.attribute != "hold");
-        (changes_packages && needed.action != Action::Create && changes_version)
-            .then(|| "the earlier version returns only with `--packages`, and only while a repository has it".to_owned())
+        needed.irreversible.clone()
     }
 }

@@ -40,6 +40,7 @@ pub(super) use trace::repeated_check;
 use super::run::WalkState;
 use super::verdict::FailureVerdict;
 use super::{denials, group, health, verdict};
+use crate::admission::AdmittedModule;
 use crate::resolve::{DeferredResource, ResolvedResource};
 
 /// Processes `resolved` and returns the result.
@@ -336,6 +337,7 @@ impl<'a> ResourceTurn<'a> {
         let reason = LifecycleContext {
             prior: self.prior(),
             follows_failure,
+            is_removal: self.is_undeclared(),
             ..LifecycleContext::default()
         };
         if self.run.mode == RunMode::Apply && trace::is_traceable(self.resolved) {
@@ -366,6 +368,7 @@ impl<'a> ResourceTurn<'a> {
                 self.note_obstacle();
             }
             Ok(CheckResult::InSync(reading)) => self.in_sync(attempt, reading, reason).await?,
+            Ok(CheckResult::Skipped(why)) if self.is_undeclared() => self.leave_in_place(&why),
             Ok(CheckResult::Skipped(reason)) => self.end(Outcome::Skipped, Action::Skip, reason),
             Ok(CheckResult::CannotPlan(reason)) => {
                 self.end(Outcome::CannotPlan, Action::Skip, reason);
@@ -411,7 +414,7 @@ impl<'a> ResourceTurn<'a> {
         reason: LifecycleContext,
     ) -> Result<AfterCheck, JournalError> {
         self.note_required_changes(&needed, attempt);
-        if let Some(verdict) = self.approval_refusal() {
+        if let Some(verdict) = self.missing_grant(&needed).or_else(|| self.approval_refusal()) {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);
         }
@@ -437,6 +440,15 @@ impl<'a> ResourceTurn<'a> {
                 Ok(AfterCheck::Finished)
             }
         }
+    }
+
+    /// Returns the verdict on a change that the host would have to deny halfway.
+    fn missing_grant(&self, needed: &RequiredChanges) -> Option<FailureVerdict> {
+        let AdmittedModule { module, grant, .. } = self.resolved.admitted();
+        let name = &self.resolved.id().type_name;
+        let refusal =
+            runtime_policy::refuse_ungranted(name, module.digest(), &needed.requests, grant)?;
+        Some(self.refusal(refusal.reason.clone(), &refusal.hint()?))
     }
 
     fn note_required_changes(&mut self, needed: &RequiredChanges, attempt: &mut Attempt) {

@@ -4,18 +4,21 @@
 use std::collections::BTreeSet;
 
 use runtime_engine::{CheckResult, LifecycleContext};
-use runtime_model::catalog::Claim;
+use runtime_model::catalog::{ALL_PARTS_QUALIFIER, Claim};
 use runtime_model::description::ABSENT;
 use runtime_model::report::Action;
 
 use super::ResourceTurn;
-use crate::resolve::listed_parts;
+use crate::resolve::{ListedPart, listed_parts};
 
 impl ResourceTurn<'_> {
     /// Returns true if the resource declares a list of parts that must exist.
     fn lists_parts(&self) -> bool {
-        let has_only_parts = self.resolved.claims().next().is_some()
-            && self.resolved.claims().all(Claim::is_on_part_of_file);
+        let has_only_parts = self.resolved.claims().any(Claim::is_on_part_of_file)
+            && self
+                .resolved
+                .claims()
+                .all(|claim| claim.is_on_part_of_file() || claim.qualifier == ALL_PARTS_QUALIFIER);
         has_only_parts && self.resolved.provider.is_none() && {
             let desired = self.resolved.desired.json();
             let mut names = self.resolved.module().description().naming_attributes();
@@ -31,10 +34,12 @@ impl ResourceTurn<'_> {
         if self.report.action != Action::Update || !self.lists_parts() {
             return;
         }
-        for (desired, claims) in listed_parts(self.resolved.module(), &self.resolved.desired) {
+        for ListedPart { inputs, claims, .. } in
+            listed_parts(self.resolved.module(), &self.resolved.desired)
+        {
             let Ok(mut attempt) = self.attempt().await else { return };
             if let Ok(CheckResult::NeedsApply(needed)) =
-                attempt.check(&desired, &LifecycleContext::default()).await
+                attempt.check(&inputs, &LifecycleContext::default()).await
                 && needed.action == Action::Create
             {
                 self.missing_parts.extend(claims);
@@ -48,11 +53,10 @@ impl ResourceTurn<'_> {
         if !self.lists_parts() {
             return BTreeSet::new();
         }
-        let gives_access = self.resolved.claims().any(Claim::gives_access);
-        // All parts of such a resource have the same claim, so they can only go together.
+        let gives_access = self.resolved.access().is_some();
         self.resolved
             .claims()
-            .filter(|claim| claim.qualifier != "*")
+            .filter(|claim| claim.is_on_part_of_file())
             .filter(|claim| {
                 is_created
                     || gives_access

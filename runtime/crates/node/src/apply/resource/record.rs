@@ -4,7 +4,6 @@ use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::{InSyncReading, PriorState, canonical_json};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Removed;
-use runtime_model::conventions::have_same_effect;
 use runtime_model::description::{ABSENT, Description};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::key::Key;
@@ -56,6 +55,8 @@ impl ResourceTurn<'_> {
         let mut removal = Removal {
             is_created,
             created_parts: self.created_parts(is_created),
+            access: self.resolved.access().cloned().map(Box::new),
+            command_effect: self.resolved.semantics().command_effect.clone(),
             ..Removal::default()
         };
         let earlier = self
@@ -76,6 +77,10 @@ impl ResourceTurn<'_> {
         self.complete_user_record(&mut removal);
         if self.resolved.removed() == Removed::Delete {
             removal.deletes = true;
+            let slots = self.resolved.secrets.iter();
+            removal.secret_origins = slots
+                .filter_map(|slot| Some((slot.clone(), self.run.fingerprints.origin(slot)?)))
+                .collect();
             removal.requires =
                 self.run.requirements.get(self.resolved.id()).cloned().unwrap_or_default();
             removal.subscribers =
@@ -89,7 +94,12 @@ impl ResourceTurn<'_> {
         let (last, desired) =
             (self.recorded_desired_state(recorded).json(), self.resolved.desired.json());
         let is_same = || match self.is_command() {
-            true => have_same_effect(&last, &desired),
+            true => {
+                let effects =
+                    [&recorded.removal.command_effect, &self.resolved.semantics().command_effect];
+                let [last, new] = effects.map(|effect| effect.as_ref().map(|effect| &effect.id));
+                last == new
+            }
             false => {
                 self.has_recorded_id()
                     || StateComparison(self.resolved.module()).has_same_name(&last, &desired)
@@ -110,7 +120,8 @@ impl ResourceTurn<'_> {
 
     /// Records a resource that needed no change, so that the next run can detect drift.
     pub(super) fn record_unchanged(&mut self, reading: InSyncReading) -> Result<(), JournalError> {
-        if self.run.mode == RunMode::Noop || self.resolved.is_removal() {
+        // With the id of a stranger's object on record, later runs would change and delete that object.
+        if self.run.mode == RunMode::Noop || self.resolved.is_removal() || self.is_displaced() {
             return Ok(());
         }
         let outputs = reading

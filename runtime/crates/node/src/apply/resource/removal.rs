@@ -7,25 +7,29 @@ use host_access::{Domain, PATH};
 use host_functions::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::{CheckResult, LifecycleContext, canonical_json};
-use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
-use runtime_model::conventions::refers_to;
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
+use runtime_model::rehearsal::Facility;
 use runtime_model::report::{Action, EffectClass, Outcome, ResourceReport, RunMode};
+use runtime_model::secret::has_slot;
 use runtime_state::journal::Removal;
 
 use super::ResourceTurn;
 use super::identity::other_object_reason;
-use crate::removals::doubts::{HAS_SECRET, has_secret};
+use crate::removals::decide::{Departure, Fate, REMOVE_BY_HAND, decide};
+use crate::removals::{commands, stuck_report};
 use crate::resolve::is_configuration_slot;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
 const USER_SPOOL_DIRECTORIES: [&str; 4] =
     ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
 
+const LOST_SECRET: &str =
+    "its deletion needs a secret that neither the node nor a declared resource has";
+
 impl ResourceTurn<'_> {
-    fn is_undeclared(&self) -> bool {
+    pub(super) fn is_undeclared(&self) -> bool {
         self.resolved.is_removal() && !self.is_replacement
     }
 
@@ -80,52 +84,49 @@ impl ResourceTurn<'_> {
         if !self.is_undeclared() {
             return false;
         }
-        if let Some(entry) = self.foreign_entry() {
-            self.end(
-                Outcome::Skipped,
-                Action::Skip,
-                format!("no longer declared, kept because it holds `{}`", Key(entry)),
-            );
-            return true;
+        let mut departure = Departure {
+            // The first decision has found that the object should go.
+            is_created: true,
+            gives_access: self.recorded().is_some_and(|recorded| recorded.removal.access.is_some()),
+            data: self.foreign_entry().map(|entry| format!("it holds `{}`", Key(entry))),
+            dependent: self
+                .declared_dependent()
+                .or_else(|| self.run.needed_by_stuck.get(self.resolved.id()).cloned()),
+            obstacle: self.lacks_secret().then(|| LOST_SECRET.to_owned()),
+            ..Departure::default()
+        };
+        // The comparison runs the module, so it comes only if nothing else decides.
+        if decide(&departure) == Fate::Delete && !departure.gives_access {
+            departure.change = self.change_since_last_run().await;
         }
-        let recorded_id = self.recorded().and_then(|recorded| recorded.removal.user_id);
-        if self.departing_user().zip(recorded_id).is_some_and(|(user, id)| user.id != id) {
-            self.end(
-                Outcome::Skipped,
-                Action::Skip,
-                "no longer declared, kept because another account has its name".to_owned(),
-            );
-            return true;
+        match decide(&departure) {
+            Fate::Delete => return false,
+            Fate::LeaveInPlace(why) => self.leave_in_place(&why.unwrap_or_default()),
+            Fate::Stuck { why, .. } | Fate::Refuse(why) => self.report_stuck(&why),
         }
-        if let Some(other) = self.declared_dependent() {
-            self.report_kept(&format!("`{other}` still names it"));
-            return true;
-        }
-        if self.lacks_secret() {
-            self.report_kept("its deletion needs a sensitive value, which no run records; declare it with `ensure = \"absent\"`");
-            return true;
-        }
-        let reason = self.reason_to_keep().await;
-        reason.map(|reason| self.report_kept(&reason)).is_some()
+        true
+    }
+
+    pub(super) fn leave_in_place(&mut self, why: &str) {
+        self.end(
+            Outcome::Skipped,
+            Action::Skip,
+            format!("no longer declared, left in place because {why}"),
+        );
     }
 
     /// Returns a declared resource that needs the object of this deletion.
     fn declared_dependent(&self) -> Option<ResourceId> {
-        let mut whole = self.resolved.claims().filter(|claim| {
-            claim.qualifier.is_empty() && !claim.gives_access() && self.claimed_object_exists(claim)
-        });
-        whole.find_map(|claim| {
+        let whole = self.resolved.claims().filter(|claim| claim.qualifier.is_empty());
+        whole.filter(|claim| self.claimed_object_exists(claim)).find_map(|claim| {
             let name = claim.key.to_string();
-            let needs_it = |state: &CanonicalJson| {
-                state.text().contains(&name) && refers_to(&state.json(), claim)
-            };
-            let mut ungated = self
-                .resolved
-                .other_resources()
-                .filter(|other| other.control.as_deref().is_none_or(Control::is_constant));
-            ungated
-                .find(|other| other.state.desired().is_some_and(needs_it))
-                .map(|other| other.id.clone())
+            let dependent = self.resolved.other_resources().find(|other| {
+                other.control.as_deref().is_none_or(Control::is_constant)
+                    // Searching the text first saves parsing most states.
+                    && other.state.desired().is_some_and(|state| state.text().contains(&name))
+                    && self.run.properties(other).needs(claim)
+            })?;
+            Some(dependent.id.clone())
         })
     }
 
@@ -145,8 +146,7 @@ impl ResourceTurn<'_> {
         else {
             return;
         };
-        if !last.inputs.json()["undo"].is_null() && !self.is_absent() && !self.names_object_of(last)
-        {
+        if commands::has_undo(&last.removal) && !self.is_absent() && !self.names_object_of(last) {
             self.report.log.push("warning: what the earlier command has done stays: this one has another effect, so no removal runs the earlier `undo`".to_owned());
         }
     }
@@ -169,7 +169,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Reports an object that should have gone. An account is locked instead.
-    fn report_kept(&mut self, why: &str) {
+    fn report_stuck(&mut self, why: &str) {
         let lock = self.account_to_delete().map(|name| match self.run.mode {
             RunMode::Noop => "an apply locks the account, unless it is root or the login of that run".to_owned(),
             RunMode::Apply => match self.retirement().lock_account(&name) {
@@ -186,7 +186,7 @@ impl ResourceTurn<'_> {
         let log = lock.into_iter().chain(std::mem::take(&mut self.report.log)).collect();
         self.report = ResourceReport {
             log,
-            ..ResourceReport::undeleted(self.resolved.id().clone(), why, &self.run.owner, claim)
+            ..stuck_report(self.resolved.id(), why, REMOVE_BY_HAND, &self.run.owner, claim)
         };
     }
 
@@ -206,7 +206,7 @@ impl ResourceTurn<'_> {
             .filter(|claim| only_paths && is_whole(claim))
             .map(|claim| claim.key.0.clone())
             .collect();
-        let unmounts = self.resolved.claims().any(|claim| claim.key.0 == b"/etc/fstab");
+        let unmounts = self.resolved.semantics().needs.contains(&Facility::Mounts);
         let affected = self.resolved.resource().affected_paths.iter().map(|path| path.0.clone());
         pending.extend(affected.filter(|path| unmounts && retirement.is_tmpfs(path)));
         while let Some(directory) = pending.pop() {
@@ -275,7 +275,7 @@ impl ResourceTurn<'_> {
         let starters: Vec<String> = starters.filter(starts_one).map(str::to_owned).collect();
         for unit in starters.into_iter().chain(units) {
             if let Err(error) = retirement.stop_unit(&unit) {
-                self.report_kept(&format!("`{unit}` cannot be stopped: {error}"));
+                self.report_stuck(&format!("`{unit}` cannot be stopped: {error}"));
                 return false;
             }
         }
@@ -349,7 +349,7 @@ impl ResourceTurn<'_> {
                 if has_changed_nothing
                     || (departing_user.is_some() && self.report.outcome == Outcome::Failed) =>
             {
-                self.report_kept(
+                self.report_stuck(
                     &failure.map(|failure| failure.message.clone()).unwrap_or_default(),
                 );
                 self.report.action =
@@ -359,25 +359,22 @@ impl ResourceTurn<'_> {
             (Outcome::WouldChange, _)
                 if let Some(reason) = self.run.failed_deletions.get(self.resolved.id()) =>
             {
-                (self.report.outcome, self.report.reason) = (Outcome::Kept, Some(reason.clone()));
+                (self.report.outcome, self.report.reason) = (Outcome::Stuck, Some(reason.clone()));
                 self.report
                     .log
                     .push("the last apply has found that; the next one tries again".to_owned());
             }
             (Outcome::CannotPlan, None) if self.run.mode == RunMode::Apply => {
-                self.report_kept(&self.report.reason.clone().unwrap_or_default())
+                self.report_stuck(&self.report.reason.clone().unwrap_or_default())
             }
             _ => {}
         }
     }
 
-    /// Returns the reason to keep the object of a resource that is no longer declared, if the
-    /// object differs from what the last run recorded.
-    async fn reason_to_keep(&self) -> Option<String> {
-        // Access always ends, and a command has no state to compare.
-        let recorded = self
-            .recorded()
-            .filter(|_| !self.is_command() && !self.resolved.claims().any(Claim::gives_access))?;
+    /// Describes how the object differs from what the last run recorded, if it does.
+    async fn change_since_last_run(&self) -> Option<String> {
+        // A command has no state to compare.
+        let recorded = self.recorded().filter(|_| !self.is_command())?;
         // Sensitive values are not recorded, so an object with such values cannot be compared.
         // Credentials are not part of it.
         let has_only_credentials = !self.resolved.secrets.is_empty()
@@ -390,7 +387,7 @@ impl ResourceTurn<'_> {
         } else if has_id {
             last = self.resolved.desired.clone();
         } else if !self.resolved.module().is_builtin() {
-            return Some(HAS_SECRET.to_owned());
+            // The secret may be the login to the server, so the state keeps it.
         } else if self
             .resolved
             .claims()
@@ -401,7 +398,7 @@ impl ResourceTurn<'_> {
         } else {
             // The secret of an account is its password, which a deletion is meant to end.
             let mut state = last.json();
-            state.as_object_mut()?.retain(|_, value| !has_secret(value));
+            state.as_object_mut()?.retain(|_, value| !has_slot(value));
             last = canonical_json(&state).ok()?;
         }
         let mut attempt = self.attempt().await.ok()?;
@@ -412,15 +409,22 @@ impl ResourceTurn<'_> {
         match (object.map(|object| self.finds_other_object(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object_reason(self.selectors())),
-            (_, Err(_)) if has_only_credentials => None,
+            // The deletion fails too, if it needs the missing secret.
+            (_, Err(_))
+                if has_only_credentials
+                    || (!is_comparable && !self.resolved.module().is_builtin()) =>
+            {
+                None
+            }
             _ if !is_comparable && has_id => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
-                let attributes: Vec<&str> =
-                    needed.changes.iter().map(|change| change.attribute.as_str()).collect();
-                Some(format!(
-                    "somebody has changed it since the last run ({})",
-                    attributes.join(", ")
-                ))
+                // A deletion is meant to end a password, so it does not matter who has set it.
+                let (last, changes) = (last.json(), needed.changes.iter());
+                let names = changes.map(|change| change.attribute.as_str());
+                let names = Vec::from_iter(names.filter(|name| !has_slot(&last[name])));
+                (needed.changes.is_empty() || !names.is_empty()).then(|| {
+                    format!("somebody has changed it since the last run ({})", names.join(", "))
+                })
             }
             (_, Err(error)) => Some(format!("it cannot be compared with the last run: {error}")),
             _ => None,

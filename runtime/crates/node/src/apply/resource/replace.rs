@@ -3,8 +3,9 @@
 //! Both halves are changes of their own, each with its intent. A run that is killed between them
 //! leaves a record without an object, so the next one creates it.
 
-use runtime_engine::declaration::comparison::{StateComparison, selected};
+use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::{Attempt, AttemptError, CheckResult, DefinitionError};
+use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
 use runtime_model::description::ABSENT;
 use runtime_model::report::{Action, Change, EffectClass, Outcome, ReportedPhase, RunMode};
@@ -89,25 +90,13 @@ impl ResourceTurn<'_> {
         let mut changes = comparison
             .replacing(recorded.as_ref(), &self.resolved.desired.json(), found)
             .map_err(|error| self.rule_failure(&error))?;
-        if let (true, Some(recorded)) = (changes.is_empty(), &recorded) {
-            // The rule accepts the change of the input, but somebody has changed the object too.
-            let desired = self.resolved.desired.json();
-            let of_changed_input = |name: &str| {
-                found(name).filter(|_| selected(recorded, name) != selected(&desired, name))
-            };
-            let mut impossible = comparison
-                .replacing(None, &desired, of_changed_input)
-                .map_err(|error| self.rule_failure(&error))?;
-            impossible.retain(|change| !self.is_pending(change));
-            if !impossible.is_empty() {
-                let hint = "declare the value that it has now, or delete it by hand";
-                return Err(self.replacement_refusal(
-                    &impossible,
-                    "only since somebody has changed it",
-                    hint,
-                ));
-            }
-        }
+        let desired = self.resolved.desired.json();
+        let observed = match result {
+            Ok(CheckResult::InSync(reading)) => reading.observed.as_ref(),
+            _ => needed.and_then(|needed| needed.observed.as_ref()),
+        };
+        let observed = observed.map(CanonicalJson::json).unwrap_or_default();
+        changes.retain(|change| !comparison.is_as_declared(&change.attribute, &observed, &desired));
         if let (false, None, Some(recorded)) =
             (changes.is_empty(), &self.selectors().stable_id, &recorded)
         {
@@ -132,6 +121,20 @@ impl ResourceTurn<'_> {
             );
         }
         changes.retain(|change| !self.is_pending(change));
+        if changes.is_empty() && recorded.is_some() {
+            // The manifest asks for no replacement, but the object cannot get back to it in place.
+            let impossible = comparison.replacing(None, &desired, found);
+            let mut impossible = impossible.map_err(|error| self.rule_failure(&error))?;
+            impossible.retain(|change| !self.is_pending(change));
+            if !impossible.is_empty() {
+                let hint = "declare the value that it has now, or delete it by hand";
+                return Err(self.replacement_refusal(
+                    &impossible,
+                    "only since somebody has changed it",
+                    hint,
+                ));
+            }
+        }
         Ok(changes)
     }
 

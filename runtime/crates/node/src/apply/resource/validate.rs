@@ -113,6 +113,7 @@ impl ResourceTurn<'_> {
             ),
             hint,
             limit: None,
+            is_change_in_check: false,
         };
         FailureVerdict { outcome: Outcome::Failed, failure }
     }

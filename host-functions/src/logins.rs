@@ -1,0 +1,94 @@
+//! Finds the ways in which an account can log in or become root, so that a removal neither leaves a
+//! person's access open nor locks the operator out.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use crate::accounts::Password;
+use crate::node::Node;
+
+/// Maximum size of a file with keys or rules, in bytes.
+const MAX_FILE_BYTES: u64 = 16 << 20;
+
+/// The ids that `useradd` gives to people by default, up to that of `nobody`.
+const PERSONAL_IDS: std::ops::Range<u32> = 1_000..65_534;
+
+/// A line of a file that gives access: an SSH key, or a rule of sudo.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AccessLine {
+    /// Path of the file.
+    pub path: Vec<u8>,
+    /// The line, without white space around it.
+    pub text: String,
+}
+
+impl Node {
+    /// Returns the ids of the accounts through which this run was started, the person's first: the
+    /// caller of sudo, the login of the session, and the user of the process.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "asks the kernel and `sudo` who has started this process"
+    )]
+    pub fn own_logins(&self) -> Vec<u32> {
+        let ids =
+            [std::env::var("SUDO_UID").ok(), std::fs::read_to_string("/proc/self/loginuid").ok()];
+        let ids = ids.into_iter().flatten().filter_map(|id| id.trim().parse().ok());
+        // A process outside any session has the highest id.
+        ids.filter(|id| *id != u32::MAX).chain([self.run_as().0]).collect()
+    }
+
+    /// Returns true for the id of root, or of a login of this run.
+    pub fn is_own_login(&self, id: u32) -> bool {
+        id == 0 || self.own_logins().contains(&id)
+    }
+
+    /// Returns the lines of a file that are no comments. A file that cannot be read has none.
+    pub fn access_lines(&self, path: &[u8]) -> Vec<AccessLine> {
+        let bytes = self.root().read_file(path, MAX_FILE_BYTES).ok().flatten().unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let lines =
+            text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+        lines.map(|line| AccessLine { path: path.to_vec(), text: line.to_owned() }).collect()
+    }
+
+    /// Returns the SSH keys in the home of the user.
+    pub fn ssh_keys(&self, name: &str) -> Vec<AccessLine> {
+        let Ok(Some(user)) = self.user(name) else { return Vec::new() };
+        let path = |file| format!("{}/.ssh/{file}", user.home.trim_end_matches('/'));
+        ["authorized_keys", "authorized_keys2"]
+            .into_iter()
+            .flat_map(|file| self.access_lines(path(file).as_bytes()))
+            .collect()
+    }
+
+    /// Returns the rules of sudo that name the user or one of its groups. `included` are the files in
+    /// `/etc/sudoers.d`.
+    pub fn sudo_rules(&self, name: &str, included: &[Vec<u8>]) -> Vec<AccessLine> {
+        let Ok(Some(user)) = self.user(name) else { return Vec::new() };
+        let is_user = |subject: &str| match subject.strip_prefix('%') {
+            Some(group) => user.groups.iter().chain(&user.group_name).any(|own| own == group),
+            None => subject == name || subject == "ALL",
+        };
+        let files = included.iter().map(Vec::as_slice).chain([b"/etc/sudoers".as_slice()]);
+        let mut rules = Vec::from_iter(files.flat_map(|path| self.access_lines(path)));
+        rules.retain(|rule| {
+            rule.text.split_whitespace().take(1).flat_map(|it| it.split(',')).any(is_user)
+        });
+        rules
+    }
+
+    /// Returns true if `name` is a person's account that accepts a password, or an SSH key for which
+    /// `stays` holds. A shell that refuses logins does not count, since SFTP and tunnels need none.
+    pub fn person_can_log_in(&self, name: &str, stays: impl Fn(&AccessLine) -> bool) -> bool {
+        if !matches!(self.user(name), Ok(Some(user)) if PERSONAL_IDS.contains(&user.id)) {
+            return false;
+        }
+        let login = self.accounts().login(self.root(), name).ok().flatten();
+        let today =
+            SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / 86_400;
+        let expires = login.as_ref().and_then(|login| login.expires);
+        let has_password =
+            login.is_some_and(|login| !login.locked && login.password != Password::Unusable);
+        !expires.is_some_and(|day| (1..=today).contains(&u64::from(day)))
+            && (has_password || self.ssh_keys(name).iter().any(stays))
+    }
+}

@@ -1,0 +1,194 @@
+//! Decides what happens to an object whose resource has left a manifest with `removed = "delete"`.
+//!
+//! `docs/reference/language.md` has the same table for users. A run asks twice: before the first change,
+//! and again at the turn of the deletion, with what only that moment shows.
+
+use runtime_model::ids::{OwnerName, ResourceId};
+
+/// The facts about one object that its fate depends on.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Departure {
+    /// True if a run has created or adopted the object.
+    pub is_created: bool,
+    /// True for SSH keys and rules of sudo.
+    pub gives_access: bool,
+    pub account: Option<Account>,
+    pub heir: Option<Heir>,
+    /// True if the type has no way to delete the object.
+    pub is_permanent: bool,
+    /// Describes the data that a deletion would destroy.
+    pub data: Option<String>,
+    /// A resource that stays, and needs the object.
+    pub dependent: Option<ResourceId>,
+    /// Describes a change that somebody has made since the last run.
+    pub change: Option<String>,
+    /// Says why the deletion cannot run, such as a refusal of the policy or a missing secret.
+    pub obstacle: Option<String>,
+}
+
+/// An account that needs more care than other objects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Account {
+    /// Root, or the login of this run.
+    OwnLogin,
+    /// The account of the person with this name, who can log in after all deletions of the run.
+    Open(String),
+}
+
+/// Somebody who declares the object now, or may.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Heir {
+    /// A resource of this manifest.
+    Resource,
+    /// Resources that each declare only a part of the file.
+    Parts,
+    /// A resource that declares some of its files, and not the one at this path.
+    AllBut(String),
+    /// A resource whose path, which is given, lies in the directory.
+    Inside(String),
+    /// A resource that may declare the object in other words.
+    Possible(ResourceId),
+    /// A resource of another manifest.
+    Manifest(OwnerName, ResourceId),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Fate {
+    Delete,
+    /// The object stays. A note names it once, with this reason if the reason is not the obvious one.
+    LeaveInPlace(Option<String>),
+    /// The object should go, and cannot. Every run says why, and how to end that.
+    Stuck {
+        why: String,
+        way_out: String,
+    },
+    /// The run must not start, since the file at this path could neither go nor keep its claim.
+    Refuse(String),
+}
+
+/// Returns the fate of an object. The first rule that applies decides.
+pub(crate) fn decide(departure: &Departure) -> Fate {
+    let Departure { is_created, gives_access, account, heir, is_permanent, .. } = departure;
+    let should_go = *is_created || *gives_access;
+    let leave = |why: String| Fate::LeaveInPlace(Some(why));
+    match (heir, account) {
+        (Some(Heir::Parts), _) if *gives_access => stuck(
+            "other resources declare only parts of the file, and the rest may still give access",
+        ),
+        (Some(Heir::AllBut(path)), _) if should_go => Fate::Refuse(path.clone()),
+        (Some(Heir::Resource | Heir::Parts | Heir::AllBut(_)), _) => Fate::LeaveInPlace(None),
+        (None, Some(Account::Open(name))) if !should_go => Fate::Stuck {
+            why: "the account was there before, and can still log in".to_owned(),
+            way_out: format!(
+                "lock it with `usermod --lock --expiredate 1 {name}`, declare it with `ensure = \"absent\"`"
+            ),
+        },
+        _ if !should_go => Fate::LeaveInPlace(None),
+        (Some(Heir::Inside(path)), _) => leave(format!("`{path}` lies in it")),
+        (Some(Heir::Possible(heir)), _) => leave(format!("`{heir}` may declare it now")),
+        (Some(Heir::Manifest(owner, _)), _) => leave(format!("`{owner}` declares it too")),
+        (None, Some(Account::OwnLogin)) => leave("it is root or the login of this run".to_owned()),
+        (None, _) if *is_permanent => Fate::LeaveInPlace(None),
+        (None, _) => decide_unclaimed(departure),
+    }
+}
+
+/// Returns the fate of an object that should go, and that nobody declares.
+fn decide_unclaimed(departure: &Departure) -> Fate {
+    // Otherwise a leaver could keep a key by changing it.
+    if !departure.gives_access {
+        if let Some(data) = &departure.data {
+            return Fate::LeaveInPlace(Some(data.clone()));
+        }
+        if let Some(dependent) = &departure.dependent {
+            return stuck(&format!("`{dependent}` still needs it"));
+        }
+        if let Some(change) = &departure.change {
+            return stuck(change);
+        }
+    }
+    departure.obstacle.as_deref().map_or(Fate::Delete, stuck)
+}
+
+fn stuck(why: &str) -> Fate {
+    Fate::Stuck { why: why.to_owned(), way_out: REMOVE_BY_HAND.to_owned() }
+}
+
+/// The usual way to end a stuck deletion.
+pub(crate) const REMOVE_BY_HAND: &str = "remove it by hand";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Builds a departure from the names of its facts.
+    fn departure(facts: &str) -> Departure {
+        let (mut it, other) = (Departure::default(), "file.other".parse::<ResourceId>().unwrap());
+        for fact in facts.split_whitespace() {
+            match fact {
+                "created" => it.is_created = true,
+                "access" => it.gives_access = true,
+                "own-login" => it.account = Some(Account::OwnLogin),
+                "open" => it.account = Some(Account::Open("bob".into())),
+                "declared" => it.heir = Some(Heir::Resource),
+                "parts" => it.heir = Some(Heir::Parts),
+                "partly" => it.heir = Some(Heir::AllBut("/key".into())),
+                "inside" => it.heir = Some(Heir::Inside("/a/b".into())),
+                "possible" => it.heir = Some(Heir::Possible(other.clone())),
+                "shared" => it.heir = Some(Heir::Manifest("base".parse().unwrap(), other.clone())),
+                "permanent" => it.is_permanent = true,
+                "data" => it.data = Some("it holds data".into()),
+                "needed" => it.dependent = Some(other.clone()),
+                "changed" => it.change = Some("somebody has changed it".into()),
+                "denied" => it.obstacle = Some("the policy denies it".into()),
+                unknown => panic!("no fact is called {unknown}"),
+            }
+        }
+        it
+    }
+
+    #[test]
+    fn facts_decide_fate() {
+        for (facts, expected) in [
+            ("created", "delete"),
+            ("created open", "delete"),
+            ("access", "delete"),
+            ("access changed data needed", "delete"),
+            ("", "leave"),
+            ("changed denied needed", "leave"),
+            ("own-login", "leave"),
+            ("partly", "leave"),
+            ("open declared", "leave"),
+            ("open shared", "leave"),
+            ("access declared", "leave"),
+            ("created declared changed", "leave"),
+            ("created parts", "leave"),
+            ("created permanent denied", "leave"),
+            ("created own-login", "leave: it is root or the login of this run"),
+            ("created data changed needed denied", "leave: it holds data"),
+            ("created inside", "leave: `/a/b` lies in it"),
+            ("created possible changed", "leave: `file.other` may declare it now"),
+            ("created shared denied", "leave: `base` declares it too"),
+            ("access shared", "leave: `base` declares it too"),
+            ("open", "stuck: the account was there before, and can still log in"),
+            ("created needed changed", "stuck: `file.other` still needs it"),
+            ("created changed denied", "stuck: somebody has changed it"),
+            ("created denied", "stuck: the policy denies it"),
+            ("access denied", "stuck: the policy denies it"),
+            (
+                "access parts",
+                "stuck: other resources declare only parts of the file, and the rest may still give access",
+            ),
+            ("created partly", "refuse: /key"),
+        ] {
+            let fate = match decide(&departure(facts)) {
+                Fate::Delete => "delete".to_owned(),
+                Fate::LeaveInPlace(None) => "leave".to_owned(),
+                Fate::LeaveInPlace(Some(why)) => format!("leave: {why}"),
+                Fate::Stuck { why, .. } => format!("stuck: {why}"),
+                Fate::Refuse(path) => format!("refuse: {path}"),
+            };
+            assert_eq!(fate, expected, "{facts}");
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! Collects the facts about an object whose resource has left its manifest, for [`decide`](super::decide).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use host_access::{Domain, PATH};
+use host_functions::Node;
+use runtime_model::catalog::{CatalogState, Claim, DIRECTORY_QUALIFIER, REST_QUALIFIER, Resource};
+use runtime_model::description::CONFIGURATION_BLOCK;
+use runtime_model::ids::ResourceId;
+use runtime_model::properties::Properties;
+use runtime_model::report::Outcome;
+use runtime_model::secret::has_slot;
+use runtime_state::ClaimHolding;
+use runtime_state::journal::ResourceRecord;
+
+use super::commands;
+use super::decide::{Account, Departure, Heir};
+use super::history::{ClaimsOf, LastApply, own_claim};
+use super::old_objects::{content_claims, heirs, may_be_respelled, with_real_paths};
+use crate::admission::{AdmittedBundle, AdmittedModule};
+
+/// An object whose resource is no longer declared.
+#[derive(Clone, Copy)]
+pub(super) struct Undeclared<'r> {
+    pub id: &'r ResourceId,
+    pub recorded: &'r ResourceRecord,
+    /// The claims that the resource held. A command has none.
+    pub claims: &'r [Claim],
+}
+
+impl Undeclared<'_> {
+    /// Returns the name of the account, if the object is one.
+    pub(super) fn account(&self) -> Option<String> {
+        let claim = own_claim(self.id, self.claims)?;
+        (claim.domain == Domain::User.as_str()).then(|| claim.key.to_string())
+    }
+}
+
+/// What a run knows about the manifest, the records and the node, before its first change.
+pub(super) struct Survey<'r> {
+    admitted: &'r AdmittedBundle,
+    node: &'r Node,
+    recorded: &'r BTreeMap<ResourceId, ResourceRecord>,
+    of_other_manifests: &'r [ClaimHolding],
+    last_apply: &'r LastApply,
+    /// Claims of all declared resources, also on real paths.
+    declared: BTreeSet<Claim>,
+    /// Those of them that decide what is in a file.
+    contents: Vec<Claim>,
+    /// Resources whose record passes to another one of their type.
+    renamed: BTreeMap<ResourceId, ResourceId>,
+}
+
+impl<'r> Survey<'r> {
+    pub(super) fn new(
+        admitted: &'r AdmittedBundle,
+        node: &'r Node,
+        recorded: &'r BTreeMap<ResourceId, ResourceRecord>,
+        (own, of_other_manifests): (&ClaimsOf, &'r [ClaimHolding]),
+        last_apply: &'r LastApply,
+    ) -> Self {
+        let resources = &admitted.catalog.resources;
+        let declared =
+            resources.iter().flat_map(|it| with_real_paths(node, it.all_claims())).collect();
+        let contents =
+            with_real_paths(node, resources.iter().flat_map(|it| content_claims(admitted, it)));
+        let renamed = heirs(&admitted.catalog, own, |id| recorded.contains_key(id));
+        Self {
+            admitted,
+            node,
+            recorded,
+            of_other_manifests,
+            last_apply,
+            declared,
+            contents,
+            renamed,
+        }
+    }
+
+    /// Returns the facts that need no deletion to be prepared. `module` is `None` if the node lacks it.
+    pub(super) fn departure(
+        &self,
+        object: Undeclared<'_>,
+        module: Option<&AdmittedModule>,
+    ) -> Departure {
+        let removal = &object.recorded.removal;
+        let description = module.map(|module| module.module.description());
+        let properties = description
+            .map(|description| Properties::of_desired(&object.recorded.inputs.json(), description))
+            .unwrap_or_default();
+        let user = object.account().and_then(|name| self.node.user(&name).ok()?);
+        // An account with another id is somebody else's.
+        let is_other_account =
+            user.as_ref().zip(removal.user_id).is_some_and(|(user, id)| user.id != id);
+        Departure {
+            is_created: removal.is_created && !is_other_account,
+            gives_access: removal.access.is_some(),
+            account: user
+                .is_some_and(|user| self.node.is_own_login(user.id))
+                .then_some(Account::OwnLogin),
+            heir: self.heir(object, &properties),
+            is_permanent: description.is_some_and(|description| !description.can_delete())
+                || (object.claims.is_empty() && !commands::has_undo(removal)),
+            data: match description {
+                Some(description) if description.holds_data => {
+                    Some("it holds data; only `ensure = \"absent\"` deletes it".to_owned())
+                }
+                _ => self.undeclared_content(object, &properties),
+            },
+            change: self.change_of_secret_file(object, &properties),
+            ..Departure::default()
+        }
+    }
+
+    fn heir(&self, object: Undeclared<'_>, properties: &Properties) -> Option<Heir> {
+        if object.claims.is_empty() {
+            let is_wanted =
+                commands::may_be_wanted(&self.admitted.catalog, object.id, self.recorded);
+            return is_wanted.then_some(Heir::Resource);
+        }
+        self.declaring_heir(object)
+            .or_else(|| self.path_inside(object, properties).map(Heir::Inside))
+            .or_else(|| self.possible_heir(object).map(|heir| Heir::Possible(heir.id.clone())))
+            .or_else(|| {
+                let is_shared = |other: &&ClaimHolding| {
+                    object.claims.iter().any(|claim| other.held.claim.overlaps(claim))
+                };
+                let other = self.of_other_manifests.iter().find(is_shared)?;
+                Some(Heir::Manifest(other.owner.clone(), other.held.resource.clone()))
+            })
+    }
+
+    fn is_declared(&self, claim: &Claim) -> bool {
+        if claim.is_on_part_of_file() {
+            self.contents
+                .iter()
+                .any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
+        } else {
+            self.declared
+                .iter()
+                .any(|other| other.overlaps(claim) && !other.can_coexist_with(claim))
+        }
+    }
+
+    /// Returns the heir if resources of this manifest claim the object, or some of it.
+    fn declaring_heir(&self, object: Undeclared<'_>) -> Option<Heir> {
+        if !object.claims.iter().any(|claim| self.is_declared(claim)) {
+            return None;
+        }
+        let files =
+            object.claims.iter().filter(|claim| claim.domain == PATH && claim.qualifier.is_empty());
+        let has_only_parts = |file: &Claim| {
+            self.is_declared(file)
+                && self
+                    .contents
+                    .iter()
+                    .filter(|other| other.overlaps(file))
+                    .all(Claim::is_on_part_of_file)
+        };
+        let is_left_over = |file: &&Claim| {
+            object.recorded.removal.created_paths.contains(&file.key)
+                && !self.is_declared(file)
+                && self.node.file_stamp(&file.key.0).is_some()
+        };
+        Some(match files.clone().find(is_left_over) {
+            Some(file) if !self.renamed.contains_key(object.id) => {
+                Heir::AllBut(file.key.to_string())
+            }
+            _ if files.clone().any(has_only_parts) => Heir::Parts,
+            _ => Heir::Resource,
+        })
+    }
+
+    /// Returns a declared path that would go with the directory of the object.
+    fn path_inside(&self, object: Undeclared<'_>, properties: &Properties) -> Option<String> {
+        // Resources that each own a part of a tree share its directory, and none deletes it.
+        if object
+            .claims
+            .iter()
+            .any(|claim| claim.is_on_part_of_file() && claim.key.0.ends_with(b"/**"))
+        {
+            return None;
+        }
+        let directory = own_claim(object.id, object.claims).filter(|claim| {
+            claim.domain == PATH
+                && matches!(claim.qualifier.as_str(), "" | REST_QUALIFIER | DIRECTORY_QUALIFIER)
+        })?;
+        // A resource that lists its files can delete them, and leave the directory to others.
+        let removal = &object.recorded.removal;
+        let is_selective = removal.successor.is_some() || removal.access.is_some();
+        let is_at_risk = |name: &[u8]| match &properties.files {
+            Some(files) if is_selective => files.iter().any(|file| file.as_bytes() == name),
+            _ => true,
+        };
+        let prefix = [directory.key.0.as_slice(), b"/"].concat();
+        let inner = self.declared.iter().find(|claim| {
+            claim.domain == PATH
+                && claim.key.0.strip_prefix(prefix.as_slice()).is_some_and(is_at_risk)
+        })?;
+        Some(inner.key.to_string())
+    }
+
+    /// Returns a resource whose claims do not show whether it declares the object.
+    fn possible_heir(&self, object: Undeclared<'_>) -> Option<&Resource> {
+        let access = object.recorded.removal.access.as_deref();
+        self.admitted.catalog.resources.iter().find(|resource| {
+            let is_new = || {
+                self.recorded
+                    .get(&resource.id)
+                    .is_none_or(|last| resource.state.desired() != Some(&last.inputs))
+            };
+            let edits_same_file =
+                may_take_over(self.admitted, resource, object.id, object.claims) && is_new();
+            match access {
+                // A doubt is no reason to keep access.
+                Some(access) => edits_same_file && super::access::is_repeated(access, resource),
+                None => {
+                    edits_same_file
+                        || self.is_new_and_skipped(resource, object.id)
+                        || is_respelled(resource, object.claims)
+                }
+            }
+        })
+    }
+
+    /// The catalog does not say which object a skipped resource names.
+    fn is_new_and_skipped(&self, resource: &Resource, undeclared: &ResourceId) -> bool {
+        resource.state == CatalogState::Skipped
+            && resource.id.type_name == undeclared.type_name
+            && self.last_apply.outcome(&resource.id).is_none()
+    }
+
+    fn undeclared_content(
+        &self,
+        object: Undeclared<'_>,
+        properties: &Properties,
+    ) -> Option<String> {
+        let path = &own_claim(object.id, object.claims)?.key;
+        let (size, _) = self.node.file_size_and_ctime(&path.0)?;
+        (size > 0 && properties.has_no_content())
+            .then(|| format!("`{path}` has content that it did not declare"))
+    }
+
+    /// No record has the secret in a file, so only the time of the file shows a change.
+    fn change_of_secret_file(
+        &self,
+        object: Undeclared<'_>,
+        properties: &Properties,
+    ) -> Option<String> {
+        let Undeclared { id, recorded, claims } = object;
+        let mut inputs = recorded.inputs.json();
+        let configuration = inputs.as_object_mut()?.remove(CONFIGURATION_BLOCK);
+        let has_only_credentials =
+            configuration.is_some_and(|it| has_slot(&it)) && !has_slot(&inputs);
+        if recorded.secrets.is_none() || has_only_credentials {
+            return None;
+        }
+        // An old object or a part has had the address of its successor.
+        let successor = recorded.removal.successor.as_ref();
+        let outcome = self.last_apply.outcome(id).or_else(|| self.last_apply.outcome(successor?));
+        let directory = &own_claim(id, claims)?.key;
+        let listed = properties.files.iter().flatten().map(|name| format!("{directory}/{name}"));
+        let claimed =
+            claims.iter().filter(|claim| claim.domain == PATH).map(|it| it.key.to_string());
+        listed.chain(claimed).find_map(|path| {
+            let (_, changed_at) = self.node.file_size_and_ctime(path.as_bytes())?;
+            if changed_at > self.last_apply.ended_at {
+                Some(format!("somebody has changed `{path}` since the last run"))
+            } else if matches!(outcome, Some(Outcome::Changed | Outcome::Unchanged)) {
+                None
+            } else {
+                Some(format!("the last run has not compared `{path}` with its secret"))
+            }
+        })
+    }
+}
+
+/// Returns true if `resource` has nearly the name of an object that only its module understands. A
+/// server may take both names for one.
+fn is_respelled(resource: &Resource, held: &[Claim]) -> bool {
+    let letters = |claim: &Claim| {
+        claim.key.to_string().to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
+    };
+    held.iter().filter(|old| old.is_in_own_domain()).any(|old| {
+        resource.claims.iter().any(|new| new.domain == old.domain && letters(new) == letters(old))
+    })
+}
+
+/// Returns true if a resource of another type may declare the object of `id` in other words: it
+/// edits the same file, or fills the directory with that file.
+pub(super) fn may_take_over(
+    admitted: &AdmittedBundle,
+    resource: &Resource,
+    id: &ResourceId,
+    held: &[Claim],
+) -> bool {
+    let lists = |directory: &Claim, file: &Claim| {
+        let name = directory
+            .key
+            .0
+            .strip_suffix(b"**")
+            .and_then(|directory| file.key.0.strip_prefix(directory));
+        let name = name.filter(|name| !name.ends_with(b"**")).map(String::from_utf8_lossy);
+        name.is_some_and(|name| {
+            admitted.properties(resource).files.is_none_or(|files| files.contains(&*name))
+        })
+    };
+    let meets = |own: &Claim, old: &Claim| match own.qualifier.as_str() {
+        REST_QUALIFIER => old.domain == PATH && lists(own, old),
+        _ => own.is_on_part_of_file() && old.is_on_part_of_file() && own.key == old.key,
+    };
+    resource.id.type_name != id.type_name
+        && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
+}

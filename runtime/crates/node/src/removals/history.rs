@@ -1,0 +1,93 @@
+//! What earlier runs have left on record about the objects of a manifest.
+
+use std::collections::BTreeMap;
+
+use host_access::PATH;
+use runtime_model::catalog::{Catalog, Claim};
+use runtime_model::ids::{OwnerName, ResourceId};
+use runtime_model::report::{Outcome, ResourceReport};
+use runtime_state::{ClaimHolding, MAX_STORED_RUNS, RunKind, StateView};
+
+use crate::error::NodeError;
+use crate::stored_report;
+
+/// Claims by resource.
+pub(crate) type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
+
+/// The newest complete apply that has a report.
+#[derive(Default)]
+pub(crate) struct LastApply {
+    /// Unix time in milliseconds.
+    pub(super) ended_at: i64,
+    pub(crate) reports: BTreeMap<ResourceId, ResourceReport>,
+}
+
+impl LastApply {
+    pub(super) fn outcome(&self, id: &ResourceId) -> Option<Outcome> {
+        self.reports.get(id).map(|report| report.outcome)
+    }
+}
+
+pub(crate) fn last_apply(view: &StateView, owner: &OwnerName) -> Result<LastApply, NodeError> {
+    let runs = view.runs(Some(owner), MAX_STORED_RUNS)?;
+    for run in runs.into_iter().filter(|run| run.kind == RunKind::Apply) {
+        if let Some(report) =
+            view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok())
+        {
+            // A partial run has not compared most objects.
+            if !report.selection.is_everything() {
+                continue;
+            }
+            let ended_at = run.ended_at.unwrap_or(run.began_at);
+            let reports = report.resources.into_iter().map(|it| (it.id.clone(), it)).collect();
+            return Ok(LastApply { ended_at, reports });
+        }
+    }
+    Ok(LastApply::default())
+}
+
+/// Returns the objects that the last apply has failed to delete, with the reason.
+pub(crate) fn failed_deletions(
+    view: &StateView,
+    catalog: &Catalog,
+) -> Result<BTreeMap<ResourceId, String>, NodeError> {
+    let deletes = catalog.resources.iter().any(|resource| resource.is_removal);
+    let failed = if deletes { last_apply(view, &catalog.owner)?.reports } else { BTreeMap::new() }
+        .into_values()
+        .filter(ResourceReport::is_failed_deletion);
+    Ok(failed.filter_map(|report| Some((report.id, report.reason?))).collect())
+}
+
+/// Returns the claims of the owner by resource, and those of all other owners.
+pub(super) fn claims_by_holder(
+    view: &StateView,
+    owner: &OwnerName,
+) -> Result<(ClaimsOf, Vec<ClaimHolding>), NodeError> {
+    let (mut own, mut others) = (ClaimsOf::new(), Vec::new());
+    for holding in view.holdings(None, None)? {
+        match holding.owner == *owner {
+            true => own.entry(holding.held.resource).or_default().push(holding.held.claim),
+            false => others.push(holding),
+        }
+    }
+    Ok((own, others))
+}
+
+/// Returns the claim of a resource on its own object. A user, for example, also claims its home
+/// directory and its memberships.
+pub(crate) fn own_claim<'c>(
+    resource: &ResourceId,
+    claims: impl IntoIterator<Item = &'c Claim>,
+) -> Option<&'c Claim> {
+    claims.into_iter().min_by_key(|claim| claim_rank(resource, claim))
+}
+
+/// Ranks the claims of a resource. The claim on its own object is the lowest.
+pub(super) fn claim_rank(resource: &ResourceId, claim: &Claim) -> (bool, bool, bool, usize) {
+    (
+        claim.domain != resource.type_name.as_str(),
+        claim.domain != PATH,
+        !claim.qualifier.is_empty(),
+        claim.key.0.len(),
+    )
+}

@@ -1,0 +1,82 @@
+//! Finds the secrets of an undeclared resource again, on the node or in the bundle. No record has a value.
+
+use std::path::Path;
+
+use host_access::SECRET;
+use runtime_model::catalog::Resource;
+use runtime_model::ids::SecretSlot;
+use runtime_policy::Policy;
+use runtime_state::FingerprintKey;
+use runtime_state::journal::{ResourceRecord, SecretOrigin};
+
+use crate::admission::AdmittedBundle;
+use crate::resolve::RunSecrets;
+
+/// The places in which a run can look for a secret.
+#[derive(Clone, Copy)]
+pub(crate) struct SecretSources<'r> {
+    pub of_run: &'r RunSecrets,
+    /// Directory with the secrets of the node.
+    pub directory: &'r Path,
+    pub key: Option<&'r FingerprintKey>,
+}
+
+impl SecretSources<'_> {
+    /// Gives the run the values of the secrets that `deletion` has, and returns the slots that stay empty.
+    pub(super) fn restore(
+        &self,
+        deletion: &Resource,
+        recorded: &ResourceRecord,
+        admitted: &AdmittedBundle,
+        policy: &Policy,
+    ) -> Vec<String> {
+        let desired = deletion.state.desired().map_or("", |desired| desired.text());
+        let (owner, bundle) = (&admitted.catalog.owner, admitted.bundle.digest());
+        let mut lost = Vec::new();
+        for (slot, origin) in recorded
+            .removal
+            .secret_origins
+            .iter()
+            .filter(|(slot, _)| desired.contains(slot.as_str()))
+        {
+            let found = match origin {
+                SecretOrigin::Node(name) => {
+                    let reader = with_effects_of_slot(deletion, slot);
+                    policy.secret_limit(name, owner, bundle, &reader).and_then(|limit| {
+                        let mut read =
+                            crate::secrets::read(self.directory, std::slice::from_ref(name))
+                                .ok()?;
+                        Some((read.remove(name)?, Some(limit)))
+                    })
+                }
+                SecretOrigin::Fingerprint(fingerprint) => {
+                    let mut values = admitted.bundle.secrets().values();
+                    let value = values.find(|value| {
+                        self.key.is_some_and(|key| {
+                            key.fingerprint_of_value(Some((*value).clone())) == *fingerprint
+                        })
+                    });
+                    value.map(|value| (value.clone(), None))
+                }
+            };
+            match found {
+                Some((value, limit)) => self.of_run.restore(&deletion.id, slot, value, limit),
+                None => lost.push(slot.to_string()),
+            }
+        }
+        lost
+    }
+}
+
+/// Returns `deletion` without the effects of its other secrets, which other rules of the policy allow.
+fn with_effects_of_slot(deletion: &Resource, slot: &SecretSlot) -> Resource {
+    let desired = deletion.state.desired().map(|desired| desired.json()).unwrap_or_default();
+    let holds_slot = |attribute: &str| {
+        desired.get(attribute).is_some_and(|value| value.to_string().contains(slot.as_str()))
+    };
+    let mut reader = deletion.clone();
+    reader.effects.retain(|effect| {
+        effect.qualifier.as_deref().is_none_or(holds_slot) || effect.domain != SECRET
+    });
+    reader
+}
