@@ -71,8 +71,8 @@ pub struct HostContext {
     /// True if the secrets of the resource may differ from those with which it last converged.
     pub has_new_secrets: bool,
     pub(crate) secret_usage: SecretUsage,
-    /// True while the resource is refreshed. An undo repeats the programs that it runs then.
-    pub is_refreshing: bool,
+    /// During a refresh, the addresses of the resources whose changes cause it.
+    pub refresh_causes: Option<Vec<String>>,
     /// True once the guest has named the command that takes its change back.
     pub(crate) has_undo_command: bool,
     /// Last error of a host call, which can be shown although the messages of the guest are
@@ -125,7 +125,7 @@ impl HostContext {
             adds_secret: false,
             has_new_secrets: true,
             secret_usage: SecretUsage::default(),
-            is_refreshing: false,
+            refresh_causes: None,
             has_undo_command: false,
             last_error: None,
             is_of_host: false,

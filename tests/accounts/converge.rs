@@ -305,7 +305,7 @@ fn user_gets_and_loses_own_group() {
     node.compile("site", "resource \"user\" \"eve\" {\n  name = \"eve\"\n}\n");
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_eq!(line(&node, "group", "eve").as_deref(), Some("eve:x:1501:"));
-    assert!(!node.rooted("/home/eve").exists(), "an undeclared home directory must not be created");
+    assert!(node.rooted("/home/eve").exists());
     node.compile(
         "site",
         "resource \"user\" \"eve\" {\n  name = \"eve\"\n  ensure = \"absent\"\n}\n",

@@ -84,6 +84,9 @@ fn policy_restricts_built_in_user_type() {
     );
     let error = error_message(&node.try_apply("site").expect_err("the input must be rejected"));
     assert!(error.contains("adm"), "{error}");
-    node.compile("site", "resource \"user\" \"web\" {\n  name = \"web\"\n}\n");
+    node.compile(
+        "site",
+        "resource \"user\" \"web\" {\n  name = \"web\"\n  manage_home = false\n}\n",
+    );
     assert!(of(&node.apply("site"), "user.web").failure.is_none());
 }

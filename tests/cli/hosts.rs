@@ -93,7 +93,6 @@ fn console_names_each_origin() {
 fn no_variable_file_is_ignored() {
     for (name, text, error) in [
         ("group_vars/wbe.yaml", "a: 1", "unknown group `wbe`"),
-        ("host_vars/web2.json", "{}", "unknown host `web2`"),
         ("group_vars/all/b.yaml", "zone: UTC", "sets `zone`, and so does"),
         ("group_vars/web/a.toml", "", "not a file of variables"),
         ("group_vars/web.yaml", "token: \"{{ other }}\"", "has a template"),

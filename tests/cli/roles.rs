@@ -383,3 +383,72 @@ resource "file" "last" {
         ["reload", "reload", "restart", "restart"]
     );
 }
+
+const DATABASE: &str = r#"
+variable "password" { type = string }
+resource "file" "data" {
+  for_each = ["data"]
+  path     = "/etc/${each.key}"
+  content  = var.password
+}
+output "port" { value = 5432 }
+"#;
+
+#[test]
+fn role_for_other_hosts_is_skipped_and_keeps_its_objects() {
+    let node = node();
+    node.write("db/main.hcl", DATABASE);
+    node.write("db/user.type.hcl", "type \"user\" {}\n");
+    node.write("hosts.hcl", "host \"db1\" { labels = [\"db\"] }\nhost \"web1\" {}\n");
+    let site = |role: &str, rest: &str| {
+        let header = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n";
+        node.write(
+            "site.hcl",
+            format!("{header}role \"db\" {{\n  source = \"./db\"\n  {role}\n}}\n{rest}"),
+        );
+    };
+    let apply = |host: &str| node.run(&["apply", "site.hcl", "--host", host, "--allow-removals"]);
+    site("on = \"db\"\n  password = \"a\"", "");
+    apply("db1").success();
+    for skipped in ["on = \"db\"", "meta {\n control { if = contains(host.labels, \"db\") }\n}"] {
+        site(&format!("{skipped}\n  password = null"), "");
+        assert_eq!(apply("web1").success().stdout.matches("no longer declared").count(), 0);
+        assert_eq!(node.read("root/etc/data"), "a");
+        site(&format!("{skipped}\n  password = null"), "locals { port = role.db.port }\n");
+        let refused = apply("web1");
+        assert!(refused.stderr.contains("`role.db` is skipped on this host"), "{refused}");
+    }
+
+    // The record has survived, so the object goes with the role.
+    node.write("site.hcl", "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n");
+    apply("web1").success();
+    assert!(!node.path("root/etc/data").exists());
+}
+
+const SERVER: &str = r#"
+resource "file" "main" { path = "/etc/main" }
+resource "service" "server" {
+  name      = "server"
+  reload_on = [file.main]
+}
+"#;
+
+#[test]
+fn role_notifies_the_service_of_a_role_that_it_requires() {
+    let node = node();
+    node.write("server/main.hcl", SERVER);
+    node.write("site/main.hcl", "resource \"file\" \"site\" { path = \"/etc/site\" }\n");
+    let roles = |server: &str, site: &str| {
+        let role = |name: &str, meta: &str| {
+            format!("role \"{name}\" {{\n  source = \"./{name}\"\n  meta {{\n{meta}\n}}\n}}\n")
+        };
+        node.write("site.hcl", role("site", site) + &role("server", server));
+        node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"])
+    };
+    roles("", "require = [role.server]\nnotify = [role.server]").success();
+    let graph = node.run(&["graph", "site.wasm.tar"]).success().stdout;
+    let order = ["file.main", "file.site", "service.server"].map(|name| graph.find(name).unwrap());
+    assert!(order.is_sorted(), "{graph}");
+    let cycle = roles("require = [role.site]", "require = [role.server]");
+    assert!(cycle.stderr.contains("dependency cycle"), "{cycle}");
+}

@@ -136,10 +136,10 @@ fn environment_sets_proxy_and_certificates() {
 #[test]
 fn invalid_source_options_are_rejected() {
     let (node, server) = stage("/pub/a");
-    assert_snapshot!(compile_output(&node, &server, &["--allow-url", "http://example.org"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--allow-url", "ftp://example.org"]), @r"
     exit 64
     --- stderr
-    error: invalid value 'http://example.org' for '--allow-url <PREFIX>': unsupported scheme `http:`, expected `https:`
+    error: invalid value 'ftp://example.org' for '--allow-url <PREFIX>': unsupported scheme `ftp:`, expected `https:`
 
     For more information, try '--help'.
     ");

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use runtime_controller::sources::*;
-use runtime_model::digest::AssetDigest;
+use runtime_model::digest::{AssetDigest, Checksum};
 use testkit::https::{Proxy, RecordedRequest, Reply, Server};
 
 /// Returns content that needs several reads and TLS records.
@@ -57,7 +57,7 @@ impl DownloadFixture {
     }
 
     fn fetch(&self, path: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError> {
-        self.acquirer().fetch(&self.server.address(path), checksum)
+        self.acquirer().fetch(&self.server.address(path), Checksum::Sha256(checksum))
     }
 
     /// Returns the error of a fetch, and checks that no file is left.
@@ -106,8 +106,9 @@ fn uncached_source_lives_until_dropped() {
         DownloadDirectories { cache: None, scratch: scratch.clone() },
         Arc::new(NoProgress),
     );
-    let acquired =
-        acquirer.fetch(&fixture.server.address("/pub/a"), AssetDigest::of(b"a")).unwrap();
+    let acquired = acquirer
+        .fetch(&fixture.server.address("/pub/a"), Checksum::Sha256(AssetDigest::of(b"a")))
+        .unwrap();
     assert_eq!(read(&acquired), b"a");
     drop(acquirer);
     assert_eq!(read(&acquired), b"a");
@@ -124,8 +125,9 @@ fn only_allowed_addresses_are_requested() {
         format!("to allow the URL, pass `--allow-url {}`", fixture.server.address("/private/"));
     assert_eq!(error.hint(), Some(hint));
     let plain = fixture.server.address("/pub/a").replacen("https", "http", 1);
-    let error = fixture.acquirer().fetch(&plain, AssetDigest::of(b"a")).unwrap_err();
-    assert!(error.to_string().contains("expected `https:`"), "{error}");
+    let error =
+        fixture.acquirer().fetch(&plain, Checksum::Sha256(AssetDigest::of(b"a"))).unwrap_err();
+    assert!(matches!(error, AcquireError::NotAllowed { .. }), "{error}");
     assert!(fixture.acquirer().permits(&fixture.server.address("/pub/a")).is_ok());
     assert_eq!(fixture.server.requests(), []);
 
@@ -144,7 +146,7 @@ fn wrong_checksum_is_rejected() {
     let fixture = DownloadFixture::new(|_| Reply::body("other"));
     let error = fixture.refusal("/pub/a");
     assert!(
-        matches!(error, AcquireError::Mismatch { found } if found == AssetDigest::of(b"other")),
+        matches!(error, AcquireError::Mismatch { found } if found == Checksum::Sha256(AssetDigest::of(b"other"))),
         "{error}"
     );
 }
@@ -305,7 +307,8 @@ fn http_and_connection_errors_are_reported() {
     assert!(matches!(fixture.refusal("/pub/a"), AcquireError::Status { status: 404 }));
     let closed = "https://localhost:1/pub";
     fixture.settings.addresses = vec![closed.parse().unwrap()];
-    let error = fixture.acquirer().fetch(closed, AssetDigest::of(b"a")).unwrap_err();
+    let error =
+        fixture.acquirer().fetch(closed, Checksum::Sha256(AssetDigest::of(b"a"))).unwrap_err();
     assert!(
         matches!(&error, AcquireError::Unreachable { host, .. } if host == "localhost:1"),
         "{error}"
@@ -328,7 +331,7 @@ fn proxy_is_used_except_for_no_proxy() {
     std::fs::remove_dir_all(fixture.cache()).unwrap();
     fixture
         .acquirer()
-        .fetch(&format!("https://files.test:{port}/pub/a"), AssetDigest::of(b"a"))
+        .fetch(&format!("https://files.test:{port}/pub/a"), Checksum::Sha256(AssetDigest::of(b"a")))
         .unwrap();
     assert_eq!(proxy.requests(), [format!("files.test:{port}")]);
 
@@ -336,7 +339,7 @@ fn proxy_is_used_except_for_no_proxy() {
     fixture.settings.proxy = ProxySettings { https: Some(shut.address()), none: String::new() };
     let error = fixture
         .acquirer()
-        .fetch(&fixture.server.address("/pub/b"), AssetDigest::of(b"b"))
+        .fetch(&fixture.server.address("/pub/b"), Checksum::Sha256(AssetDigest::of(b"b")))
         .unwrap_err();
     assert!(
         matches!(error, AcquireError::Proxy { .. }) && error.hint().unwrap().contains("no_proxy"),
@@ -370,7 +373,12 @@ fn progress_reports_a_download() {
     let heard = Arc::new(ProgressRecorder::default());
     let places = DownloadDirectories { cache: None, scratch: fixture.directory.path().to_owned() };
     let acquirer = fixture.acquirer_with(places, Arc::clone(&heard) as Arc<dyn DownloadProgress>);
-    acquirer.fetch(&fixture.server.address("/pub/a?token=x"), AssetDigest::of(&large())).unwrap();
+    acquirer
+        .fetch(
+            &fixture.server.address("/pub/a?token=x"),
+            Checksum::Sha256(AssetDigest::of(&large())),
+        )
+        .unwrap();
     assert_eq!(*heard.0.lock().unwrap(), ["a of Some(400000)", "all", "ended"]);
 }
 
@@ -382,4 +390,20 @@ fn is_address_distinguishes_urls_from_paths() {
     for path in ["a/b", "files/a:b", "./https://a", "://a", "a b://c", "C:\\a", "1s://x"] {
         assert!(!is_address(path), "{path}");
     }
+}
+
+#[test]
+fn sha512_is_verified_and_cached() {
+    let fixture = DownloadFixture::new(|_| Reply::body(large()));
+    let wrong = Checksum::Sha512([0; 64]);
+    let fetch = |checksum| fixture.acquirer().fetch(&fixture.server.address("/pub/a"), checksum);
+    let Err(AcquireError::Mismatch { found }) = fetch(wrong) else { panic!("it is accepted") };
+    assert!(matches!(found, Checksum::Sha512(_)) && found.matches(&large()));
+    for _ in 0..2 {
+        assert_eq!(
+            fetch(found.to_string().parse().unwrap()).unwrap().digest,
+            AssetDigest::of(&large())
+        );
+    }
+    assert_eq!(fixture.server.requests().len(), 2);
 }

@@ -17,6 +17,7 @@ mod killed_with_backups;
 mod lost_refresh;
 mod lost_run;
 mod lost_run_reports;
+mod power_cut;
 mod providers;
 mod secrets;
 mod soak;

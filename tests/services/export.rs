@@ -37,13 +37,12 @@ fn exported_manifest_changes_nothing() {
         "runtime export {objects} --manual-packages --enabled-services > /root/site/all.hcl"
     ));
     let manifest = node.machine.read("/root/site/all.hcl");
-    for part in [
-        "resource \"package\" \"openssh-server\"",
-        "resource \"service\" \"demo_2\"",
-        "mode    = \"0640\"",
-    ] {
+    for part in
+        ["resource \"package\" \"bash\"", "resource \"service\" \"demo_2\"", "mode    = \"0640\""]
+    {
         assert!(manifest.contains(part), "{part} is not in\n{manifest}");
     }
+    assert!(!manifest.contains("\"package\" \"openssh-server\""), "a manifest owns it");
     // Both arguments and `--enabled-services` name the service.
     node.machine.shell("runtime export --manual-packages --enabled-services > /root/site/site.hcl");
     let _ = node.run(&["apply", "/root/site/site.hcl", "--detailed-exitcode"]).success();

@@ -567,9 +567,19 @@ fn declared_type_writes_only_the_directory_of_its_resource() {
     let _ = site.run("apply", &open).exits_with(0);
     assert!(can_write());
     let _ = site
-        .run("apply", &(files + &acl("nobody", r#"rights = "rwx"; ensure = "absent""#)))
+        .run("apply", &(files.clone() + &acl("nobody", r#"rights = "rwx"; ensure = "absent""#)))
         .exits_with(2);
     assert!(!can_write());
+
+    // The entry is not the directory: it goes with its resource, and may wait for a file in it.
+    let files = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n".to_owned() + &files;
+    let entry = acl("nobody", r#"rights = "rwx""#).replace("[file.shared]", "[file.inner]");
+    for rest in [String::new(), entry.replace("user = \"nobody\"", "user = \"bin\"")] {
+        let _ = site.run("apply", &(files.clone() + &entry)).exits_with(2);
+        assert!(can_write());
+        let removed = site.run("apply", &(files.clone() + &rest)).exits_with(2);
+        assert!(!can_write(), "{removed}");
+    }
 }
 
 #[test]

@@ -128,7 +128,8 @@ fn plan_shows_whole_server() {
           enabled = true (does not exist yet)
           ensure  = "running" (does not exist yet)
           note: the preview is incomplete: the service does not exist on this node yet
-          refresh: included in this change, triggered by file.conf, file.unit
+          first: reload systemd
+          refresh: planned, triggered by file.conf, file.unit
 
     plan: 7 to create, 1 to update
     "#);

@@ -74,7 +74,7 @@ fn user_without_password_logs_in_without_pam() {
     };
     let _ = node.manifest("apply", &site("old", ""));
     assert_contains(
-        &node.manifest("apply", &site("old", "")).exits_with(3),
+        &node.manifest("apply", &site("old", "")).exits_with(1),
         "refuses the keys of a locked account",
     );
     let ssh = "ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/key";

@@ -161,7 +161,7 @@ fn mount_changes_options_and_hides_nothing() {
     node.machine.shell("mkdir /srv/cache && touch /srv/cache/file");
     node.compile(CACHE);
     assert_contains(
-        &node.site("apply").exits_with(3),
+        &node.site("apply").exits_with(1),
         "`/srv/cache` contains files, which the mount would hide",
     );
     assert!(!node.machine.read("/etc/fstab").contains("/srv/cache"));
@@ -182,7 +182,7 @@ fn mount_changes_options_and_hides_nothing() {
         "/dev/none2",
         1,
     ));
-    assert_contains(&node.site("apply").exits_with(3), "contains files");
+    assert_contains(&node.site("apply").exits_with(1), "contains files");
     node.machine.shell("rm /srv/cache/kept");
     let _ = node.site("apply").exits_with(1);
     assert!(

@@ -11,6 +11,7 @@ mod attacks;
 mod boot;
 mod builtin_types;
 mod certificates;
+mod everyday;
 mod examples;
 mod export;
 pub(crate) mod fixture;

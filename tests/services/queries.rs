@@ -53,7 +53,7 @@ fn missing_answer_is_never_empty() {
     let node = ServiceTestMachine::without_init();
     for question in [r#"command = ["/bin/false"]"#, r#"file = "/none""#, r#"account = "none""#] {
         let reader = resource("file", "a", r#"path = "/srv/a"; content = query.a.text"#);
-        let _ = node.manifest("apply", &(resource("query", "a", question) + &reader)).exits_with(3);
+        let _ = node.manifest("apply", &(resource("query", "a", question) + &reader)).exits_with(1);
     }
     assert!(!node.machine.has("/srv/a"));
 }
@@ -75,7 +75,7 @@ fn guard_that_cannot_ask_is_no_answer() {
         r#"only_if = ["/usr/bin/pgrep", "nginx"]"#,
         is_active,
     ] {
-        let _ = guarded(guard).exits_with(3);
+        let _ = guarded(guard).exits_with(1);
     }
     let _ =
         guarded(&format!(r#"{is_active}; sockets = ["/run/dbus/system_bus_socket"]"#)).success();

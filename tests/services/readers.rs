@@ -29,7 +29,7 @@ fn value_that_sshd_overrides_is_reported() {
         [setting("/etc/ssh/sshd_config"), setting("/etc/ssh/sshd_config.d/60-own.conf"), line]
     {
         assert_contains(
-            &node.manifest("apply", &manifest).exits_with(3),
+            &node.manifest("apply", &manifest).exits_with(1),
             "from `/etc/ssh/sshd_config.d/50-cloud.conf`, line 2",
         );
     }
@@ -64,7 +64,7 @@ fn parameter_that_the_next_boot_overrides_is_reported() {
         )
     };
     assert_contains(
-        &node.manifest("apply", &sysctl("50-own")).exits_with(3),
+        &node.manifest("apply", &sysctl("50-own")).exits_with(1),
         "from `/etc/sysctl.d/90-later.conf`, line 1",
     );
     let _ = node.converges(&sysctl("95-own"));
@@ -91,7 +91,7 @@ fn source_that_would_break_apt_is_not_written() {
         node.manifest("apply", &resource("repository", "a", &attributes))
     };
     assert_contains(
-        &repository("key.asc").exits_with(3),
+        &repository("key.asc").exits_with(1),
         "`/etc/apt/sources.list.d/vendor.list`, line 1",
     );
     assert_contains(&repository("key.gpg").exits_with(1), "gpg --armor");
@@ -228,13 +228,13 @@ fn file_that_would_break_its_reader_is_not_written() {
         "a",
         r#"path = "/etc/ssh/sshd_config.d/60-a.conf"; content = "PasswordAuthentication no\n""#,
     );
-    assert_contains(&node.manifest("apply", &late).exits_with(3), "50-cloud.conf`, line 1");
+    assert_contains(&node.manifest("apply", &late).exits_with(1), "50-cloud.conf`, line 1");
     let late = resource(
         "tree",
         "a",
         r#"path = "/etc/ssh/sshd_config.d"; files = { "60-a.conf" = "PasswordAuthentication no\n" }"#,
     );
-    assert_contains(&node.manifest("apply", &late).exits_with(3), "50-cloud.conf`, line 1");
+    assert_contains(&node.manifest("apply", &late).exits_with(1), "50-cloud.conf`, line 1");
 }
 
 #[test]
@@ -283,7 +283,7 @@ fn mount_point_may_have_spaces() {
         "b",
         r#"path = "/"; device = "/dev/other"; fstype = "ext4"; options = ["noatime"]"#,
     );
-    assert_contains(&node.manifest("apply", &root).exits_with(3), "another `device`");
+    assert_contains(&node.manifest("apply", &root).exits_with(1), "another `device`");
 }
 
 #[test]
@@ -406,7 +406,7 @@ fn mariadb_reads_the_declared_options() {
         .shell("mariadbd --print-defaults | tail -1 | xargs -n1 | grep -v socket | sort | xargs");
     assert_eq!(options, "--bind_address=::1 --log-bin=/var/log/bin --port=1 --skip-name-resolve\n");
     node.machine.write("/etc/mysql/mariadb.conf.d/99-late.cnf", "[server]\nbind-address=*\n");
-    assert_contains(&node.manifest("apply", &manifest).exits_with(3), "99-late.cnf`, line 2");
+    assert_contains(&node.manifest("apply", &manifest).exits_with(1), "99-late.cnf`, line 2");
 }
 
 #[test]
@@ -426,7 +426,7 @@ fn php_reads_the_declared_values() {
         "64M60"
     );
     node.machine.write("/etc/php/8.2/cli/conf.d/99-late.ini", "upload_max_filesize = 1M\n");
-    assert_contains(&node.manifest("apply", &manifest).exits_with(3), "99-late.ini`, line 1");
+    assert_contains(&node.manifest("apply", &manifest).exits_with(1), "99-late.ini`, line 1");
 }
 
 #[test]
@@ -488,7 +488,7 @@ fn sshd_reads_what_a_resource_reports() {
     ] {
         node.machine
             .shell(&format!("echo MaxAuthTries 9 > /srv/more; cd /etc/ssh/sshd_config.d; {rival}"));
-        assert_contains(&node.manifest("apply", &setting(values)).exits_with(3), "a.conf");
+        assert_contains(&node.manifest("apply", &setting(values)).exits_with(1), "a.conf");
         node.machine.shell("rm /etc/ssh/sshd_config.d/a.conf");
     }
     assert_contains(
@@ -533,7 +533,7 @@ fn keys_that_sshd_ignores_are_reported() {
     let _ = node.converges(&keys("no-pty "));
     for (change, undo) in [("chmod o+w .", "chmod o-w ."), ("chown root .ssh", "chown ann .ssh")] {
         node.machine.shell(&format!("cd /home/ann; {change}"));
-        assert_contains(&node.site("apply").exits_with(3), "sshd ignores the keys");
+        assert_contains(&node.site("apply").exits_with(1), "sshd ignores the keys");
         node.machine.shell(&format!("cd /home/ann; {undo}"));
     }
     node.machine.write("/etc/ssh/sshd_config.d/a.conf", "AuthorizedKeysFile /etc/ssh/keys/%u\n");

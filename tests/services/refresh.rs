@@ -41,15 +41,15 @@ fn change_restarts_running_service_once() {
 }
 
 #[test]
-fn refresh_ignores_service_not_ensured_running() {
+fn refresh_restarts_running_service_unless_it_must_stop() {
     let node = ServiceTestMachine::systemd();
     node.unit("demo.service", COUNTED);
     node.converges(&site("one", "  ensure = \"stopped\""));
     node.machine.shell("systemctl start demo");
     node.converges(&site("two", "  enabled = true"));
-    assert_eq!(node.starts(), 1, "its activity is not managed");
+    assert_eq!(node.starts(), 2);
     node.converges(&site("three", "  ensure = \"stopped\""));
-    assert_eq!((node.starts(), node.states("demo")), (1, "inactive enabled".to_owned()));
+    assert_eq!((node.starts(), node.states("demo")), (2, "inactive enabled".to_owned()));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn manual_unit_edit_triggers_only_reload() {
         "/usr/lib/systemd/system/demo.service",
         unit(&format!("Environment=A=two\n{COUNTED}")),
     );
-    assert_contains(&node.site("plan"), "systemd.daemon_reload.v1");
+    assert_contains(&node.site("plan"), "first: reload systemd");
     let _ = node.site("apply");
     assert_eq!(node.machine.shell("systemctl show demo -P NeedDaemonReload"), "no\n");
     assert_eq!(node.starts(), 1, "the service must not be restarted");

@@ -376,7 +376,7 @@ fn mounted_tmpfs_and_earlier_entry_stay() {
         );
         let _ = apply(&node, &resource("mount", source, &mount)).success();
         let _ = apply(&node, &resource("mount", source, &mount.replace("tmpfs", "ramfs")))
-            .exits_with(3);
+            .exits_with(1);
         let _ = apply(&node, "").success();
         node.machine.shell(&format!("test -e /srv/{source}/row && grep /srv/{source} /etc/fstab"));
     }

@@ -78,6 +78,10 @@ fn no_request_fails_during_a_rollout() {
     web2.shell("systemctl stop nginx");
     apply("--var version=6", 0);
 
+    let (code, text) = hosts.typed("undo --on web1 --yes");
+    assert!(code == Some(0) && text.contains("`drain` before the change: done"), "{text}");
+    assert_eq!([page(web1), in_service()], ["5", "2\n"]);
+
     lb1.shell("touch /run/stop");
     client.wait().unwrap();
     assert_eq!(lb1.shell("sort -u /run/statuses"), "200\n");
@@ -197,7 +201,7 @@ fn access_of_a_skipped_resource_is_reported() {
 }
 
 #[test]
-fn old_checkout_of_a_colleague_is_refused() {
+fn old_checkout_of_a_colleague_gives_no_access() {
     let hosts = Hosts::new(&["web1"]);
     let git = |line: &str| {
         let mut git = Command::new("git");
@@ -223,16 +227,28 @@ fn old_checkout_of_a_colleague_is_refused() {
     assert!(hosts.typed("history --on web1").1.contains("  ann@"));
     git("checkout HEAD~");
     assert_eq!(hosts.typed("apply site.hcl --on web1 --only file.other").0, Some(0));
+    let key = r#"user = "root"; path = "/srv/keys"; keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIG9uZS1vbmUtb25lLW9uZS1vbmUtb25lLW9uZS1vbmUa a"]"#;
+    hosts.write("site.hcl", motd("old") + &resource("ssh_key", "leaver", key));
     let (code, text) = apply("bob");
     assert!(code == Some(4) && text.contains("which this checkout lacks"), "{text}");
-    let (code, text) = apply("ann");
+    git("checkout site.hcl");
+    let (code, text) = apply("bob");
     assert!(code == Some(0) && text.contains("warning: ann@"), "{text}");
 
     hosts.write("site.hcl", motd("hotfix"));
     assert_eq!(apply("ann").0, Some(0));
     git("checkout site.hcl");
+    assert!(apply("bob").1.contains("uncommitted changes"));
+
+    // After a squash merge, a run that finds the host equal to its commit replaces the record.
+    hosts.write("site.hcl", motd("branch"));
+    git("commit -am branch");
+    assert_eq!(apply("ann").0, Some(0));
+    git("commit --amend -m squashed");
+    assert_eq!(apply("bob").0, Some(0));
+    hosts.write("site.hcl", motd("next") + &resource("ssh_key", "new", key));
     let (code, text) = apply("bob");
-    assert!(code == Some(4) && text.contains("uncommitted changes"), "{text}");
+    assert!(code == Some(0) && !text.contains("lacks"), "{text}");
 }
 
 #[test]

@@ -117,7 +117,23 @@ fn postgresql_grants_exactly_what_is_declared() {
     assert!(as_role("app", "grant select (n) on t to reader"));
     site.shell("cd /; su postgres -c \"psql -c \\\"alter role reader bypassrls valid until '2001-01-01'\\\"\"");
     with(&grant("[]"));
+    assert!(!as_role("reader", ""), "an expired password stays expired");
+    site.shell("cd /; su postgres -c \"psql -c \\\"alter role reader valid until 'infinity'\\\"\"");
     assert!(!as_role("reader", "select * from t"));
+
+    assert!(as_role(
+        "app",
+        "create table u (n int); create function f() returns int return 1; revoke all on function f from public"
+    ));
+    site.converges(&[
+        ("postgres_grant", &grant(r#"["select"]; except = ["u"]"#)),
+        ("postgres_grant", &grant(r#"["insert"]; name = "u""#)),
+        ("postgres_grant", &grant(r#"["execute"]"#).replace("tables", "functions")),
+    ]);
+    assert!(
+        as_role("reader", "insert into u select f() from t")
+            && !as_role("reader", "select * from u")
+    );
 
     site.fails(
         &[("postgres_database", r#"name = "it's"; encoding = "latin1""#)],
@@ -176,6 +192,13 @@ GRANT ALL ON *.* FROM app@localhost;GRANT ALL ON *.* TO app;#` to app@localhost'
         ),
         "1\n"
     );
+
+    site.shell("mariadb -e 'create database shop_1'");
+    let grants = r#"grants = { "shop_%.*" = ["all"], "*.*" = ["replication client", "replication replica"] }"#;
+    site.converges(&[("mysql_user", &format!(r#"name = "app"; {grants}"#))]);
+    assert!(as_app("second-one", "use shop_1; show master status"));
+    site.converges(&[("mysql_user", r#"name = "app"; require_ssl = true"#)]);
+    assert!(!site.succeeds("mariadb --skip-ssl -h 127.0.0.1 -u app -psecond-one -e ''"));
 
     site.shell(r"printf '[mysql]\ntable\nraw\nverbose\n' > /root/.my.cnf");
     site.fails(&[("mysql_user", r#"name = "app"; ensure = "absent""#)], "such as `verbose`");
@@ -287,6 +310,8 @@ fn pip_repairs_its_environment() {
     site.shell("cp -a /srv/venv /srv/copy; install -d -o app /srv/full /srv/full/bin; touch /srv/venv/lib/notes");
     site.fails(&[("pip", &gunicorn.replace("/venv", "/copy"))], "at another path");
     site.fails(&[("pip", &gunicorn.replace("/venv", "/full"))], "has `bin`");
+    site.fails(&[("pip", &format!(r#"{gunicorn}; ensure = "absent""#))], "the whole environment");
+    let _ = site.run("plan", &[("pip", &format!("{gunicorn}; upgrade = true"))]).success();
     site.fails(&[("pip", &declare(r#"ensure = "absent""#))], "`lib/notes`");
     site.shell("rm /srv/venv/lib/notes");
     site.converges(&[("pip", &declare(r#"ensure = "absent""#))]);
@@ -336,12 +361,17 @@ fn debian_tools_show_the_declared_choices() {
         site.shell("rm /usr/bin/y");
     }
     site.fails(&[("alternative", r#"name = "pager"; target = "/bin/cat""#)], "does not exist");
+    site.converges(&[(
+        "alternative",
+        r#"name = "pager"; target = "/bin/cat"; link = "/usr/bin/pager""#,
+    )]);
+    assert_eq!(site.shell("realpath /usr/bin/pager"), "/usr/bin/cat\n");
 }
 
 #[test]
 fn modprobe_obeys_the_files_of_a_module() {
     let site = ForeignSite::new("kmod", &["kernel_module"]);
-    site.shell("mkdir -p /etc/modules-load.d /lib/modules/$(uname -r); cd /lib/modules/$(uname -r)
+    site.shell("rm -rf /etc/modprobe.d /etc/modules-load.d; mkdir -p /lib/modules/$(uname -r); cd /lib/modules/$(uname -r)
         echo kernel/inside.ko > modules.builtin; touch modules.order modules.builtin.modinfo; depmod");
     let resources = [
         ("kernel_module", r#"name = "usb-storage"; state = "blocked""#),

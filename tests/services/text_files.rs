@@ -118,7 +118,7 @@ fn kernel_parameters_are_managed() {
 
     node.compile(&manifest(1).replace("ip_forward", "no_such"));
     assert_contains(
-        &node.site("apply").exits_with(3),
+        &node.site("apply").exits_with(1),
         "the kernel has no parameter `net.ipv4.no_such`",
     );
 }

@@ -65,6 +65,7 @@ fn program() -> processes::Command {
         sockets: Vec::new(),
         confined: false,
         others_may_write: false,
+        login_variables: false,
         writes: Vec::new(),
         more: Vec::new(),
     }
@@ -150,6 +151,7 @@ fn removal() -> packages::Transaction {
         configuration_files: KEEP,
         change_held: false,
         recommends: None,
+        release: None,
         start_services: true,
     }
 }
@@ -278,6 +280,14 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
                 "apt".into(),
                 vec![package()],
                 PackageDetail::empty(),
+            )),
+        ),
+        (
+            "packages#version-from",
+            is_denied(context.version_from(
+                "apt".into(),
+                package(),
+                packages::Origin::Release("stable".into()),
             )),
         ),
         ("packages#index", is_denied(context.index("apt".into()))),

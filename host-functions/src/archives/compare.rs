@@ -44,6 +44,8 @@ impl HostContext {
                 recorded.contains(&(name, false))
             })?);
         }
+        // A directory of the archive that was there before, with another owner.
+        let mut foreign = None;
         let (mut same, mut buffers) =
             (SameFiles::new(), [vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]]);
         self.read_archive(archive, &mut |entry| {
@@ -78,6 +80,14 @@ impl HostContext {
                         group: archive.group.filter(|_| !group),
                         mode: !mode,
                     };
+                    if member.is_directory()
+                        && !is_own
+                        && !name.is_empty()
+                        && self.phase() == host_access::Phase::Check
+                        && compared.owner.is_some_and(|owner| owner != stat.st_uid)
+                    {
+                        foreign.get_or_insert_with(|| host_access::text::escape(name));
+                    }
                     if member_differs(directory, name, member, &stat, compared, &same, is_own)? {
                         comparison.changed.push(full.clone());
                     }
@@ -85,6 +95,11 @@ impl HostContext {
                 _ => comparison.missing.push(full.clone()),
             }
             comparison.members.push(full);
+        }
+        if let Some(name) = foreign {
+            tracing::warn!(
+                "`{name}` in `{path}` was there before the archive, and keeps its owner; declare that with `permissions` or `file`"
+            );
         }
         let is_obsolete = |name: &str, is_directory: bool| {
             members.get(name).is_none_or(|member| member.is_directory() != is_directory)

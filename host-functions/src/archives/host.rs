@@ -45,6 +45,7 @@ impl archives::Host for HostContext {
         let (path, archive) = (NodePath::parse(directory)?, Archive::try_from(archive)?);
         let request = requests::unpack(&path, &archive);
         self.authorize(&request)?;
+        self.refuse_protected_members(&request, &path, members.iter().chain(&obsolete))?;
         let unpacked = self.unpack_archive(&request, &path, &archive, &members, &obsolete);
         self.node().packages().file_changed(path.as_bytes());
         unpacked
@@ -54,6 +55,7 @@ impl archives::Host for HostContext {
         let path = NodePath::parse(directory)?;
         let request = requests::remove(&path);
         self.authorize(&request)?;
+        self.refuse_protected_members(&request, &path, members.iter())?;
         let removed = self.remove_archive_members(&request, &path, &members);
         self.node().packages().file_changed(path.as_bytes());
         removed
@@ -81,5 +83,28 @@ impl TryFrom<archives::Archive> for Archive {
             .parse()
             .map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
         Ok(Self { asset, strip, include, owner, group })
+    }
+}
+
+impl HostContext {
+    /// Fails if a member is this program, or one of its files.
+    fn refuse_protected_members<'m>(
+        &mut self,
+        request: &host_access::AccessRequest,
+        directory: &NodePath,
+        mut members: impl Iterator<Item = &'m String>,
+    ) -> Result<(), HostCallError> {
+        let top = self
+            .node()
+            .real_directory(directory.as_bytes())
+            .unwrap_or(directory.as_bytes().to_vec());
+        let top = top.strip_suffix(b"/").unwrap_or(&top);
+        let protected = members.find_map(|name| {
+            let path = [top, b"/", name.as_bytes()].concat();
+            self.node().protected().find_path(&path, crate::tree::protected::ObjectImpact::InPlace)
+        });
+        protected.map_or(Ok(()), |what| {
+            Err(self.deny(request, host_access::DenialRule::Protected { what }))
+        })
     }
 }

@@ -37,7 +37,8 @@ impl HostContext {
         // requires the right to change owners.
         let attributes =
             Attributes { owner: owner.or(Some(u32::MAX - 1)), ..Attributes::default() };
-        let request = requests::make_directory(path, attributes);
+        let request = requests::make_directory(path, Attributes::default())
+            .needs(host_access::Permission::Attributes(attributes));
         self.authorize(&request)?;
         if let Some(resolved) = self.locate(&request, path)?.existing()
             && resolved.stat()?.is_some()

@@ -245,6 +245,8 @@ impl HostContext {
 /// Returns the effect of the request on the existing object.
 fn object_impact(request: &AccessRequest) -> ObjectImpact {
     match request.path() {
+        // An archive leaves its directory in place, and each of its members is checked by itself.
+        _ if request.function.starts_with("archives.") => ObjectImpact::InPlace,
         Some((_, operation)) if operation.replaces() => ObjectImpact::Displace,
         _ => ObjectImpact::InPlace,
     }

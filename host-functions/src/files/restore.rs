@@ -130,6 +130,13 @@ impl HostContext {
         Ok(object)
     }
 
+    /// Removes what a killed undo has staged beside `path`.
+    pub(crate) fn discard_staged_by_undo(&mut self, path: &[u8]) {
+        if let Err(error) = self.observed(path, None) {
+            tracing::debug!(%error, "cannot remove what an interrupted undo has staged");
+        }
+    }
+
     /// Returns true if the file or directory may get the attributes of `earlier` without its content. Another user may
     /// have moved any object to its path, and a file with other names may be any file.
     fn is_recorded_object(

@@ -157,6 +157,7 @@ impl HostContext {
             systemd: node.systemd(),
             interrupt: node.interrupt(),
             deadline: self.deadline(),
+            input: None,
         }
         .run(invocation)
     }

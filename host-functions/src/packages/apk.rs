@@ -148,6 +148,7 @@ impl Driver for Apk {
     fn index(&self) -> PackageIndex {
         let sources = &["/etc/apk/repositories", "/etc/apk/repositories.d"];
         PackageIndex {
+            stamp: None,
             directories: &["/etc/apk/cache", "/var/cache/apk"],
             time_source: FetchTimeSource::Directory,
             sources,

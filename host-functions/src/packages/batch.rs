@@ -93,6 +93,7 @@ impl BatchTicket {
     fn can_combine_with(&self, other: &Self) -> bool {
         let (a, b) = (&self.transaction, &other.transaction);
         self.manager == other.manager
+            && a.release == b.release
             && (a.configuration_files, a.change_held, a.recommends, a.start_services)
                 == (b.configuration_files, b.change_held, b.recommends, b.start_services)
     }
@@ -274,6 +275,7 @@ mod tests {
             configuration_files,
             change_held,
             recommends: None,
+            release: None,
             start_services: true,
         };
         BatchTicket::new(PackageManager::Apt, transaction, Instant::now() + Duration::from_secs(60))

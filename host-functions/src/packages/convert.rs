@@ -80,7 +80,7 @@ impl From<packages::Transaction> for Transaction {
             change_held,
             recommends,
             start_services,
-            ..
+            release,
         } = transaction;
         let changes = changes.into_iter().map(Into::into).collect();
         Self {
@@ -89,6 +89,7 @@ impl From<packages::Transaction> for Transaction {
             change_held,
             recommends,
             start_services,
+            release,
         }
     }
 }

@@ -134,6 +134,7 @@ pub(super) fn transaction_of<'n>(
         configuration_files: ConfigurationFiles::Keep,
         change_held: false,
         recommends: None,
+        release: None,
         start_services: true,
     }
 }

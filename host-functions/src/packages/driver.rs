@@ -31,6 +31,26 @@ pub(super) trait Driver: Sync {
         subjects: &[PackageName],
     ) -> Result<Vec<PackageOffer>, HostCallError>;
 
+    /// Returns the version that the manager would install if it preferred this release.
+    fn candidate_in_release(
+        &self,
+        _tools: &dyn Tools,
+        _subject: &PackageName,
+        _release: &str,
+    ) -> Result<Option<String>, HostCallError> {
+        Ok(None)
+    }
+
+    /// Returns the packages that provide a name that no package has.
+    fn providers(&self, _tools: &dyn Tools, _name: &str) -> Result<Vec<String>, HostCallError> {
+        Ok(Vec::new())
+    }
+
+    /// Returns true if the manager has failed before any change, because it could not download a package.
+    fn is_failed_download(&self, _error: &HostCallError) -> bool {
+        false
+    }
+
     /// Returns the names of all packages that the repositories offer, one per line.
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError>;
 
@@ -65,7 +85,7 @@ pub(super) trait Driver: Sync {
     /// that the file itself is the lock.
     fn lock_files(&self) -> &'static [&'static str];
 
-    /// Reads the metadata of a package file.
+    /// Reads the metadata of a package file. The path `-` is the standard input of `tools`.
     fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError>;
 
     /// Returns the steps that installing a package file would take.

@@ -1,11 +1,12 @@
 //! Writes a package file from an asset to the node, so that its manager can read it.
 
+use std::fs::File;
 use std::io::Read as _;
 use std::time::Instant;
 
 use host_access::digest::Digest;
 use rustix::fd::OwnedFd;
-use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::fs::{AtFlags, MemfdFlags, Mode, OFlags, SeekFrom};
 use sha2::{Digest as _, Sha256};
 
 use crate::assets::AssetSource;
@@ -44,7 +45,7 @@ impl StagedPackageFile {
         let file = rustix::fs::openat(&directory, name.as_str(), flags, Mode::from_raw_mode(0o644))
             .map_err(failed)?;
         let waiting = Self { directory, name };
-        copy(file, assets, digest, deadline)?;
+        copy(&mut file.into(), assets, digest, deadline)?;
         Ok(waiting)
     }
 
@@ -64,9 +65,23 @@ impl Drop for StagedPackageFile {
     }
 }
 
+/// Returns an asset as a file in memory, since a plan writes nothing to the node.
+pub(super) fn in_memory(
+    assets: &dyn AssetSource,
+    digest: &Digest,
+    deadline: Instant,
+) -> Result<File, HostCallError> {
+    let failed = |errno| HostCallError::system(errno, "reading a package file");
+    let mut file =
+        File::from(rustix::fs::memfd_create(c"package", MemfdFlags::CLOEXEC).map_err(failed)?);
+    copy(&mut file, assets, digest, deadline)?;
+    rustix::fs::seek(&file, SeekFrom::Start(0)).map_err(failed)?;
+    Ok(file)
+}
+
 /// Copies an asset and checks its digest.
 fn copy(
-    file: OwnedFd,
+    file: &mut File,
     assets: &dyn AssetSource,
     digest: &Digest,
     deadline: Instant,
@@ -75,7 +90,6 @@ fn copy(
         HostCallError::Other(format!("copying a package file: {}", error.kind()))
     };
     let mut content = assets.open(digest).map_err(failed)?.take(MAX_PACKAGE_BYTES + 1);
-    let mut file = std::fs::File::from(file);
     let (mut hasher, mut size, mut block) = (Sha256::new(), 0, vec![0; 256 * 1024]);
     loop {
         crate::context::check_deadline(deadline)?;
@@ -90,7 +104,7 @@ fn copy(
             )));
         }
         hasher.update(&block[..read]);
-        std::io::Write::write_all(&mut file, &block[..read]).map_err(failed)?;
+        std::io::Write::write_all(file, &block[..read]).map_err(failed)?;
     }
     if Digest(hasher.finalize().into()) == *digest {
         Ok(())

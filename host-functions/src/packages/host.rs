@@ -14,8 +14,8 @@ use super::files::StagedPackageFile;
 use super::tools::NodeTools;
 use super::transaction::{self, TransactionJob};
 use super::{
-    Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, Transaction,
-    batch, requests,
+    Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
+    Transaction, batch, requests,
 };
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
@@ -46,6 +46,36 @@ impl packages::Host for HostContext {
         self.query_traced(manager, &subjects, offers, similar)
     }
 
+    fn version_from(
+        &mut self,
+        manager: packages::Manager,
+        subject: packages::Subject,
+        origin: packages::Origin,
+    ) -> Result<Option<String>, HostCallError> {
+        let (manager, subject) = (PackageManager::try_from(manager)?, PackageName::from(subject));
+        let node = Arc::clone(self.node());
+        let asset = match &origin {
+            packages::Origin::File(asset) => Some(parse_asset(asset)?),
+            packages::Origin::Release(_) => None,
+        };
+        self.authorize(&requests::version_from(&subject, asset.as_ref()))?;
+        check_subject(manager, &subject)?;
+        let (driver, tools) = (manager.driver(), self.tools(&node));
+        if let packages::Origin::Release(release) = &origin {
+            transaction::check_release(manager, release)?;
+            return driver.candidate_in_release(&tools, &subject, release);
+        }
+        let Some(AssetName::Plain(digest)) = asset else {
+            return Err(HostCallError::invalid("a package file cannot be sensitive"));
+        };
+        let input = super::files::in_memory(self.assets().as_ref(), &digest, self.deadline())?;
+        let file = driver.inspect_file(&NodeTools { input: Some(&input), ..tools }, "-")?;
+        let change = PackageChange { subject, verb: PackageVerb::Install, version: None };
+        check_file(&change, manager, &file)?;
+        manager.check_version(&file.version)?;
+        Ok(Some(file.version))
+    }
+
     fn index(&mut self, manager: packages::Manager) -> Result<packages::IndexState, HostCallError> {
         let manager = PackageManager::try_from(manager)?;
         self.authorize(&requests::index(manager))?;
@@ -54,7 +84,7 @@ impl packages::Host for HostContext {
         let fetched = index.fetched_at(root)?.max(in_run);
         let age = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
         Ok(packages::IndexState {
-            age_seconds: fetched.map(age),
+            age_seconds: index.renewed_at(root)?.max(in_run).map(age),
             // Compares with the fetch of this run, if any. A later fetch by another program may
             // not include every repository.
             outdated: in_run.or(fetched).is_some_and(|fetched| {
@@ -80,11 +110,16 @@ impl packages::Host for HostContext {
     ) -> Result<Vec<packages::Changed>, HostCallError> {
         let manager = PackageManager::try_from(manager)?;
         check_count("transaction", transaction.changes.len())?;
-        let transaction = Transaction::from(transaction);
+        let mut transaction = Transaction::from(transaction);
         let request = requests::apply(&transaction);
         self.authorize(&request)?;
         transaction::check(manager, &transaction)
             .map_err(|error| self.deny_invalid_name(&request, error))?;
+        for change in &mut transaction.changes {
+            if matches!(change.verb, PackageVerb::Install | PackageVerb::Upgrade) {
+                change.subject = self.real_package(manager, &change.subject)?;
+            }
+        }
         let changed =
             self.record_package_changes(manager, &transaction.changes.clone(), |context| {
                 context.change_in_batch(manager, transaction)
@@ -101,9 +136,7 @@ impl packages::Host for HostContext {
         start_services: bool,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
         let manager = PackageManager::try_from(manager)?;
-        let asset: AssetName = asset
-            .parse()
-            .map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
+        let asset = parse_asset(&asset)?;
         let change = PackageChange::from(change);
         let request = requests::install_file(&asset, &change);
         self.authorize(&request)?;
@@ -136,6 +169,7 @@ impl packages::Host for HostContext {
             configuration_files: configuration_files.into(),
             change_held: false,
             recommends: None,
+            release: None,
             start_services,
         };
         let work = TransactionJob {
@@ -156,16 +190,12 @@ impl packages::Host for HostContext {
         let tools = self.tools(&node);
         let _alone = node.packages().begin(self.deadline())?;
         super::lock::wait(&tools, manager.driver().lock_files())?;
-        let index = manager.driver().index();
-        let before = index.save_times(node.root())?;
-        let began = SystemTime::now();
         node.packages().invalidate();
         self.mark_change();
-        let fetched = manager.driver().refresh(&tools);
+        let began = transaction::refresh(manager.driver(), &tools);
         node.packages().invalidate();
-        fetched.inspect_err(|_| before.restore())?;
-        node.packages().note_fetched(manager, began);
-        index.mark_fetched(node.root(), began)
+        node.packages().note_fetched(manager, began?);
+        Ok(())
     }
 }
 
@@ -182,13 +212,21 @@ impl HostContext {
         subjects.iter().try_for_each(|subject| check_subject(manager, subject))?;
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
+        let real = |subject: &PackageName| {
+            if offers { self.real_package(manager, subject) } else { Ok(subject.clone()) }
+        };
+        let real: Vec<PackageName> = subjects.iter().map(real).collect::<Result<_, _>>()?;
         let reading = if matches!(self.phase(), Phase::Verify | Phase::Apply | Phase::Recover) {
-            node.packages().read_uncached(&tools, manager, subjects, offers)?
+            node.packages().read_uncached(&tools, manager, &real, offers)?
         } else {
-            node.packages().read(&tools, manager, subjects, offers)?
+            node.packages().read(&tools, manager, &real, offers)?
         };
         let names = if similar { manager.driver().names(&tools)? } else { String::new() };
-        let found = observations(manager, subjects, &reading, &names);
+        let mut found = observations(manager, &real, &reading, &names);
+        for observation in found.iter_mut().filter(|_| similar) {
+            let providers = manager.driver().providers(&tools, &observation.name)?;
+            observation.similar = providers.into_iter().next().or(observation.similar.take());
+        }
         self.trace_debug(&found, || Call::Packages {
             manager,
             subjects: subjects.to_vec(),
@@ -220,6 +258,31 @@ impl HostContext {
 impl HostContext {
     fn tools<'n>(&self, node: &'n Node) -> NodeTools<'n> {
         tools(node, self.deadline())
+    }
+
+    /// Returns the package that a name stands for. For a virtual name, that is its installed or its only provider.
+    fn real_package(
+        &self,
+        manager: PackageManager,
+        subject: &PackageName,
+    ) -> Result<PackageName, HostCallError> {
+        let node = self.node();
+        let tools = self.tools(node);
+        let reading = node.packages().read(&tools, manager, std::slice::from_ref(subject), true)?;
+        let is_installed = |subject: &PackageName| {
+            let found = reading.table.find(manager, subject);
+            found.is_some_and(|package| package.state != PackageState::ConfigurationFiles)
+        };
+        if is_installed(subject) || reading.offers.iter().any(|offer| !offer.versions.is_empty()) {
+            return Ok(subject.clone());
+        }
+        let providers: Vec<PackageName> = (manager.driver().providers(&tools, &subject.name)?)
+            .into_iter()
+            .filter(|name| manager.check_name(name).is_ok())
+            .map(|name| PackageName { name, ..subject.clone() })
+            .collect();
+        let only = providers.first().filter(|_| providers.len() == 1);
+        Ok(providers.iter().find(|it| is_installed(it)).or(only).unwrap_or(subject).clone())
     }
 
     /// Records if the package manager continues after the deadline.
@@ -342,7 +405,13 @@ impl HostContext {
 }
 
 pub(super) fn tools(node: &Node, deadline: Instant) -> NodeTools<'_> {
-    NodeTools { root: node.root(), systemd: node.systemd(), interrupt: node.interrupt(), deadline }
+    NodeTools {
+        root: node.root(),
+        systemd: node.systemd(),
+        interrupt: node.interrupt(),
+        deadline,
+        input: None,
+    }
 }
 
 /// Returns the package name that is most similar to `name`. The edit distance counts first, then
@@ -357,6 +426,10 @@ fn most_similar(name: &str, names: &str) -> Option<String> {
     let best =
         near.min_by(|a, b| a.0.cmp(&b.0).then_with(|| likeness(b.1).total_cmp(&likeness(a.1))));
     best.map(|(_, name)| name.to_owned())
+}
+
+fn parse_asset(name: &str) -> Result<AssetName, HostCallError> {
+    name.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))
 }
 
 fn check_count(what: &str, count: usize) -> Result<(), HostCallError> {

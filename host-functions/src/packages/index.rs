@@ -26,6 +26,8 @@ const MAX_DEPTH: usize = 4;
 pub(super) struct PackageIndex {
     pub directories: &'static [&'static str],
     pub time_source: FetchTimeSource,
+    /// File whose time the host sets after each fetch, if `time_source` also counts the failed fetches of others.
+    pub stamp: Option<&'static str>,
     /// Files and directories that list the repositories.
     pub sources: &'static [&'static str],
 }
@@ -57,6 +59,14 @@ impl PackageIndex {
     pub(super) fn fetched_at(&self, root: &Root) -> Result<Option<SystemTime>, HostCallError> {
         let newest = self.newest_file_time(root, self.directories, self.time_source)?;
         Ok(newest.has_files.then_some(newest.time))
+    }
+
+    /// Returns the time of the last fetch that is known to have succeeded.
+    pub(super) fn renewed_at(&self, root: &Root) -> Result<Option<SystemTime>, HostCallError> {
+        let (Some(fetched), Some(stamp)) = (self.fetched_at(root)?, self.stamp) else {
+            return self.fetched_at(root);
+        };
+        Ok(Some(fetched.min(self.newest_file_time(root, &[stamp], self.time_source)?.time)))
     }
 
     /// Returns the time when the list of repositories last changed.
@@ -124,9 +134,16 @@ impl PackageIndex {
             tv_sec: fetch_start.as_secs().cast_signed(),
             tv_nsec: fetch_start.subsec_nanos().into(),
         };
-        self.dated_directories(root)?
+        let mut dated = self.dated_directories(root)?;
+        if let Some(stamp) = self.stamp
+            && let PathTarget::Opened { fd, .. } =
+                open(root, stamp.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK)?
+        {
+            dated.push(fd);
+        }
+        dated
             .iter()
-            .try_for_each(|directory| set_time(directory, time))
+            .try_for_each(|file| set_time(file, time))
             .map_err(|errno| HostCallError::system(errno, "setting the time of the package index"))
     }
 
@@ -196,7 +213,10 @@ impl NewestFileSearch {
                 continue;
             };
             match FileType::from_raw_mode(stat.st_mode) {
-                FileType::RegularFile if self.time_source.shows_fetch_time(name.to_bytes()) => {
+                // apt links to the index of a `file:` repository.
+                FileType::RegularFile | FileType::Symlink
+                    if self.time_source.shows_fetch_time(name.to_bytes()) =>
+                {
                     self.has_files = true;
                     self.record(&stat);
                 }
@@ -229,11 +249,13 @@ mod tests {
     use super::*;
 
     const DIRECTORY: PackageIndex = PackageIndex {
+        stamp: None,
         directories: &["/lists"],
         time_source: FetchTimeSource::Directory,
         sources: &["/sources.list", "/sources.d"],
     };
     const FILES: PackageIndex = PackageIndex {
+        stamp: None,
         directories: &["/raw"],
         time_source: FetchTimeSource::Files(&["repomd.xml"]),
         sources: &[],

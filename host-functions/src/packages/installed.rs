@@ -30,6 +30,7 @@ impl Node {
             systemd: self.systemd(),
             interrupt: self.interrupt(),
             deadline,
+            input: None,
         };
         Ok(manager
             .driver()

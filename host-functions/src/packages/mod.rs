@@ -178,6 +178,8 @@ pub struct Transaction {
     pub recommends: Option<bool>,
     /// False keeps the scripts of packages from starting services.
     pub start_services: bool,
+    /// Release to prefer, such as `bookworm-backports`.
+    pub release: Option<String>,
 }
 
 /// Package whose installed version has changed.

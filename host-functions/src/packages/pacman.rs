@@ -137,6 +137,7 @@ impl Driver for Pacman {
     fn index(&self) -> PackageIndex {
         let sources = &["/etc/pacman.conf", "/etc/pacman.d"];
         PackageIndex {
+            stamp: None,
             directories: &["/var/lib/pacman/sync"],
             time_source: FetchTimeSource::Directory,
             sources,
@@ -151,7 +152,7 @@ impl Driver for Pacman {
         let finished = tools.run(&ToolInvocation::new(
             ToolMode::Read,
             PACMAN,
-            &["-Q", "--info", "--file", "--", path],
+            &["-Q", "--info", "--file", "--", if path == "-" { "/dev/stdin" } else { path }],
         ))?;
         let text = finished.text();
         match (finished.code, parse_records(&text).find_map(|record| package(&record))) {

@@ -14,6 +14,13 @@ pub(crate) fn query(subjects: &[PackageName]) -> AccessRequest {
         .needs_all(subjects.iter().map(read))
 }
 
+pub(crate) fn version_from(subject: &PackageName, file: Option<&AssetName>) -> AccessRequest {
+    let read = |name: &AssetName| Permission::Asset { name: name.clone(), usage: AssetUse::Read };
+    AccessRequest::new("packages.version-from", Operation::Content, subject.name.as_str())
+        .needs(package_permission("read", &subject.name))
+        .needs_all(file.map(read))
+}
+
 pub(crate) fn index(manager: PackageManager) -> AccessRequest {
     AccessRequest::new("packages.index", Operation::Content, manager.name())
         .needs(Permission::Packages)

@@ -157,6 +157,7 @@ fn transaction(changes: Vec<Change>) -> packages::Transaction {
         configuration_files: packages::ConfigurationFiles::Keep,
         change_held: false,
         recommends: None,
+        release: None,
         start_services: true,
     }
 }

@@ -2,6 +2,7 @@
 //! the packages again.
 
 use std::cell::Cell;
+use std::time::SystemTime;
 
 use super::driver::Driver;
 use super::table::PackageTable;
@@ -46,18 +47,14 @@ pub(super) fn apply(
     // Another transaction of the run may already have made some of the changes.
     let missing = |change: &&PackageChange| !is_in_place(manager, change, &before);
     let changes: Vec<PackageChange> = transaction.changes.iter().filter(missing).cloned().collect();
-    let after = if changes.is_empty() {
-        None
-    } else {
-        Some(make(
-            tools,
-            &TransactionJob {
-                transaction: &Transaction { changes, ..transaction.clone() },
-                ..*work
-            },
-            permit,
-            &before,
-        )?)
+    let rest = Transaction { changes, ..transaction.clone() };
+    let mut attempt =
+        || make(tools, &TransactionJob { transaction: &rest, ..*work }, permit, &before);
+    let after = match (!rest.changes.is_empty()).then(&mut attempt).transpose() {
+        Err(error) if driver.is_failed_download(&error) && refresh(driver, tools).is_ok() => {
+            Some(attempt()?)
+        }
+        result => result?,
     };
     let after = after.as_ref().unwrap_or(&before);
     let installed = transaction
@@ -74,6 +71,15 @@ pub(super) fn apply(
         driver.mark_manual(tools, &unmarked)?;
     }
     Ok(before.changes(after, transaction))
+}
+
+/// Fetches the index, and returns when that began. A failed fetch leaves the age of the index as it was.
+pub(super) fn refresh(driver: &dyn Driver, tools: &dyn Tools) -> Result<SystemTime, HostCallError> {
+    let index = driver.index();
+    let before = index.save_times(tools.root())?;
+    let began = SystemTime::now();
+    driver.refresh(tools).inspect_err(|_| before.restore())?;
+    index.mark_fetched(tools.root(), began).map(|()| began)
 }
 
 /// Makes changes that are not in place yet, and reads all packages again.
@@ -232,6 +238,7 @@ pub(super) fn check(
             changes.len()
         )));
     }
+    transaction.release.iter().try_for_each(|release| check_release(manager, release))?;
     let mut visited = std::collections::BTreeSet::new();
     for change in changes {
         check_change(manager, change)?;
@@ -243,6 +250,19 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Checks the name of a release.
+pub(super) fn check_release(manager: PackageManager, release: &str) -> Result<(), HostCallError> {
+    if manager != PackageManager::Apt {
+        return Err(HostCallError::Unsupported(format!("{} has no releases", manager.name())));
+    }
+    let is_name = release.len() <= 128
+        && release.starts_with(|it: char| it.is_ascii_alphanumeric())
+        && release.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it));
+    is_name.then_some(()).ok_or_else(|| {
+        HostCallError::invalid("a release must be a name such as `bookworm-backports`")
+    })
 }
 
 /// Checks the names and the version in one change.

@@ -84,6 +84,7 @@ impl HostContext {
             configuration_files,
             change_held: true,
             recommends: None,
+            release: None,
             start_services: true,
         };
         let restored = self.record_package_changes(manager, &transaction.changes, |context| {

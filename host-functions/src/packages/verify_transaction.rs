@@ -333,6 +333,7 @@ mod tests {
             configuration_files: ConfigurationFiles::Keep,
             change_held: false,
             recommends: None,
+            release: None,
             start_services: true,
         }
     }

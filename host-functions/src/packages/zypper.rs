@@ -194,6 +194,7 @@ impl Driver for Zypper {
     fn index(&self) -> PackageIndex {
         let time_source = FetchTimeSource::Files(&["repomd.xml", "content", "cookie"]);
         PackageIndex {
+            stamp: None,
             directories: &["/var/cache/zypp/raw"],
             time_source,
             sources: &["/etc/zypp/repos.d"],

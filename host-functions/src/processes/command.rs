@@ -63,6 +63,9 @@ pub struct Command {
     /// True if other users may change the directories in `writes`.
     #[serde(default)]
     pub others_may_write: bool,
+    /// True if the program also gets `HOME`, `USER` and `LOGNAME`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub login_variables: bool,
 }
 
 impl Command {
@@ -84,6 +87,7 @@ impl Command {
             servers: Vec::new(),
             writes: None,
             others_may_write: false,
+            login_variables: false,
         }
     }
 

@@ -105,6 +105,7 @@ impl HostContext {
                 .collect::<Result<_, _>>()?,
             writes: from.confined.then(|| paths(from.writes)).transpose()?,
             others_may_write: from.others_may_write,
+            login_variables: from.login_variables,
         };
         command.check()?;
         Ok(command)

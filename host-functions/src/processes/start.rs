@@ -12,7 +12,7 @@ use super::native::{
     Leftovers, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec,
     RunError, SensitiveBytes, starting,
 };
-use super::own::run_tool;
+use super::own::own_spec;
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
@@ -152,7 +152,7 @@ impl HostContext {
         }
         // An undo would repeat a confined program without its confinement.
         let can_repeat = !command.withholds_output() && command.writes.is_none();
-        match (self.has_undo_command, self.is_refreshing && can_repeat) {
+        match (self.has_undo_command, self.refresh_causes.is_some() && can_repeat) {
             (true, _) => Ok(()),
             (false, true) => {
                 self.record_action(UndoAction::Repeat(self.recorded_command(command)?))
@@ -180,6 +180,7 @@ impl HostContext {
                 is_builtin: grant.builtin,
                 signer: grant.signer.clone(),
             },
+            causes: self.refresh_causes.clone().unwrap_or_default(),
             line: command.line(),
             inputs: self.inputs_of_run(command)?.into(),
             secrets: limits.flat_map(|limit| limit.paths.keys().cloned()).collect(),
@@ -208,6 +209,15 @@ impl HostContext {
             command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
         let proxy = crate::rehearsal::proxy_variables(false).into_iter();
         let proxy = proxy.map(|(name, value)| Ok((name.to_owned(), value.into())));
+        let user = command.user.unwrap_or(self.node().run_as().0);
+        let login =
+            command.login_variables.then(|| login_variables(self.node(), user)).transpose()?;
+        let is_unset =
+            |(name, _): &(String, _)| command.environment.iter().all(|(own, _)| own != name);
+        let directory = command.directory.as_ref().filter(|_| command.login_variables);
+        let directory =
+            directory.map(|it| ("PWD".to_owned(), SensitiveBytes::new(it.as_bytes().to_vec())));
+        let login = login.into_iter().flatten().chain(directory).filter(is_unset).map(Ok);
         Ok(ProcessSpec {
             program: utf8(command.program.as_bytes())?,
             arguments: command
@@ -215,7 +225,10 @@ impl HostContext {
                 .iter()
                 .map(without_nul)
                 .collect::<Result<_, HostCallError>>()?,
-            environment: proxy.chain(environment).collect::<Result<_, HostCallError>>()?,
+            environment: proxy
+                .chain(login)
+                .chain(environment)
+                .collect::<Result<_, HostCallError>>()?,
             directory: command
                 .directory
                 .as_ref()
@@ -266,7 +279,18 @@ pub fn check_health(
     command: &[String],
     timeout: Duration,
 ) -> Result<ProcessReport, RunError> {
-    run_tool(node.root(), node.runner(), command, timeout)
+    let mut spec = own_spec(node.root(), command, timeout, ProcessIsolation::Free)?;
+    spec.environment.extend(login_variables(node, node.run_as().0).unwrap_or_default());
+    node.runner().run(&spec)
+}
+
+/// Returns `HOME`, `USER` and `LOGNAME` of an account. An id without one has none.
+fn login_variables(node: &Node, user: u32) -> Result<Vec<(String, SensitiveBytes)>, HostCallError> {
+    let (accounts, root) = (node.accounts(), node.root());
+    let Some(name) = accounts.name(root, AccountKind::User, user)? else { return Ok(Vec::new()) };
+    let home = accounts.user(root, &name)?.map(|user| user.home).unwrap_or_default();
+    let variables = [("HOME", &home), ("USER", &name), ("LOGNAME", &name)];
+    Ok(variables.map(|(name, value)| (name.to_owned(), value.as_str().into())).into())
 }
 
 fn escaped_error_text(error: &dyn std::error::Error) -> String {

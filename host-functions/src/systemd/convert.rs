@@ -34,6 +34,7 @@ pub(super) fn unit(unit: Unit) -> wit::Unit {
             .map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX).min(MAX_ACTIVE_MS)),
         signals_readiness: unit.signals_readiness,
         restarts: unit.restarts,
+        parts_down: unit.parts_down,
     }
 }
 

@@ -55,14 +55,18 @@ impl wit::Host for HostContext {
     fn show_log(&mut self, name: String) -> Result<(), HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::show_log(&name))?;
-        self.node().systemd().require_init().map_err(convert::error)?;
-        let lines = if self.assets().has_secrets() {
-            vec![format!(
+        let systemd = self.node().systemd();
+        let parts = systemd.unit(&name, self.deadline()).map_err(convert::error)?.parts_down;
+        let is_hidden = systemd.has_hidden_logs(&self.permissions().resource);
+        let name = parts.first().map_or(Ok(name), |part| self.unit_name(part))?;
+        let mut lines = self.last_log_lines(&name)?;
+        if is_hidden
+            || lines.iter().any(|line| self.node().known_secrets().occur_in(line.as_bytes()))
+        {
+            lines = vec![format!(
                 "the log may contain sensitive values: run `journalctl -u {name}` to read it"
-            )]
-        } else {
-            self.last_log_lines(&name)?
-        };
+            )];
+        }
         for line in lines {
             let _ = self.log.add(Level::Info, &line);
         }

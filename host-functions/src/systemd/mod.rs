@@ -72,6 +72,7 @@ pub struct Systemd {
     bus: Bus,
     /// Resources that have changed a file of systemd since it has read them.
     resources_awaiting_reload: Mutex<BTreeSet<String>>,
+    resources_with_hidden_logs: Mutex<BTreeSet<String>>,
 }
 
 impl fmt::Debug for Systemd {
@@ -93,6 +94,7 @@ impl Systemd {
             base: base.map(Path::to_owned),
             bus: Bus::new(socket),
             resources_awaiting_reload: Mutex::default(),
+            resources_with_hidden_logs: Mutex::default(),
         }
     }
 
@@ -279,6 +281,30 @@ impl Systemd {
             names.sort_unstable();
             Ok(names)
         })
+    }
+
+    /// Returns each unit that has failed within the last `period`, with the units that it is a part of.
+    pub fn recent_failures(
+        &self,
+        period: Duration,
+        deadline: Instant,
+    ) -> Result<Vec<(String, Vec<String>)>, SystemdError> {
+        self.require_init()?;
+        self.bus.with_manager(deadline, move |manager, deadline| async move {
+            with_deadline(deadline, unit::recent_failures(&manager, period)).await
+        })
+    }
+
+    /// Names the resources whose units may log a secret, or a piece of one.
+    pub fn hide_logs_of(&self, resources: BTreeSet<String>) {
+        *self.resources_with_hidden_logs.lock().unwrap_or_else(PoisonError::into_inner) = resources;
+    }
+
+    fn has_hidden_logs(&self, resource: &str) -> bool {
+        self.resources_with_hidden_logs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .contains(resource)
     }
 
     /// Makes systemd read all unit files again.

@@ -17,6 +17,9 @@ const MASKED: &str = "masked";
 const UNIT_DIRECTORIES: [&str; 3] =
     ["/etc/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system"];
 
+const GENERATED_DIRECTORIES: [&str; 3] =
+    ["/run/systemd/generator.early", "/run/systemd/generator", "/run/systemd/generator.late"];
+
 /// Returns the name of the unit whose file is at `path`, if it is one that runs something.
 pub fn unit_at(path: &[u8]) -> Option<&str> {
     let (directory, name) = str::from_utf8(path).ok()?.rsplit_once('/')?;
@@ -67,9 +70,10 @@ impl HostContext {
     /// for them.
     pub(crate) fn units_lost_with_file(&self, path: &[u8]) -> Vec<String> {
         let node = self.node();
-        let Some(name) = unit_at(path).filter(|_| node.systemd().is_init()) else {
+        if !node.systemd().is_init() {
             return Vec::new();
-        };
+        }
+        let Some(name) = unit_at(path) else { return self.units_generated_from(path) };
         let own = split(path).and_then(|(directory, _)| node.real_directory(directory));
         let has_other_file = |directory: &&str| {
             node.real_directory(directory.as_bytes()) != own
@@ -91,6 +95,24 @@ impl HostContext {
             &format!("{template}@*.{kind}"),
         ]);
         listed.lines().filter_map(|line| Some(line.split_whitespace().next()?.to_owned())).collect()
+    }
+
+    /// Returns the services that a generator has made from the file at `path`, such as a quadlet.
+    fn units_generated_from(&self, path: &[u8]) -> Vec<String> {
+        const MAX_UNIT_BYTES: u64 = 1 << 20;
+        let source = [b"SourcePath=", path].concat();
+        let mut units = Vec::new();
+        for directory in GENERATED_DIRECTORIES.map(str::as_bytes) {
+            let names = self.entry_names(directory).unwrap_or_default();
+            for name in names.into_iter().filter(|name| name.ends_with(b".service")) {
+                let text = self.node().root().read_file(&join(directory, &name), MAX_UNIT_BYTES);
+                let text = text.ok().flatten().unwrap_or_default();
+                if text.split(|byte| *byte == b'\n').any(|line| line == source) {
+                    units.extend(String::from_utf8(name));
+                }
+            }
+        }
+        units
     }
 
     /// Records the units that systemd stops together with this one.
@@ -160,6 +182,7 @@ impl HostContext {
     }
 
     pub(crate) fn stop_and_disable(&mut self, name: &str) -> Result<(), HostCallError> {
+        self.node().systemd().mark_awaiting_reload(&self.permissions().resource);
         self.record_dependents(name)?;
         self.restore_unit(name, &ServiceState::default(), false)
     }
@@ -227,7 +250,12 @@ impl HostContext {
             .map_err(|error| to_host_error(name, error))?
             .as_str()
         {
-            "done" => Ok(()),
+            "done" => match self.read_unit(name.as_str())?.1.parts_down.first() {
+                Some(part) => Err(HostCallError::Other(format!(
+                    "its part `{part}` is down: see `journalctl -u {part}`"
+                ))),
+                None => Ok(()),
+            },
             result => Err(HostCallError::Other(format!(
                 "the job of systemd ended as `{result}`: see `journalctl -u {name}`"
             ))),

@@ -13,6 +13,8 @@ use super::name::UnitName;
 /// Maximum number of names, or drop-in files, returned for a unit.
 const MAX_LIST_ENTRIES: usize = 256;
 
+const SERVICE_INTERFACE: &str = "org.freedesktop.systemd1.Service";
+
 /// Properties that list the units which start this one. Older versions of systemd lack some.
 const STARTED_BY_PROPERTIES: [&str; 4] = ["WantedBy", "RequiredBy", "UpheldBy", "TriggeredBy"];
 
@@ -61,22 +63,95 @@ pub struct Unit {
     pub signals_readiness: bool,
     /// Number of automatic restarts since the last manual start.
     pub restarts: u32,
+    /// Services that are part of this active unit, and are down although they should run.
+    pub parts_down: Vec<String>,
+    /// True if a service that is part of it is starting or stopping.
+    pub has_changing_part: bool,
 }
 
 impl Unit {
     /// Returns true if the unit is changing to another state. Waiting for an automatic restart
     /// does not count, because it may never end.
     pub fn is_changing(&self) -> bool {
-        matches!(
-            self.active_state.as_str(),
-            "activating" | "deactivating" | "reloading" | "refreshing"
-        ) && !self.waits_for_restart()
+        self.has_changing_part || is_transition(&self.active_state, &self.sub_state)
     }
 
     /// Returns true for a service that has ended and that systemd will start again.
     pub(super) fn waits_for_restart(&self) -> bool {
         self.sub_state.starts_with("auto-restart")
     }
+}
+
+fn is_transition(active_state: &str, sub_state: &str) -> bool {
+    matches!(active_state, "activating" | "deactivating" | "reloading" | "refreshing")
+        && !sub_state.starts_with("auto-restart")
+}
+
+/// Returns the parts of an active unit that are down, and true if another one is starting or stopping.
+///
+/// A unit such as `postgresql.service` runs nothing itself, and stays active whatever its parts do.
+async fn read_parts(
+    manager: &SystemdManager,
+    whole: &mut Properties,
+) -> Result<(Vec<String>, bool), SystemdError> {
+    let wanted = [whole.list("Wants")?, whole.list("Requires")?].concat();
+    let started = whole.number("InactiveExitTimestampMonotonic")?;
+    let (mut down, mut is_changing) = (Vec::new(), false);
+    for name in whole.list("ConsistsOf")?.into_iter().filter(|name| name.ends_with(".service")) {
+        let path: OwnedObjectPath = manager.call("LoadUnit", &name.as_str()).await?;
+        let mut part = Properties(all_properties(manager.connection(), &path).await?);
+        let (state, is_wanted) = (part.text("ActiveState")?, wanted.contains(&name));
+        let is_down = match state.as_str() {
+            "active" => false,
+            _ if is_transition(&state, &part.text("SubState")?) => {
+                is_changing = true;
+                false
+            }
+            // A masked part, an unmet condition and a finished job are as their author wants them.
+            "inactive" => {
+                let has_unmet_condition = part.number("ConditionTimestampMonotonic")? > 0
+                    && !part.flag("ConditionResult")?;
+                let kind = property(manager.connection(), &path, SERVICE_INTERFACE, "Type").await?;
+                is_wanted
+                    && part.text("LoadState")? == "loaded"
+                    && !has_unmet_condition
+                    && text(kind, "Type")? != "oneshot"
+            }
+            _ => is_wanted || part.number("StateChangeTimestampMonotonic")? >= started,
+        };
+        down.extend(is_down.then_some(name));
+    }
+    down.sort();
+    Ok((down, is_changing))
+}
+
+/// Returns each unit that has failed within the last `period`, with the units that it is a part of.
+pub(super) async fn recent_failures(
+    manager: &SystemdManager,
+    period: Duration,
+) -> Result<Vec<(String, Vec<String>)>, SystemdError> {
+    type Listed = (
+        String,
+        String,
+        String,
+        String,
+        String,
+        String,
+        OwnedObjectPath,
+        u32,
+        String,
+        OwnedObjectPath,
+    );
+    let listed: Vec<Listed> = manager.call("ListUnitsFiltered", &(vec!["failed"],)).await?;
+    let mut failed = Vec::new();
+    for (name, _, _, _, _, _, path, ..) in listed.into_iter().take(MAX_LIST_ENTRIES) {
+        let mut unit = Properties(all_properties(manager.connection(), &path).await?);
+        if time_since(unit.number("StateChangeTimestampMonotonic")?) <= period {
+            failed.push((sanitize(&name), unit.list("PartOf")?));
+        }
+    }
+    failed.sort();
+    Ok(failed)
 }
 
 /// Reads a unit. If the unit does not exist, its load state is `not-found`.
@@ -94,13 +169,18 @@ pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Un
     let service = if is_service { Some(service(connection, &path).await?) } else { None };
     let Service { main_pid, result, signals_readiness, restarts } = service.unwrap_or_default();
     let active_state = properties.text("ActiveState")?;
+    let (parts_down, has_changing_part) = match active_state.as_str() {
+        "active" => read_parts(manager, &mut properties).await?,
+        _ => Default::default(),
+    };
+    let active_for = time_since(properties.number("ActiveEnterTimestampMonotonic")?);
     let mut names = names;
     names.sort();
     Ok(Unit {
         names,
         description: properties.text("Description")?,
         load_state: properties.text("LoadState")?,
-        active_for: Some(active_for(&mut properties)?).filter(|_| active_state == "active"),
+        active_for: (active_state == "active").then_some(active_for),
         active_state,
         sub_state: properties.text("SubState")?,
         file_state,
@@ -116,21 +196,18 @@ pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Un
         result,
         signals_readiness,
         restarts,
+        parts_down,
+        has_changing_part,
         id,
     })
 }
 
-/// Returns the time that a unit has been active. systemd's timestamps use the monotonic clock.
-fn active_for(properties: &mut Properties) -> Result<Duration, SystemdError> {
-    const ACTIVE_SINCE_PROPERTY: &str = "ActiveEnterTimestampMonotonic";
-    let since: u64 = properties
-        .take(ACTIVE_SINCE_PROPERTY)?
-        .try_into()
-        .map_err(|_| malformed(ACTIVE_SINCE_PROPERTY))?;
+/// Returns the time since a timestamp of systemd, which counts microseconds of the monotonic clock.
+fn time_since(timestamp: u64) -> Duration {
     let now = clock_gettime(ClockId::Monotonic);
     let now =
         Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or_default());
-    Ok(now.saturating_sub(Duration::from_micros(since)))
+    now.saturating_sub(Duration::from_micros(timestamp))
 }
 
 /// Returns the canonical name and all names of a unit, or `None` if it does not exist.
@@ -208,7 +285,7 @@ impl Default for Service {
 }
 
 async fn service(connection: &Connection, path: &OwnedObjectPath) -> Result<Service, SystemdError> {
-    let get = |name| property(connection, path, "org.freedesktop.systemd1.Service", name);
+    let get = |name| property(connection, path, SERVICE_INTERFACE, name);
     let (pid, result, kind, restarts) =
         tokio::try_join!(get("MainPID"), get("Result"), get("Type"), get("NRestarts"))?;
     let number = |value: OwnedVariant, name| u32::try_from(value).map_err(|_| malformed(name));
@@ -230,6 +307,10 @@ impl Properties {
 
     fn text(&mut self, name: &'static str) -> Result<String, SystemdError> {
         text(self.take(name)?, name)
+    }
+
+    fn number(&mut self, name: &'static str) -> Result<u64, SystemdError> {
+        self.take(name)?.try_into().map_err(|_| malformed(name))
     }
 
     fn flag(&mut self, name: &'static str) -> Result<bool, SystemdError> {

@@ -68,6 +68,8 @@ pub(crate) struct RecordedCommand {
     pub(crate) has_secret: bool,
     pub(crate) spec: Box<ProcessSpec>,
     pub(crate) module: RecordedModule,
+    /// Resources whose changes have made a refresh run it.
+    pub(crate) causes: Vec<String>,
     /// Program and arguments. `None` is a sensitive argument.
     pub(crate) line: Vec<Option<String>>,
     pub(crate) inputs: Box<ProgramInputs>,
@@ -170,6 +172,11 @@ impl Log {
         };
         actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
         Ok(Self { directory: directory.to_owned(), objects, actions })
+    }
+
+    /// Returns true if the run has not begun any change.
+    pub fn is_empty(&self) -> bool {
+        self.objects.is_empty() && self.actions.is_empty()
     }
 
     /// Returns true if the run has changed an object, or has done anything else that an undo can

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use host_access::{ObjectGrant, SecretLimit, join};
 
-use super::log::{ChangedObject, Log, UndoAction};
+use super::log::{ChangedObject, Log, RecordedCommand, UndoAction};
 use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::context::HostContext;
@@ -34,7 +34,7 @@ pub struct UndoStep {
     pub earlier: Option<String>,
     /// Difference of the content, if it is a text without secrets.
     pub diff: Option<String>,
-    /// Access that the step gives back, such as a password.
+    /// What the operator should know, such as a password that the step gives back.
     pub warning: Option<&'static str>,
     /// Limit of today's policy for a file that holds a secret.
     pub(super) secret_limit: Option<SecretLimit>,
@@ -71,6 +71,8 @@ pub struct Undo {
     pub(super) log: Log,
     /// Has the names that the policy denies.
     pub(super) denied: ObjectGrant,
+    /// Paths that a killed attempt at this undo was changing.
+    pub(super) interrupted_paths: Vec<Vec<u8>>,
     /// Steps for the objects, newest first, and then those for actions.
     pub steps: Vec<UndoStep>,
 }
@@ -116,6 +118,7 @@ impl Undo {
                         false => StepEffect::Run,
                     },
                 ),
+                UndoAction::Repeat(command) if needs_deleted_file(command, &steps) => continue,
                 UndoAction::Repeat(command) | UndoAction::Undo(command) => {
                     let checked = policy::check_command(&context, policy, resource, command);
                     (
@@ -134,7 +137,23 @@ impl Undo {
                 steps.push(step);
             }
         }
-        Self { context, log, denied, steps }
+        let path = |name: &ObjectName| match name {
+            ObjectName::Path(TextOrBytes(path)) => Some(path.clone()),
+            _ => None,
+        };
+        let interrupted_paths = half_restored.into_iter().filter_map(path).collect();
+        Self { context, log, denied, interrupted_paths, steps }
+    }
+
+    /// Returns true if only refreshes have failed, or nothing. Another undo of the run could do no more.
+    pub fn has_restored_all(&self) -> bool {
+        let is_refresh = |step: &UndoStep| match step.source {
+            LogPosition::Action(index) => !matches!(self.log.actions[index].2, UndoAction::Undo(_)),
+            LogPosition::Object(_) => false,
+        };
+        self.steps
+            .iter()
+            .all(|step| !matches!(step.effect, StepEffect::Failed(_)) || is_refresh(step))
     }
 }
 
@@ -158,6 +177,12 @@ impl UndoStep {
     pub fn is_change(&self) -> bool {
         !matches!(self.effect, StepEffect::Keep(_) | StepEffect::Failed(_))
     }
+}
+
+/// Returns true if the program or an argument is a file that the undo deletes.
+fn needs_deleted_file(command: &RecordedCommand, steps: &[UndoStep]) -> bool {
+    let mut deleted = steps.iter().filter(|step| step.effect == StepEffect::Delete);
+    deleted.any(|step| command.line.iter().flatten().any(|word| *word == step.subject))
 }
 
 fn was_active(log: &Log, service: &ObjectName) -> bool {

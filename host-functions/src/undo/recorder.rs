@@ -140,16 +140,11 @@ impl Recorder {
     pub(super) fn append(&self, entry: &UndoEntry) -> Result<(), HostCallError> {
         let Some(log) = self.log().map_err(recording_error)? else { return Ok(()) };
         log::append(&log.file, entry).map_err(recording_error)?;
-        // If the power fails, an undo may miss a new object or an old mode, but no old content.
-        let has_content = matches!(entry, UndoEntry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))) && self.can_restore(state));
-        let is_of_path = matches!(
-            entry,
-            UndoEntry::Before { object: ObjectName::Path(_), .. } | UndoEntry::After { .. }
-        );
-        if has_content || !is_of_path {
-            log.file.sync_data().map_err(recording_error)
-        } else {
-            Ok(())
+        // An entry is on disk before its change, so an undo also finds what a power failure has left.
+        // Without the later state, an undo takes the object for unchanged since.
+        match entry {
+            UndoEntry::After { .. } => Ok(()),
+            _ => log.file.sync_data().map_err(recording_error),
         }
     }
 }

@@ -38,6 +38,11 @@ impl Undo {
     ///
     /// Each step can be made again, so a new plan completes an undo that was killed.
     pub fn apply(&mut self) {
+        // A path may have its earlier state, and so no step, while its old object is still staged.
+        for path in &self.interrupted_paths {
+            self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
+            self.context.discard_staged_by_undo(path);
+        }
         self.run_stage(UndoStage::UndoCommands);
         self.stop_units_that_lose_their_file();
         self.run_stage(UndoStage::StopServices);
@@ -96,10 +101,26 @@ impl Undo {
                 LogPosition::Action(index) => self.run_action(index),
             };
             self.context.end_change();
-            if let Err(error) = result {
-                self.steps[position].effect = StepEffect::Failed(error.to_string());
+            match result {
+                Err(_) if self.has_lost_its_cause(position) => {
+                    self.steps[position].warning =
+                        Some("skipped, since the undo has removed what it needs");
+                }
+                Err(error) => self.steps[position].effect = StepEffect::Failed(error.to_string()),
+                Ok(()) => {}
             }
         }
+    }
+
+    /// Returns true for a refreshed command whose program the undo has removed, or all that has caused it.
+    /// Such a command is tried all the same: a daemon must forget a file that is gone.
+    fn has_lost_its_cause(&self, position: usize) -> bool {
+        let LogPosition::Action(index) = self.steps[position].source else { return false };
+        let UndoAction::Repeat(command) = &self.log.actions[index].2 else { return false };
+        let mut of_causes =
+            self.steps.iter().filter(|step| command.causes.contains(&step.resource));
+        matches!(self.context.node().path_exists(command.spec.program.as_bytes()), Ok(false))
+            || of_causes.all(|step| step.effect == StepEffect::Delete)
     }
 
     /// Such a unit may have been started by its socket, or by hand.

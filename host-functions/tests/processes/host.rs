@@ -116,6 +116,7 @@ fn command(program: &str, arguments: &[&str]) -> Command {
         sockets: Vec::new(),
         confined: false,
         others_may_write: false,
+        login_variables: false,
         writes: Vec::new(),
         more: Vec::new(),
     }

@@ -11,6 +11,8 @@ const INODES: Tool = Tool::new(&["/usr/bin/stat", "-Lc", "%d:%i %n", "--", "**"]
 
 /// The links of a group can be in any directory.
 const SET: Tool = Tool::new(&[PROGRAM, "--set", "*", "*"]).unconfined().only_runs();
+const INSTALL: Tool =
+    Tool::new(&[PROGRAM, "--install", "*", "*", "*", "0"]).unconfined().only_runs();
 const AUTOMATIC: Tool = Tool::new(&[PROGRAM, "--auto", "*"]).unconfined().only_runs();
 
 /// The choice in a group of `update-alternatives`, such as the editor or Java.
@@ -20,9 +22,11 @@ struct Alternative {
     /// Name of the group, such as `editor`.
     #[attribute(identity)]
     name: String,
-    /// Absolute path of the chosen file. A package must have added it to the group.
+    /// Absolute path of the chosen file. Without `link`, a package must have added it to the group.
     #[attribute(role = NeededPath)]
     target: String,
+    /// Absolute path of the group's link, such as `/usr/bin/editor`. With it, a `target` that the group lacks is added.
+    link: Option<String>,
 }
 
 impl Alternative {
@@ -58,12 +62,16 @@ fn is_chosen_by_hand(text: &str) -> bool {
 }
 
 impl Simple for Alternative {
-    const NEEDS: &[Need] = &[QUERY.need(), INODES.need(), SET.need(), AUTOMATIC.need()];
+    const NEEDS: &[Need] =
+        &[QUERY.need(), INODES.need(), SET.need(), INSTALL.need(), AUTOMATIC.need()];
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_name = self.name.chars().all(|it| it.is_ascii_graphic() && it != '/')
             && !self.name.starts_with('-');
         require(is_name && !self.name.is_empty(), "name", "must be a word without `/`")?;
+        self.link.iter().try_for_each(|link| {
+            runtime_sdk::path::check(link).map_err(|error| error.at("link"))
+        })?;
         runtime_sdk::path::check(&self.target).map_err(|error| error.at("target"))
     }
 
@@ -75,6 +83,9 @@ impl Simple for Alternative {
     fn get(&self) -> Result<Option<Self>> {
         let text = self.query()?.unwrap_or_default();
         let Some((_, rest)) = text.split_once(&format!("\nAlternative: {}\n", self.target)) else {
+            if self.link.is_some() {
+                return Ok(None);
+            }
             let choices = values(&text, "Alternative").collect::<Vec<_>>().join(", ");
             return Err(Error::NotReady(format!(
                 "the alternative `{}` does not exist; the group has [{choices}]",
@@ -102,6 +113,14 @@ impl Simple for Alternative {
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
+        let text = self.query()?.unwrap_or_default();
+        if let Some(link) = &self.link
+            && !values(&text, "Alternative").any(|it| it == self.target)
+        {
+            // Another link would replace that of the group.
+            let link = values(&text, "Link").next().unwrap_or(link);
+            INSTALL.with([link, &self.name, &self.target]).run()?;
+        }
         SET.with([&self.name, &self.target]).run()
     }
 

@@ -18,7 +18,7 @@ pub struct Attributes {
     /// recognised by the content: tar, also compressed with gzip, xz, bzip2 or zstd, or zip.
     #[attribute(source)]
     pub source: Option<String>,
-    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a
+    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits, or `sha512:` and 128. A URL needs it, or a
     /// pin from `runtime fetch`.
     #[attribute(checksum_of = "source")]
     pub checksum: Option<String>,

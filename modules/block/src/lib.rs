@@ -1,6 +1,7 @@
 //! Resource type `block`: lines between two markers in a text file that somebody else owns, or
 //! their absence.
 
+use regex_lite::Regex;
 use runtime_sdk::assignments::{Assignment, Dialect};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::Reader;
@@ -67,6 +68,18 @@ pub struct Desired {
     /// at the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
+    /// Line after which a new block is inserted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+    /// Regular expression. A new block is inserted after the last line that matches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_pattern: Option<String>,
+    /// Regular expression. A new block is inserted before the first line that matches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before_pattern: Option<String>,
+    /// If true, a new block is inserted at the top of the file.
+    #[attribute(default = false)]
+    pub top: bool,
     /// `absent` removes the block and its markers.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
@@ -95,6 +108,36 @@ pub struct Desired {
     #[attribute(identity)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate: Option<ValidationProgram>,
+}
+
+impl Desired {
+    /// Returns the index for a new block. `None` if the declaration names none, or the file lacks that line.
+    fn place(&self, lines: &[String]) -> Result<Option<usize>, Diagnostic> {
+        let exact =
+            |line: &Option<String>| Some(format!("^{}$", regex_lite::escape(line.as_ref()?)));
+        let anchors = [
+            ("after", exact(&self.after)),
+            ("before", exact(&self.before)),
+            ("after_pattern", self.after_pattern.clone()),
+            ("before_pattern", self.before_pattern.clone()),
+            ("top", self.top.then(String::new)),
+        ];
+        let mut anchors = anchors.into_iter().filter_map(|(name, pattern)| Some((name, pattern?)));
+        let Some((name, pattern)) = anchors.next() else { return Ok(None) };
+        if let Some((other, _)) = anchors.next() {
+            return Err(Diagnostic::at(
+                other,
+                format!("`{other}` cannot be combined with `{name}`"),
+            ));
+        }
+        let pattern = Regex::new(&pattern).map_err(|error| {
+            Diagnostic::at(name, format!("`{name}` is no regular expression: {error}"))
+        })?;
+        Ok(match self.after.is_some() || self.after_pattern.is_some() {
+            true => lines.iter().rposition(|line| pattern.is_match(line)).map(|index| index + 1),
+            false => lines.iter().position(|line| pattern.is_match(line)),
+        })
+    }
 }
 
 fn claimed_part(MarkerText(name): &MarkerText, MarkerText(comment): &MarkerText) -> [String; 1] {
@@ -129,6 +172,7 @@ impl Definition for Block {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.name.check("name")?;
         desired.comment.check("comment")?;
+        desired.place(&[])?;
         if desired.ensure == Presence::Present && desired.content.is_none() {
             return Err(Diagnostic::at(
                 "content",
@@ -165,7 +209,12 @@ impl Definition for Block {
 }
 
 fn markers(desired: &Desired) -> [String; 2] {
-    ["BEGIN", "END"].map(|word| format!("{} {word} {}", desired.comment.0, desired.name.0))
+    let end = match desired.comment.0.as_str() {
+        "<!--" => " -->",
+        "/*" => " */",
+        _ => "",
+    };
+    ["BEGIN", "END"].map(|word| format!("{} {word} {}{end}", desired.comment.0, desired.name.0))
 }
 
 impl TextFileType for Block {
@@ -194,7 +243,7 @@ impl TextFileType for Block {
             .as_ref()
             .map(FileText::as_str)
             .filter(|_| desired.ensure == Presence::Present);
-        let place = lines.list.iter().position(|line| Some(line) == desired.before.as_ref());
+        let place = desired.place(&lines.list)?;
         // After a `Match`, its values would hold for some connections only.
         let own = Dialect::Ssh.parse(&Lines::of(content.unwrap_or_default()).list).assignments;
         let is_global = Reader::of(&desired.path)
@@ -258,6 +307,20 @@ mod tests {
             testing::agree::<Block>(&declaration);
         }
         assert!(testing::compile::<Block>(&block("# END vpn"), testing::any_digest).is_err());
+    }
+
+    #[test]
+    fn block_finds_its_place() {
+        for (attribute, value, before, after) in [
+            ("after", serde_json::json!("x."), "x.\n", "xy\n"),
+            ("after_pattern", "^x".into(), "x.\nxy\n", ""),
+            ("before_pattern", "y".into(), "x.\n", "xy\n"),
+            ("top", true.into(), "", "x.\nxy\n"),
+        ] {
+            let declaration = block("a").set("comment", "<!--").set(attribute, value);
+            let expected = format!("{before}<!-- BEGIN vpn -->\na\n<!-- END vpn -->\n{after}");
+            assert_eq!(edit(&declaration, "x.\nxy\n").unwrap(), expected);
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::civil::DateTime;
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
-use runtime_sdk::text_file::{observe, read_text, reveal};
+use runtime_sdk::text_file::{self, Lines, observe, read_text, reveal};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
@@ -26,6 +26,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_LINE_BYTES: usize = 990;
 
 const CRON_DIRECTORY: &str = "/etc/cron.d";
+
+/// The cron of busybox, as on Alpine, reads this table and no `/etc/cron.d`.
+const BUSYBOX_TABLE: &str = "/etc/crontabs/root";
+const DAEMON: &str = "/usr/sbin/crond";
+
+/// Directories with the tables of `crontab -e`, on Debian and on Red Hat.
+const USER_TABLES: [&str; 2] = ["/var/spool/cron/crontabs", "/var/spool/cron"];
 
 pub struct Cron;
 
@@ -162,10 +169,58 @@ impl Desired {
         variables.chain([self.line()]).collect()
     }
 
+    /// Returns the line for root's table of busybox, which has neither users nor variables.
+    fn busybox_line(&self) -> String {
+        let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+        let variables = self.environment.iter().flatten();
+        let variables =
+            variables.map(|(name, value)| format!("export {name}={}; ", quoted(value.as_str())));
+        let command: String = variables.chain([self.command_text().trim().to_owned()]).collect();
+        match self.user.0.as_str() {
+            "root" => format!("{} {command}", self.schedule_text()),
+            user => {
+                format!(
+                    "{} su -s /bin/sh -c {} {user}",
+                    self.schedule_text(),
+                    quoted(&format!("cd; {command}"))
+                )
+            }
+        }
+    }
+
+    /// Warns if the user's own table has the same command, which would then run twice.
+    fn warn_of_copy(&self) {
+        for path in USER_TABLES.map(|directory| format!("{directory}/{}", self.user.0)) {
+            let table = read_text(&path).ok().flatten().unwrap_or_default();
+            if jobs(&table).any(|job| job.trim_end().ends_with(self.command_text().trim())) {
+                runtime_sdk::log::warning(&format!(
+                    "`{path}` has the same command, so it runs twice; remove it there with a `line` that is absent"
+                ));
+            }
+        }
+    }
+
     fn file(&self) -> NodeResult<[OwnedFile; 1]> {
         let revealed = reveal(self)?;
         let job = revealed.as_ref().unwrap_or(self).job();
         job.map(Desired::check).transpose().map_err(unchanged)?;
+        if let Some(table) = busybox_table()? {
+            if revealed.is_some() && job.is_some() {
+                let message = "the cron of busybox would write a sensitive variable to its log";
+                return Err(unchanged(
+                    Diagnostic::at("environment", message).hint("read it from a file"),
+                ));
+            }
+            let mut lines = Lines::of(&table);
+            let markers = ["BEGIN", "END"].map(|word| format!("# {word} cron {}", self.name.0));
+            let line = job.map(Desired::busybox_line);
+            lines.replace_block([&markers[0], &markers[1]], line.as_deref()).map_err(unchanged)?;
+            let content = Some(text_file::content(&lines.text(&table)));
+            return Ok([OwnedFile {
+                mode: 0o600,
+                ..OwnedFile::new(BUSYBOX_TABLE, "command", content)
+            }]);
+        }
         let file = OwnedFile::text(path(&self.name), "command", job.map(Desired::text));
         Ok([if revealed.is_some() { OwnedFile { mode: 0o600, ..file } } else { file }])
     }
@@ -176,7 +231,22 @@ fn path(FileName(name): &FileName) -> String {
 }
 
 fn footprint(name: &FileName) -> Footprint {
-    OwnedFile::footprint([&path(name)]).effect(Effect::read_path(CRON_DIRECTORY))
+    let reads = [CRON_DIRECTORY, DAEMON, "/var/spool/cron/**"].map(Effect::read_path);
+    let block = Effect::edit_path(BUSYBOX_TABLE, format!("block cron {}", name.0));
+    reads.into_iter().chain([block]).fold(OwnedFile::footprint([&path(name)]), Footprint::effect)
+}
+
+/// Returns the text of root's table, if the node's cron is that of busybox.
+fn busybox_table() -> NodeResult<Option<String>> {
+    let target = observe(DAEMON)?.and_then(|daemon| daemon.target);
+    let is_busybox = target.is_some_and(|target| target.ends_with(b"busybox"));
+    is_busybox.then(|| Ok(read_text(BUSYBOX_TABLE)?.unwrap_or_default())).transpose()
+}
+
+/// Returns the lines of a table that start with a schedule.
+fn jobs(table: &str) -> impl Iterator<Item = &str> {
+    let is_schedule = |first: char| first.is_ascii_digit() || matches!(first, '*' | '@');
+    table.lines().filter(move |line| line.trim_start().starts_with(is_schedule))
 }
 
 impl Definition for Cron {
@@ -192,6 +262,15 @@ impl Definition for Cron {
             Capability::new("files", "read", CRON_DIRECTORY, "to find files that cron ignores"),
             Capability::new("files", "read", "/etc/cron.d/*", "to compare declared jobs"),
             Capability::new("files", "write", "/etc/cron.d/*", "to write declared jobs"),
+            Capability::new("files", "read", DAEMON, "to recognise the cron of busybox"),
+            Capability::new("files", "read", BUSYBOX_TABLE, "to compare jobs of busybox"),
+            Capability::new("files", "write", BUSYBOX_TABLE, "to write jobs for busybox"),
+            Capability::new(
+                "files",
+                "read",
+                "/var/spool/cron/**",
+                "to find a job that would run twice",
+            ),
             Capability::new(
                 "accounts",
                 "read",
@@ -214,6 +293,7 @@ impl Definition for Cron {
         if !desired.user.is_valid() {
             return Err(AccountName::refusal("user").into());
         }
+        desired.schedule.iter().try_for_each(Schedule::check)?;
         desired.job().into_iter().try_for_each(Desired::check)?;
         let semantics = Semantics::new(footprint(&desired.name), TIMEOUT);
         Ok(semantics
@@ -228,6 +308,9 @@ impl Definition for Cron {
 #[derive(Debug, Clone, Serialize)]
 pub struct State {
     files: Vec<FoundFile>,
+    /// True if the table of busybox lacks the job.
+    #[serde(skip)]
+    is_new: bool,
     /// Reason why cron ignores the file.
     #[serde(skip)]
     ignored: Option<String>,
@@ -263,8 +346,16 @@ impl StateType for Cron {
             .into_iter()
             .flat_map(|job| job.environment.iter().flatten())
             .any(|(_, value)| value.is_sensitive());
-        let text =
-            if files[0].is_desired || has_secret { None } else { read_text(&path(&desired.name))? };
+        let text = if files[0].is_desired { None } else { read_text(&path(&desired.name))? };
+        if let Some(job) = desired.job().filter(|_| !files[0].is_desired) {
+            if text.as_deref().is_some_and(|text| jobs(text).count() > 1) {
+                let message =
+                    format!("`{}` has several jobs, which would be lost", path(&desired.name));
+                return Err(unchanged(Diagnostic::at("name", message).hint("choose another name")));
+            }
+            job.warn_of_copy();
+        }
+        let text = text.filter(|_| !has_secret);
         let found = desired.job().zip(text).and_then(|(job, text)| job.differing_attributes(&text));
         let ignored =
             if desired.job().is_some() { owner_mismatch(&path(&desired.name))? } else { None };
@@ -272,7 +363,11 @@ impl StateType for Cron {
         let has_changes = !owned_files::changes(&desired.file()?, &files)?.is_empty();
         let now =
             has_changes.then(kernel::local_time).transpose().before_change("read the time")?;
+        let marker = format!("# BEGIN cron {}", desired.name.0);
+        let is_new =
+            busybox_table()?.is_some_and(|table| !table.lines().any(|line| line == marker));
         Ok(State {
+            is_new,
             files,
             found,
             now: now.and_then(|now| now.parse().ok()),
@@ -313,7 +408,7 @@ impl StateType for Cron {
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        owned_files::action(desired.ensure, &state.files)
+        owned_files::action(desired.ensure, if state.is_new { &[] } else { &state.files })
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
@@ -326,7 +421,9 @@ impl StateType for Cron {
         operation: &InterruptedOperation,
         _context: &Context,
     ) -> NodeResult<()> {
-        owned_files::recover([&path(&desired.name)], operation)
+        let path =
+            if busybox_table()?.is_some() { BUSYBOX_TABLE.to_owned() } else { path(&desired.name) };
+        owned_files::recover([&path], operation)
     }
 }
 

@@ -26,6 +26,9 @@ const COMPARE_PASSWORD: Tool = Tool::new(&[
 .stdin()
 .only_queries();
 
+const PACKAGE_STATUS: Tool =
+    Tool::new(&["/usr/bin/dpkg-query", "-W", "-f=${db:Status-Status}", "--", "*"]).only_queries();
+
 /// The answer to a question that a Debian package asks when it is installed.
 #[derive(Resource, Clone)]
 #[resource(name = "debconf")]
@@ -33,7 +36,7 @@ struct Answer {
     /// Name of the question, such as `postfix/mailname`.
     #[attribute(identity)]
     question: String,
-    /// Package that asks. By default, the first part of `question`.
+    /// Package that asks. The answer then comes before this `package` only, and not before all.
     package: Option<String>,
     /// The answer: a text, true or false, or a list of choices.
     value: Option<Value>,
@@ -60,6 +63,17 @@ impl Answer {
         self.package.as_deref().unwrap_or(self.question.split('/').next().unwrap_or_default())
     }
 
+    /// Warns that a new answer changes nothing, if its package has already asked.
+    fn warn_if_installed(&self) -> Result<()> {
+        let package = self.asking_package();
+        if PACKAGE_STATUS.with([package]).try_query()?.stdout == b"installed" {
+            runtime_sdk::log::warning(&format!(
+                "`{package}` is already installed, and does not read this answer; change its own configuration instead"
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the reply to a command, or `None` if debconf does not know the question.
     fn ask(&self, command: &str, argument: &str) -> Result<Option<String>> {
         let call = COMMUNICATE.call().stdin(format!("{command} {} {argument}\n", self.question));
@@ -77,6 +91,7 @@ impl Simple for Answer {
         COMMUNICATE.need(),
         SET_SELECTIONS.need(),
         COMPARE_PASSWORD.need(),
+        PACKAGE_STATUS.need(),
         Need::shared_directory(DATABASE),
         Need::secret_files("/var/cache/debconf/passwords.dat"),
         Need::PLAIN_SECRET,
@@ -108,7 +123,11 @@ impl Simple for Answer {
     }
 
     fn orders(&self) -> Vec<Order> {
-        vec![Order::before("package", &[self.asking_package().into()])]
+        // Any package can bring the one that asks.
+        vec![match &self.package {
+            Some(package) => Order::before("package", &[package.as_str().into()]),
+            None => Order::before_all("package"),
+        }]
     }
 
     /// A question that is not marked as seen has only its default.
@@ -145,6 +164,7 @@ impl Simple for Answer {
             }
         }
         if password.is_none() && !self.exists()? {
+            self.warn_if_installed()?;
             return Ok(None);
         }
         let Some(declared) = &self.value else {
@@ -152,6 +172,9 @@ impl Simple for Answer {
         };
         let text = self.ask("GET", "")?.unwrap_or_default();
         let is_same = notation(declared).is_some_and(|(_, wanted)| wanted == text);
+        if !is_same {
+            self.warn_if_installed()?;
+        }
         Ok(Some(Self {
             value: Some(if is_same { declared.clone() } else { text.into() }),
             ..self.clone()

@@ -66,8 +66,8 @@ pub struct Attributes {
     /// as unchanged, and subscribed resources are not refreshed. `false` is for commands that only
     /// read. The limits of `failed_if` apply.
     pub changed_if: Option<ChangedIf>,
-    /// Complete environment of the command. If `PATH` is not set, it contains the system's own
-    /// directories. Each value may be sensitive.
+    /// Environment of the command. Unless you set them, it also has `HOME`, `USER` and `LOGNAME` of its user,
+    /// and a `PATH` with the system's own directories. Each value may be sensitive.
     #[attribute(alias = "env")]
     pub environment: Option<BTreeMap<String, Word>>,
     /// Working directory, an absolute path. Default: `/`.

@@ -129,6 +129,7 @@ fn with_shared_settings(command: Command, desired: &Desired, ids: Ids) -> Comman
         group: ids.group.map(|id| id.to_string()),
         umask: desired.umask.map(|umask| umask.0),
         output_limit: OUTPUT_LIMIT,
+        login_variables: true,
         ..command
     }
 }

@@ -50,7 +50,7 @@ pub struct Attributes {
     /// combined with `content`.
     #[attribute(source, role = Content)]
     pub source: Option<String>,
-    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a
+    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits, or `sha512:` and 128. A URL needs it, or a
     /// pin from `runtime fetch`.
     #[attribute(checksum_of = "source")]
     pub checksum: Option<String>,

@@ -85,6 +85,18 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         target: Attributes::target(parameters)?.map(|target| target.0),
     };
     validate::check(&desired)?;
+    if desired.path.starts_with("/etc/cron.d/")
+        && let Ok(Some(runtime_sdk::Value::String(text))) =
+            parameters.read::<runtime_sdk::Value>("content")
+        && !text.is_empty()
+        && !text.ends_with('\n')
+    {
+        let error = runtime_sdk::Diagnostic::at(
+            "content",
+            "cron ignores a file without a final line break",
+        );
+        return Err(error.hint("add `\\n` to the end, or use the type `cron`").into());
+    }
     let compiled = Compiled::new(desired);
     Ok(match origin {
         Some(Origin { source, checksum, attribute }) => {
@@ -359,12 +371,6 @@ mod tests {
             (
                 file().set("ensure", "directory").set("checksum", testing::any_digest("x")),
                 "checksum",
-            ),
-            (
-                file()
-                    .set("source", "http://example.org/x")
-                    .set("checksum", testing::any_digest("x")),
-                "source",
             ),
             (file().set("source", "http://example.org/x"), "source"),
             (file().set("ensure", "symlink"), "target"),

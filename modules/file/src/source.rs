@@ -116,13 +116,9 @@ mod tests {
 
     #[test]
     fn other_url_schemes_are_rejected() {
-        for address in [
-            "http://example.org/motd",
-            "HTTPS://example.org/motd",
-            "ftp://x",
-            "s3://bucket/key",
-            "file:///etc/motd",
-        ] {
+        for address in
+            ["HTTPS://example.org/motd", "ftp://x", "s3://bucket/key", "file:///etc/motd"]
+        {
             let (attribute, message, hint) = refusal(&of(address).set("checksum", digest()));
             assert_eq!(
                 (attribute.as_str(), message.as_str()),
@@ -136,10 +132,7 @@ mod tests {
     fn checksum_requires_digest_and_source() {
         for wrong in ["", "ab", "sha512:00", &digest().to_uppercase(), &digest()[7..]] {
             let (attribute, message, _) = refusal(&of("files/motd").set("checksum", wrong));
-            assert_eq!(
-                (attribute.as_str(), message.as_str()),
-                ("checksum", "invalid SHA-256 checksum")
-            );
+            assert_eq!((attribute.as_str(), message.as_str()), ("checksum", "invalid checksum"));
         }
         assert_eq!(refusal(&Declaration::new().set("checksum", digest())).0, "checksum");
         assert_eq!(

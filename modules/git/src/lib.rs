@@ -57,6 +57,9 @@ struct Checkout {
     /// Servers of submodules and redirects, besides that of `url`, as `tcp:HOST:PORT`.
     #[attribute(default = Vec::<String>::new())]
     servers: Vec<String>,
+    /// If false, the repository is cloned once, and an existing checkout stays as it is.
+    #[attribute(default = true)]
+    update: bool,
     /// Discards changed files and local commits, and overwrites files that are in the way.
     #[attribute(default = false, destructive)]
     force: bool,
@@ -201,6 +204,9 @@ impl Simple for Checkout {
         let Some(head) = self.exists()?.then(|| self.head()).transpose()?.flatten() else {
             return Ok(None);
         };
+        if !self.update {
+            return Ok(Some(self.clone()));
+        }
         let (changed, is_current) = (self.first_lines(CHANGED_FILES)?, self.resolve()?.1 == head);
         if let Some(files) = changed.as_ref().filter(|_| !self.force) {
             return Err(refusal(&format!("somebody has changed {files}")));

@@ -26,7 +26,12 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
         }
         (Presence::Present, Some(found)) => {
             let change = GroupChange {
-                id: desired.gid.map(|gid| gid.0).filter(|gid| *gid != found.gid),
+                id: desired.gid.map(|gid| gid.0).filter(|gid| *gid != found.gid).inspect(|gid| {
+                    runtime_sdk::log::warning(&format!(
+                        "files keep the old id, also in homes; `chown -R --from=:{} :{gid} DIRECTORY` moves them",
+                        found.gid
+                    ));
+                }),
                 members: desired
                     .members
                     .as_deref()

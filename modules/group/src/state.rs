@@ -116,7 +116,11 @@ fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<V
     if let Some(declared) = desired.gid
         && found.is_none_or(|found| found.gid != declared.0)
     {
-        let reason = if found.is_some() { "the id differs" } else { CREATION_REASON };
+        let reason = if found.is_some() {
+            "the id differs; files keep the old one"
+        } else {
+            CREATION_REASON
+        };
         changes.push(Change::new(
             "gid",
             found.map(|found| json!(found.gid)),
@@ -214,7 +218,7 @@ mod tests {
         assert_eq!(reasons(&declared, &found(7, &["a", "b"])), []);
         assert_eq!(
             reasons(&declared, &found(8, &["a", "b"])),
-            [("gid".into(), "the id differs".into())]
+            [("gid".into(), "the id differs; files keep the old one".into())]
         );
         let reason = |names: &[&str]| reasons(&declared, &found(7, names)).remove(0).1;
         assert_eq!(reason(&["a"]), "1 missing");

@@ -155,7 +155,8 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
 
 /// Returns true if the clock shows the time zone.
 fn has_timezone(zone: &str) -> NodeResult<bool> {
-    if !exists(&format!("{ZONEINFO_DIRECTORY}/{zone}"))? {
+    let file = runtime_sdk::text_file::observe(&format!("{ZONEINFO_DIRECTORY}/{zone}"))?;
+    if file.is_none_or(|file| file.kind == runtime_sdk::files::Kind::Directory) {
         let hint = "`timedatectl list-timezones` lists all; they may need the package `tzdata`";
         return Err(unchanged(
             Diagnostic::at("timezone", "the node does not have this time zone").hint(hint),

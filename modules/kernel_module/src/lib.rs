@@ -3,6 +3,7 @@
 use runtime_sdk::Facilities;
 use runtime_sdk::simple::*;
 
+const DIRECTORIES: [&str; 2] = ["/etc/modprobe.d", "/etc/modules-load.d"];
 const LOAD_FILE: &str = "/etc/modules-load.d/runtime-*.conf";
 /// The last option counts, so this name sorts late.
 const OPTIONS_FILE: &str = "/etc/modprobe.d/zz-runtime-*.conf";
@@ -116,6 +117,8 @@ impl Simple for KernelModule {
     const NEEDS: &[Need] = &[
         Need::named_file(LOAD_FILE, "name"),
         Need::named_file(OPTIONS_FILE, "name"),
+        Need::shared_directory(DIRECTORIES[0]),
+        Need::shared_directory(DIRECTORIES[1]),
         DRY_RUN.need(),
         CONFIGURATION.need(),
         STATE.need(),
@@ -171,6 +174,7 @@ impl Simple for KernelModule {
     /// The file for the boot comes last, so that it names only a module that can be loaded.
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let ([load_path, options_path], [load, lines]) = (self.paths(), self.texts());
+        DIRECTORIES.iter().try_for_each(|directory| make_directory(directory, "root"))?;
         write_file(&options_path, lines.unwrap_or_default())?;
         if load.is_none() {
             remove_file(&load_path)?;

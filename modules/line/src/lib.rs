@@ -59,15 +59,20 @@ pub struct Desired {
     pub path: AbsolutePath,
     /// Text of the line, without a line break. May be sensitive, if `pattern` finds the line.
     #[attribute(identity)]
-    pub line: FileText,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub line: Option<FileText>,
     /// `present` adds the line if the file does not have it. `absent` removes it everywhere.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
     /// Regular expression for the old forms of the line. The first line that matches is replaced,
-    /// and the others are removed.
+    /// and the others are removed. With `absent`, all are removed, and `line` is optional.
     #[attribute(identity, alias = "match")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
+    /// Text that replaces each match of `pattern`, in all lines, in place of `line`. `\1` stands for the first
+    /// group. Without a match, nothing changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<String>,
     /// Line after which a new line is inserted. If omitted, it is added at the end. If this is the
     /// header of a section, such as `[mysqld]`, only the lines of that section count.
     #[attribute(identity)]
@@ -76,6 +81,15 @@ pub struct Desired {
     /// Line before which a new line is inserted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<LineText>,
+    /// Regular expression. A new line is inserted after the last line that matches, or else at the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_pattern: Option<String>,
+    /// Regular expression. A new line is inserted before the first line that matches, or else at the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before_pattern: Option<String>,
+    /// If true, a new line is inserted at the top of the file.
+    #[attribute(default = false)]
+    pub top: bool,
     /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
     /// others, which may create it, and then fails.
     #[attribute(default = false)]
@@ -101,11 +115,43 @@ pub struct Desired {
 }
 
 impl Desired {
+    fn text(&self) -> &str {
+        self.line.as_ref().map_or("", FileText::as_str)
+    }
+
     fn parsed_pattern(&self) -> Result<Option<Regex>, Diagnostic> {
-        let invalid = |error| {
-            Diagnostic::at("pattern", format!("`pattern` is no regular expression: {error}"))
+        parse("pattern", self.pattern.as_deref())
+    }
+
+    /// Returns the attributes that say where a new line goes.
+    fn places(&self) -> Vec<&'static str> {
+        let all = [
+            ("after", self.after.is_some()),
+            ("before", self.before.is_some()),
+            ("after_pattern", self.after_pattern.is_some()),
+            ("before_pattern", self.before_pattern.is_some()),
+            ("top", self.top),
+        ];
+        all.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name).collect()
+    }
+
+    /// Returns the index for a new line. `None` is the end.
+    fn place(&self, lines: &[String]) -> Result<Option<usize>, Diagnostic> {
+        let missing = |attribute| {
+            Diagnostic::at(attribute, format!("the file does not have the line in `{attribute}`"))
         };
-        self.pattern.as_deref().map(Regex::new).transpose().map_err(invalid)
+        let mut lines = lines.iter();
+        Ok(if let Some(after) = &self.after {
+            Some(lines.rposition(|other| *other == after.0).ok_or_else(|| missing("after"))? + 1)
+        } else if let Some(before) = &self.before {
+            Some(lines.position(|other| *other == before.0).ok_or_else(|| missing("before"))?)
+        } else if let Some(after) = parse("after_pattern", self.after_pattern.as_deref())? {
+            lines.rposition(|other| after.is_match(other)).map(|index| index + 1)
+        } else if let Some(before) = parse("before_pattern", self.before_pattern.as_deref())? {
+            lines.position(|other| before.is_match(other))
+        } else {
+            self.top.then_some(0)
+        })
     }
 
     /// Returns the indices of the lines that count: those of one section, or all.
@@ -116,14 +162,14 @@ impl Desired {
         let end_after = |start: usize| {
             headers.iter().map(|(at, _)| *at).find(|at| *at >= start).unwrap_or(lines.len())
         };
-        let is_placed = self.after.is_some()
-            || self.before.is_some()
-            || self.line.as_str().starts_with([' ', '\t']);
-        let is_header = !Dialect::Ssh.parse(&[self.line.as_str().to_owned()]).sections.is_empty();
+        let is_placed = !self.places().is_empty()
+            || self.replacement.is_some()
+            || self.text().starts_with([' ', '\t']);
+        let is_header = !Dialect::Ssh.parse(&[self.text().to_owned()]).sections.is_empty();
         match headers.iter().map(|(at, _)| *at).rfind(is_anchor) {
-            Some(at) if !self.line.as_str().starts_with('[') => at + 1..end_after(at + 1),
+            Some(at) if !self.text().starts_with('[') => at + 1..end_after(at + 1),
             None if self.after.as_ref().is_some_and(LineText::is_header)
-                && !self.line.as_str().starts_with('[') =>
+                && !self.text().starts_with('[') =>
             {
                 0..0
             }
@@ -136,12 +182,66 @@ impl Desired {
     }
 }
 
-/// Returns the name of the part of the file. A sensitive line has the name of its pattern.
-fn part_name(line: &FileText, pattern: Option<&str>, after: Option<&LineText>) -> [String; 1] {
-    let name = if line.is_sensitive() {
-        format!("pattern {}", pattern.unwrap_or_default())
-    } else {
-        format!("line {}", line.as_str())
+fn parse(attribute: &str, pattern: Option<&str>) -> Result<Option<Regex>, Diagnostic> {
+    let invalid = |error| {
+        Diagnostic::at(attribute, format!("`{attribute}` is no regular expression: {error}"))
+    };
+    let text = pattern.unwrap_or_default().replace(r"\\", "");
+    let outside_classes =
+        text.split('[').map(|part| part.split_once(']').map_or(part, |(_, rest)| rest));
+    if outside_classes.into_iter().any(|part| part.contains('\n') || part.contains(r"\n")) {
+        return Err(Diagnostic::at(
+            attribute,
+            format!("`{attribute}` has a line break, but sees one line at a time"),
+        )
+        .hint("match a single line, or use `block` or `file`"));
+    }
+    pattern.map(Regex::new).transpose().map_err(invalid)
+}
+
+/// Returns a replacement in the notation of the regex library. A `$` is an ordinary character, as in sed.
+fn template(replacement: &str, pattern: &Regex) -> Result<String, Diagnostic> {
+    let (mut template, mut characters) = (String::new(), replacement.chars().peekable());
+    while let Some(character) = characters.next() {
+        let is_escape = |next: &char| character == '\\' && (next.is_ascii_digit() || *next == '\\');
+        match characters.next_if(is_escape).and_then(|next| next.to_digit(10)) {
+            Some(group) if group as usize >= pattern.captures_len() => {
+                return Err(Diagnostic::at(
+                    "replacement",
+                    format!("`pattern` has no group {group}"),
+                ));
+            }
+            Some(group) => template += &format!("${{{group}}}"),
+            None if character == '$' => template += "$$",
+            None => template.push(character),
+        }
+    }
+    Ok(template)
+}
+
+/// Replaces each match in these lines. Fails if each run would change them again.
+fn replace_all(lines: &mut [String], pattern: &Regex, replacement: &str) -> Result<(), Diagnostic> {
+    let template = template(replacement, pattern)?;
+    for line in lines {
+        *line = pattern.replace_all(line, &template).into_owned();
+        if pattern.replace_all(line, &template) != *line {
+            return Err(Diagnostic::at("pattern", "each run would change the file again").hint(
+                "write a pattern that does not match the result, or that matches the whole line",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the name of the part of the file. Without a line that may be shown, that is its pattern.
+fn part_name(
+    line: Option<&FileText>,
+    pattern: Option<&str>,
+    after: Option<&LineText>,
+) -> [String; 1] {
+    let name = match line.filter(|line| !line.is_sensitive()) {
+        Some(line) => format!("line {}", line.as_str()),
+        None => format!("pattern {}", pattern.unwrap_or_default()),
     };
     [after
         .filter(|after| after.is_header())
@@ -163,7 +263,7 @@ impl Definition for Line {
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
         let part = part_name(
-            &Desired::line(parameters)?,
+            Desired::line(parameters)?.as_ref(),
             Desired::pattern(parameters)?.as_deref(),
             Desired::after(parameters)?.as_ref(),
         );
@@ -171,20 +271,40 @@ impl Definition for Line {
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        Compiled::from_attributes::<Self>(parameters)
+        let compiled = Compiled::from_attributes::<Self>(parameters)?;
+        if compiled.desired.replacement.is_some() && compiled.desired.ensure == Presence::Absent {
+            return Err(Diagnostic::at("ensure", "a replacement cannot be absent").into());
+        }
+        Ok(compiled)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-        LineText(desired.line.as_str().to_owned()).check("line")?;
-        if desired.line.is_sensitive() && desired.pattern.is_none() {
+        match (&desired.line, &desired.replacement, desired.parsed_pattern()?) {
+            (Some(line), None, _) => LineText(line.as_str().to_owned()).check("line")?,
+            (None, None, Some(_)) if desired.ensure == Presence::Absent => {}
+            (None, Some(replacement), Some(pattern))
+                if !replacement.contains(['\n', '\r', '\0']) =>
+            {
+                template(replacement, &pattern)?;
+            }
+            (None, None, _) => return Err(Diagnostic::at("line", "`line` is missing").into()),
+            (_, Some(_), _) => {
+                let message = "`replacement` must be one line, and needs `pattern` but no `line`";
+                return Err(Diagnostic::at("replacement", message).into());
+            }
+        }
+        if desired.line.as_ref().is_some_and(FileText::is_sensitive) && desired.pattern.is_none() {
             return Err(Diagnostic::at("line", "a sensitive line needs `pattern`")
                 .hint("the pattern finds the line with the old secret, such as `^password=`")
                 .into());
         }
         desired.after.iter().try_for_each(|after| after.check("after"))?;
         desired.before.iter().try_for_each(|before| before.check("before"))?;
-        if desired.after.is_some() && desired.before.is_some() {
-            return Err(Diagnostic::at("before", "`before` cannot be combined with `after`").into());
+        parse("after_pattern", desired.after_pattern.as_deref())?;
+        parse("before_pattern", desired.before_pattern.as_deref())?;
+        if let [first, second, ..] = desired.places()[..] {
+            let message = format!("`{second}` cannot be combined with `{first}`");
+            return Err(Diagnostic::at(second, message).into());
         }
         if desired.parsed_pattern()?.is_some_and(|pattern| pattern.is_match("")) {
             return Err(Diagnostic::at(
@@ -193,10 +313,11 @@ impl Definition for Line {
             )
             .into());
         }
-        let part = part_name(&desired.line, desired.pattern.as_deref(), desired.after.as_ref());
+        let part =
+            part_name(desired.line.as_ref(), desired.pattern.as_deref(), desired.after.as_ref());
         let mut semantics = Self::file(desired).semantics(part)?;
-        if desired.ensure == Presence::Present {
-            semantics.access = Access::of_lines(&desired.path, desired.line.as_str());
+        if desired.ensure == Presence::Present && desired.line.is_some() {
+            semantics.access = Access::of_lines(&desired.path, desired.text());
         }
         Self::ownership(desired).semantics(semantics)
     }
@@ -231,8 +352,15 @@ impl TextFileType for Line {
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let (mut lines, line, pattern) =
-            (Lines::of(text), desired.line.as_str(), desired.parsed_pattern()?);
+            (Lines::of(text), desired.text(), desired.parsed_pattern()?);
         let section = desired.section_range(&lines.list);
+        if let Some((pattern, replacement)) = pattern.as_ref().zip(desired.replacement.as_ref()) {
+            // A removal cannot know the earlier text.
+            if desired.ensure == Presence::Present {
+                replace_all(&mut lines.list[section], pattern, replacement)?;
+            }
+            return Ok(lines.text(text));
+        }
         // sshd, sudo and apt read any white space alike.
         let ignores_spaces =
             desired.ensure == Presence::Absent && readers::validator(&desired.path).is_some();
@@ -241,33 +369,18 @@ impl TextFileType for Line {
                 || (ignores_spaces && other.split_whitespace().eq(line.split_whitespace()))
         };
         let is_own = |other: &String| {
-            is_same(other) || pattern.as_ref().is_some_and(|pattern| pattern.is_match(other))
+            (desired.line.is_some() && is_same(other))
+                || pattern.as_ref().is_some_and(|pattern| pattern.is_match(other))
         };
         let found: Vec<usize> =
             section.clone().filter(|index| is_own(&lines.list[*index])).collect();
-        let missing = |attribute| {
-            Diagnostic::at(attribute, format!("the file does not have the line in `{attribute}`"))
-        };
-        let place = match (desired.ensure, found.first(), &desired.after, &desired.before) {
-            (Presence::Absent, ..) => None,
-            (_, Some(_), ..) if pattern.is_none() => return Ok(text.to_owned()),
-            (_, Some(first), ..) => Some(*first),
-            (_, _, Some(after), _) => Some(
-                lines
-                    .list
-                    .iter()
-                    .rposition(|other| *other == after.0)
-                    .ok_or_else(|| missing("after"))?
-                    + 1,
+        let place = match (desired.ensure, found.first()) {
+            (Presence::Absent, _) => None,
+            (_, Some(_)) if pattern.is_none() => return Ok(text.to_owned()),
+            (_, Some(first)) => Some(*first),
+            _ => Some(
+                desired.place(&lines.list)?.unwrap_or_else(|| lines.outside_blocks(section.end)),
             ),
-            (_, _, _, Some(before)) => Some(
-                lines
-                    .list
-                    .iter()
-                    .position(|other| *other == before.0)
-                    .ok_or_else(|| missing("before"))?,
-            ),
-            _ => Some(lines.outside_blocks(section.end)),
         };
         found.iter().rev().for_each(|index| drop(lines.list.remove(*index)));
         place.into_iter().for_each(|index| lines.list.insert(index, line.to_owned()));
@@ -276,7 +389,7 @@ impl TextFileType for Line {
 
     /// Somebody else has added a copy of the line, and `absent` would remove both.
     fn reason_to_stay(desired: &Desired, text: &str) -> Option<String> {
-        let (lines, line) = (Lines::of(text).list, desired.line.as_str());
+        let (lines, line) = (Lines::of(text).list, desired.text());
         let copies = lines[desired.section_range(&lines)].iter().filter(|other| *other == line);
         (copies.count() > 1 && Access::of_lines(&desired.path, line).is_none())
             .then(|| format!("`{}` has the line once more", desired.path.0))
@@ -284,7 +397,7 @@ impl TextFileType for Line {
 
     fn declares(desired: &Desired, assignment: &Assignment) -> bool {
         let Assignment { prefix, value, suffix, .. } = assignment;
-        desired.line.as_str() == format!("{prefix}{}{suffix}", value.as_deref().unwrap_or_default())
+        desired.text() == format!("{prefix}{}{suffix}", value.as_deref().unwrap_or_default())
     }
 
     /// A line that has replaced another one must not be deleted later.
@@ -344,6 +457,47 @@ mod tests {
             edit(&line("b").set("after", "x"), "a\n").unwrap_err(),
             "the file does not have the line in `after`"
         );
+    }
+
+    #[test]
+    fn patterns_are_anchors() {
+        let text = "#Port 22\n#Port 23\nx\n";
+        for (attribute, value, expected) in [
+            ("after_pattern", serde_json::json!("^#Port"), "#Port 22\n#Port 23\nb\nx\n"),
+            ("before_pattern", "2[34]$".into(), "#Port 22\nb\n#Port 23\nx\n"),
+            ("after_pattern", "^none".into(), "#Port 22\n#Port 23\nx\nb\n"),
+            ("top", true.into(), "b\n#Port 22\n#Port 23\nx\n"),
+        ] {
+            let declaration = line("b").set(attribute, value);
+            assert_eq!(edit(&declaration, text).unwrap(), expected);
+            assert_eq!(edit(&declaration, expected).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn pattern_alone_removes_and_replaces() {
+        let of = |pattern: &str| Declaration::new().set("path", "/etc/a").set("pattern", pattern);
+        assert_eq!(edit(&of("^a").set("ensure", "absent"), "a1\n\nb\na2\n").unwrap(), "\nb\n");
+        for (pattern, replacement, expected) in [
+            ("old", "$new", Ok("$new $new\r\nk=$new\r\n")),
+            ("^(k)=.*", r"\1=\\1", Ok("old old\r\nk=\\1\r\n")),
+            ("none", "x", Ok("old old\r\nk=old\r\n")),
+            ("old", "older", Err("each run would change the file again")),
+        ] {
+            let declaration = of(pattern).set("replacement", replacement);
+            testing::agree::<Line>(&declaration);
+            let edited = edit(&declaration, "old old\r\nk=old\r\n");
+            assert_eq!(edited.as_deref().map_err(String::as_str), expected);
+        }
+        assert!(edit(&of(r"^a[^\n]*").set("replacement", "b"), "ab\n").is_ok());
+        for invalid in [
+            of(r"a\nb").set("replacement", "c"),
+            of("a"),
+            of("a").set("replacement", r"\1"),
+            line("a").set("replacement", "b"),
+        ] {
+            assert!(testing::compile::<Line>(&invalid, testing::any_digest).is_err());
+        }
     }
 
     #[test]

@@ -128,6 +128,8 @@ impl Entry {
     fn flags(&self) -> impl Iterator<Item = (&'static str, &'static str, bool)> {
         let is_for_users =
             self.options.iter().any(|option| USER_MOUNT_OPTIONS.contains(&option.as_str()));
+        // A bind mount inherits the restrictions of its source.
+        let is_bind = self.options.iter().any(|option| option == "bind" || option == "rbind");
         let last = move |(flag, opposite): (&'static str, &'static str)| {
             let named = self
                 .options
@@ -135,7 +137,8 @@ impl Entry {
                 .rev()
                 .find(|option| [flag, opposite].contains(&option.as_str()));
             let is_set = named.map(|option| option == flag);
-            let is_implied = is_for_users && ["nosuid", "nodev", "noexec"].contains(&flag);
+            let is_implied = (is_for_users && ["nosuid", "nodev", "noexec"].contains(&flag))
+                || (is_bind && flag != "ro");
             (!is_implied || is_set.is_some()).then(|| (flag, opposite, is_set.unwrap_or(false)))
         };
         FLAGS_WITH_OPPOSITES.into_iter().filter_map(last)

@@ -12,6 +12,14 @@ type Grants = BTreeMap<String, BTreeSet<String>>;
 /// Key of the roles that an account has.
 const ROLES: &str = "(roles)";
 
+/// Pairs of names for one privilege.
+const ALIASES: [[&str; 2]; 4] = [
+    ["binlog monitor", "replication client"],
+    ["replication slave", "replication replica"],
+    ["replication slave admin", "replication replica admin"],
+    ["slave monitor", "replica monitor"],
+];
+
 /// An account of the local MariaDB or MySQL server, with its grants.
 #[derive(Resource, Clone)]
 #[resource(name = "mysql_user")]
@@ -31,19 +39,21 @@ struct User {
     /// Refuses all logins.
     #[attribute(default = false)]
     locked: bool,
+    /// Allows only encrypted connections. Without it, that stays as it is.
+    require_ssl: Option<bool>,
     /// All privileges of the account, by `*.*`, `DATABASE.*` or `DATABASE.TABLE`:
     /// `{ "app.*" = ["all"] }`. Others are revoked. Without it, they stay as they are.
     grants: Option<Grants>,
 }
 
-/// Returns a key of `grants` as `SHOW GRANTS` prints it. In a grant on a whole database, `_` and `%`
-/// would match other databases too.
+/// Returns a key of `grants` as `SHOW GRANTS` prints it. In a grant on a whole database, `_`
+/// would match other databases too. A name with `%` is meant as a pattern.
 fn target(key: &str, has_wildcards: bool) -> Option<String> {
     Some(match key.split_once('.').filter(|_| !key.contains(['`', '\\']))? {
         ("*", "*") => key.to_owned(),
         ("*" | "", _) | (_, "") => return None,
-        (database, "*") if !has_wildcards => identifier(database) + ".*",
-        (database, "*") => identifier(&database.replace('_', r"\_").replace('%', r"\%")) + ".*",
+        (database, "*") if !has_wildcards || database.contains('%') => identifier(database) + ".*",
+        (database, "*") => identifier(&database.replace('_', r"\_")) + ".*",
         (database, table) => format!("{}.{}", identifier(database), identifier(table)),
     })
 }
@@ -140,7 +150,19 @@ impl User {
                 .cloned()
                 .unwrap_or(on)
         };
-        Ok(grants.into_iter().map(|(on, privileges)| (key(on), privileges)).collect())
+        let respell = |(on, privileges): (String, BTreeSet<String>)| {
+            let key = key(on);
+            let word = |found: String| {
+                let names = ALIASES.iter().filter(|pair| pair.contains(&found.as_str())).flatten();
+                let declared = names
+                    .into_iter()
+                    .find(|it| wanted.get(&key).is_some_and(|all| all.contains(**it)));
+                declared.map_or(found.clone(), |it| (*it).to_owned())
+            };
+            let privileges = privileges.into_iter().map(word).collect();
+            (key, privileges)
+        };
+        Ok(grants.into_iter().map(respell).collect())
     }
 
     /// Returns the stored hash, or `None` without an account.
@@ -255,7 +277,9 @@ impl Simple for User {
             self.grants.as_ref().map(|wanted| self.found_grants(&server, wanted)).transpose()?;
         let (password, locked) =
             (self.password.if_matches(hash)?, definition.contains("ACCOUNT LOCK"));
-        Ok(Some(Self { password, locked, grants, ..self.clone() }))
+        let require_ssl =
+            Some(definition.contains(" REQUIRE ") && !definition.contains(" REQUIRE NONE"));
+        Ok(Some(Self { password, locked, grants, require_ssl, ..self.clone() }))
     }
 
     fn set(&self, found: Option<&Self>) -> Result<()> {
@@ -271,8 +295,9 @@ impl Simple for User {
         match (&self.password, found) {
             (None, None) => script = script.plain(format!("IDENTIFIED {with_socket}")),
             (Some(password), _) if found.is_none_or(|it| it.password.is_none()) => {
-                let keeps_socket =
-                    found.is_some() && self.definition(&server)?.contains("unix_socket");
+                // Without the socket, this run could not log in again after it has set the password of root.
+                let keeps_socket = (server.is_mariadb && self.is_administrator())
+                    || (found.is_some() && self.definition(&server)?.contains("unix_socket"));
                 script = script
                     .plain(format!("IDENTIFIED {with_hash} "))
                     .secret(password.hash(scheme)?, Encoding::Mysql);
@@ -284,6 +309,12 @@ impl Simple for User {
             _ => {}
         }
         let lock = if self.locked { " ACCOUNT LOCK;\n" } else { " ACCOUNT UNLOCK;\n" };
+        let ssl =
+            self.require_ssl.filter(|it| found.is_none_or(|found| found.require_ssl != Some(*it)));
+        let ssl = ssl.map(|it| {
+            format!("ALTER USER {account} REQUIRE {};\n", if it { "SSL" } else { "NONE" })
+        });
+        let lock = lock.to_owned() + &ssl.unwrap_or_default();
         let found = found.and_then(|found| found.grants.clone()).unwrap_or_default();
         server
             .call(script.plain(lock).plain(self.grant_statements(&found, server.has_wildcards)))

@@ -20,7 +20,7 @@ impl NativeManager for Apk {
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch")];
     const OFFERS: OfferedOptions =
-        OfferedOptions { recommends: false, start_services: false, file_extension: None };
+        OfferedOptions { recommends: false, is_apt: false, file_extension: None };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)?;

@@ -21,7 +21,7 @@ impl NativeManager for Apt {
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("aarch64", "arm64"), ("noarch", "all"), ("i686", "i386")];
     const OFFERS: OfferedOptions =
-        OfferedOptions { recommends: true, start_services: true, file_extension: Some(".deb") };
+        OfferedOptions { recommends: true, is_apt: true, file_extension: Some(".deb") };
 
     /// Checks only the package name, since apt supports all attributes of the resource type.
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {

@@ -19,11 +19,8 @@ impl NativeManager for Pacman {
     const SYSTEMS: &'static [&'static str] = &["arch"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "any"), ("noarch", "any")];
-    const OFFERS: OfferedOptions = OfferedOptions {
-        recommends: false,
-        start_services: false,
-        file_extension: Some(".pkg.tar.zst"),
-    };
+    const OFFERS: OfferedOptions =
+        OfferedOptions { recommends: false, is_apt: false, file_extension: Some(".pkg.tar.zst") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)?;

@@ -91,9 +91,8 @@ impl Desired {
     pub fn footprint(&self) -> Footprint {
         let mut verbs = vec!["read"];
         match self.ensure {
-            Ensure::Present if self.version.is_some() => verbs.extend(["install", "upgrade"]),
-            Ensure::Present => verbs.push("install"),
-            Ensure::Latest => verbs.extend(["install", "upgrade"]),
+            // A provider's options, such as a package file, can ask for a higher version too.
+            Ensure::Present | Ensure::Latest => verbs.extend(["install", "upgrade"]),
             Ensure::Absent => verbs.push("remove"),
             Ensure::Purged => verbs.push("purge"),
         }

@@ -69,6 +69,7 @@ impl<N: NativeManager> Provider<N> {
             recommends: options.recommends,
             start_services: options.start_services.unwrap_or(true),
             source: options.source.as_ref().and_then(Asset::name),
+            release: options.release.as_deref(),
         }
     }
 }

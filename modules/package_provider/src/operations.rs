@@ -1,7 +1,9 @@
 //! Operations on the node that all providers for a package manager of the host share.
 
 use runtime_sdk::node::not_supported;
-use runtime_sdk::packages::{self, Change, ChangeKind, Changed, Detail, Subject, Transaction};
+use runtime_sdk::packages::{
+    self, Change, ChangeKind, Changed, Detail, Origin, Subject, Transaction,
+};
 use runtime_sdk::{Capability, HostCall as _, HostError, NodeResult, Outcome, Progress};
 
 use crate::desired::{ConfigurationFiles, Desired, Ensure};
@@ -10,11 +12,14 @@ use crate::plan::{PackageStep, steps};
 
 const MAX_LISTED_VERSIONS: usize = 5;
 
+/// Default of `index_max_age` for a package that follows the repositories, in seconds.
+const ONE_DAY: u64 = 24 * 60 * 60;
+
 /// Settings of one provider for the shared operations.
 #[derive(Debug, Clone, Copy)]
 pub struct PackageOperations<'o> {
     pub manager: &'static str,
-    /// Maximum age of the index, in seconds. `None` allows any age.
+    /// Maximum age of the index, in seconds.
     pub index_max_age: Option<u64>,
     /// True to install recommended packages too. `None` leaves the choice to the package manager.
     pub recommends: Option<bool>,
@@ -22,11 +27,15 @@ pub struct PackageOperations<'o> {
     pub start_services: bool,
     /// Name of the asset with the package file to install from.
     pub source: Option<&'o str>,
+    /// Release whose version the package follows.
+    pub release: Option<&'o str>,
 }
 
 /// Answer of the repositories about a declared package.
 #[derive(Default)]
 struct RepositoryOffer {
+    /// The package that the name stands for, which differs for a virtual name.
+    package: Option<packages::Observation>,
     candidate: Option<String>,
     is_missing: bool,
     needs_fetch: bool,
@@ -37,18 +46,27 @@ impl PackageOperations<'_> {
     /// Reads the package and its target version, and checks whether the index must be fetched.
     pub fn read(&self, desired: &Desired) -> NodeResult<Observation> {
         let found = self.query(desired, Detail::empty())?;
-        let installed = found.version.filter(|_| found.state == packages::State::Installed);
-        let offer = if self.needs_index_lookup(desired, installed.as_deref())? {
+        let version_of = |found: &packages::Observation| {
+            found.version.clone().filter(|_| found.state == packages::State::Installed)
+        };
+        let offer = if self.needs_index_lookup(desired, version_of(&found).as_deref())? {
             self.offer(desired)?
         } else {
             RepositoryOffer::default()
         };
-        let target = match desired.ensure {
-            Ensure::Present => {
-                desired.version.clone().or_else(|| installed.clone()).or(offer.candidate)
+        let found = offer.package.unwrap_or(found);
+        let installed = version_of(&found);
+        let target = match (desired.ensure, &desired.version, self.source) {
+            (Ensure::Absent | Ensure::Purged, ..) => None,
+            (_, Some(version), _) => Some(version.clone()),
+            (_, None, Some(asset)) => {
+                let in_file = self.version_from(desired, &Origin::File(asset.into()))?;
+                self.higher_version(installed.as_deref(), in_file)?
             }
-            Ensure::Latest => self.higher_version(installed.as_deref(), offer.candidate)?,
-            Ensure::Absent | Ensure::Purged => None,
+            _ if self.follows_repositories(desired) => {
+                self.higher_version(installed.as_deref(), offer.candidate)?
+            }
+            _ => installed.clone().or(offer.candidate),
         };
         let order = self.version_order(installed.as_deref(), target.as_deref())?;
         Ok(Observation {
@@ -66,12 +84,24 @@ impl PackageOperations<'_> {
         })
     }
 
+    /// Returns true if an installed package is upgraded to what the repositories offer.
+    fn follows_repositories(&self, desired: &Desired) -> bool {
+        desired.version.is_none() && (desired.ensure == Ensure::Latest || self.release.is_some())
+    }
+
+    fn version_from(&self, desired: &Desired, origin: &Origin) -> NodeResult<Option<String>> {
+        packages::version_from(self.manager, &subject(desired), origin)
+            .before_change("read the offered version")
+    }
+
     /// Returns true if the target depends on the repositories.
     fn needs_index_lookup(&self, desired: &Desired, installed: Option<&str>) -> NodeResult<bool> {
         Ok(match desired.ensure {
             _ if self.source.is_some() => false,
             Ensure::Latest => true,
-            Ensure::Present if desired.version.is_none() => installed.is_none(),
+            Ensure::Present if desired.version.is_none() => {
+                installed.is_none() || self.release.is_some()
+            }
             Ensure::Present => {
                 self.version_order(installed, desired.version.as_deref())?
                     != Some(VersionOrder::Equal)
@@ -87,7 +117,11 @@ impl PackageOperations<'_> {
     /// in this run.
     fn offer(&self, desired: &Desired) -> NodeResult<RepositoryOffer> {
         let found = self.query(desired, Detail::CANDIDATE)?;
-        let mut is_missing = found.candidate.is_none();
+        let candidate = match self.release {
+            Some(release) => self.version_from(desired, &Origin::Release(release.into()))?,
+            None => found.candidate.clone(),
+        };
+        let mut is_missing = candidate.is_none();
         if let Some(version) = &desired.version {
             is_missing = true;
             for offered in &found.offered {
@@ -99,10 +133,14 @@ impl PackageOperations<'_> {
             packages::index(self.manager).before_change("read the age of the package index")?;
         let is_too_old = self
             .index_max_age
+            .or(self.follows_repositories(desired).then_some(ONE_DAY))
             .is_some_and(|oldest| index.age_seconds.is_none_or(|age| age > oldest));
         let needs_fetch = is_too_old || index.outdated || (is_missing && !index.fetched_in_run);
         let advice = match (is_missing, found.offered.is_empty()) {
             (false, _) => None,
+            (true, false) if desired.version.is_none() && self.release.is_some() => {
+                Some("check the name of `release`, and that a repository has it".to_owned())
+            }
             (true, true) => self
                 .query(desired, Detail::SIMILAR)?
                 .similar
@@ -111,7 +149,7 @@ impl PackageOperations<'_> {
                 Some(format!("the repositories offer {}", format_versions(&found.offered)))
             }
         };
-        Ok(RepositoryOffer { candidate: found.candidate, is_missing, needs_fetch, advice })
+        Ok(RepositoryOffer { package: Some(found), candidate, is_missing, needs_fetch, advice })
     }
 
     /// Applies all differences. If another transaction has changed the package
@@ -177,6 +215,7 @@ impl PackageOperations<'_> {
             configuration_files: configuration_files(desired),
             change_held,
             recommends: self.recommends,
+            release: self.release.filter(|_| desired.ensure.installs()).map(str::to_owned),
             start_services,
         }
     }

@@ -21,8 +21,8 @@ const EXTENSION_PLACEHOLDER: &str = ".SUFFIX";
 pub struct OfferedOptions {
     /// True if it has `recommends`.
     pub recommends: bool,
-    /// True if it has `start_services`.
-    pub start_services: bool,
+    /// True if it has `start_services` and `release`.
+    pub is_apt: bool,
     /// Extension of its package files (`.deb`), if it has `source` and `checksum`.
     pub file_extension: Option<&'static str>,
 }
@@ -31,7 +31,7 @@ pub struct OfferedOptions {
 #[derive(Attributes)]
 struct Index {
     /// Maximum age of the package index in seconds, at least 60. An older index is fetched again if
-    /// a version depends on it. Regardless of its age, the index is fetched if it lacks a declared
+    /// a version depends on it. The default for `latest` is one day. Regardless of its age, the index is fetched if it lacks a declared
     /// package or version, or if the list of repositories has changed since.
     index_max_age: Option<u64>,
 }
@@ -44,24 +44,27 @@ struct RecommendsOption {
     recommends: Option<bool>,
 }
 
-/// Option of providers whose packages start their services.
+/// Options that only apt has.
 #[derive(Attributes)]
-struct StartServicesOption {
+struct AptOptions {
     /// If false, installing or upgrading the package and its dependencies starts and restarts no
     /// unit of systemd. They are still enabled. A `service` can then start it with its
     /// configuration in place. The default is true.
     start_services: Option<bool>,
+    /// Release to install from, such as `bookworm-backports`, as with `apt-get -t`. An installed
+    /// package is upgraded to the version of that release.
+    release: Option<String>,
 }
 
 /// Options of providers that can install a package file.
 #[derive(Attributes)]
 struct FromFile {
     /// A package file to install from, `….SUFFIX`: beneath the manifest's directory, or an `https`
-    /// URL, which requires a `checksum`. The file is installed if the package is missing, or is not
-    /// at `version`.
+    /// URL, which requires a `checksum`. The file is installed if the package is missing, or has
+    /// a lower version.
     #[attribute(source)]
     source: Option<String>,
-    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits.
+    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits, or `sha512:` and 128.
     #[attribute(checksum_of = "source")]
     checksum: Option<String>,
 }
@@ -79,6 +82,9 @@ pub struct Options {
     /// False if packages do not start their services.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start_services: Option<bool>,
+    /// Release to install from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
     /// Package file to install from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Asset>,
@@ -91,8 +97,8 @@ impl OfferedOptions {
         if self.recommends {
             attributes.extend(RecommendsOption::attributes());
         }
-        if self.start_services {
-            attributes.extend(StartServicesOption::attributes());
+        if self.is_apt {
+            attributes.extend(AptOptions::attributes());
         }
         if let Some(suffix) = self.file_extension {
             attributes.extend(FromFile::attributes().into_iter().map(|attribute| {
@@ -117,15 +123,16 @@ impl OfferedOptions {
         }
         let recommends =
             if self.recommends { RecommendsOption::recommends(parameters)? } else { None };
-        let start_services = if self.start_services {
-            StartServicesOption::start_services(parameters)?
+        let (start_services, release) = if self.is_apt {
+            (AptOptions::start_services(parameters)?, AptOptions::release(parameters)?)
         } else {
-            None
+            (None, None)
         };
         let options = Options {
             index_max_age,
             recommends,
             start_services,
+            release,
             source: source.as_ref().map(|_| Asset::pending()),
         };
         self.check(&options)?;
@@ -144,9 +151,13 @@ impl OfferedOptions {
                 format!("`index_max_age` must be at least {MIN_INDEX_AGE_SECONDS} seconds"),
             ));
         }
+        if options.release.is_some() && options.source.is_some() {
+            return Err(Diagnostic::at("release", "`release` has no effect with `source`"));
+        }
         for (option, is_offered, is_set) in [
             ("recommends", self.recommends, options.recommends.is_some()),
-            ("start_services", self.start_services, options.start_services.is_some()),
+            ("start_services", self.is_apt, options.start_services.is_some()),
+            ("release", self.is_apt, options.release.is_some()),
             ("source", self.file_extension.is_some(), options.source.is_some()),
         ] {
             if is_set && !is_offered {
@@ -198,18 +209,11 @@ mod tests {
     #[test]
     fn provider_has_only_offered_options() {
         assert_eq!(
-            names(OfferedOptions {
-                recommends: false,
-                start_services: false,
-                file_extension: None
-            }),
+            names(OfferedOptions { recommends: false, is_apt: false, file_extension: None }),
             ["index_max_age"]
         );
-        let files = OfferedOptions {
-            recommends: false,
-            start_services: false,
-            file_extension: Some(".deb"),
-        };
+        let files =
+            OfferedOptions { recommends: false, is_apt: false, file_extension: Some(".deb") };
         assert_eq!(names(files), ["index_max_age", "source", "checksum"]);
         let all = OfferedOptions { recommends: true, ..files };
         assert_eq!(names(all), ["index_max_age", "recommends", "source", "checksum"]);
@@ -225,10 +229,14 @@ mod tests {
 
     #[test]
     fn check_rejects_unoffered_options() {
-        let none =
-            OfferedOptions { recommends: false, start_services: false, file_extension: None };
-        let plain =
-            Options { index_max_age: None, recommends: None, start_services: None, source: None };
+        let none = OfferedOptions { recommends: false, is_apt: false, file_extension: None };
+        let plain = Options {
+            index_max_age: None,
+            recommends: None,
+            start_services: None,
+            release: None,
+            source: None,
+        };
         assert!(none.check(&plain).is_ok());
         assert!(none.check(&Options { recommends: Some(false), ..plain.clone() }).is_err());
         assert!(none.check(&Options { source: Some(Asset::pending()), ..plain }).is_err());

@@ -21,7 +21,7 @@ impl NativeManager for Zypper {
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch"), ("i386", "i686")];
     const OFFERS: OfferedOptions =
-        OfferedOptions { recommends: true, start_services: false, file_extension: Some(".rpm") };
+        OfferedOptions { recommends: true, is_apt: false, file_extension: Some(".rpm") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)

@@ -51,6 +51,9 @@ struct Environment {
     packages: Vec<String>,
     /// Absolute path of a file on the node with more requirements.
     requirements: Option<String>,
+    /// Upgrades the packages to the highest versions that the requirements allow. Each run then asks the index.
+    #[attribute(default = false)]
+    upgrade: bool,
     /// User that runs pip and owns the files.
     #[attribute(default = "root", role = NeededUser)]
     user: String,
@@ -73,16 +76,36 @@ impl Environment {
             .offline()
     }
 
+    /// Returns a call of `pip install` that may reach the index.
+    fn install(&self, arguments: &[&str]) -> Call {
+        let mut source = match self.index.starts_with('/') {
+            true => vec!["install", "--no-index", "--find-links", &self.index],
+            false => vec!["install", "--index-url", &self.index],
+        };
+        source.extend(self.upgrade.then_some("--upgrade"));
+        let files = (self.index == PYPI).then(|| "tcp:files.pythonhosted.org:443".to_owned());
+        let servers =
+            server_of_url(&self.index).into_iter().chain(files).chain(self.servers.clone());
+        servers.fold(self.pip(&[&source, arguments].concat()), |call, it| call.connect(&it))
+    }
+
+    fn is_environment(&self) -> Result<bool> {
+        Ok(read_file(&format!("{}/pyvenv.cfg", self.path))?.is_some())
+    }
+
     fn has_pip(&self) -> Result<bool> {
         Ok(self.pip(&["--version"]).try_query()?.status == Status::Exited(0))
     }
 
-    /// Returns true if an installation with these arguments has nothing to do. Asks no index.
+    /// Returns true if an installation with these arguments has nothing to do. Only `upgrade` asks the index.
     fn satisfies(&self, requirements: &[&str]) -> Result<bool> {
-        let arguments =
-            [&["install", "--dry-run", "--no-index", "--quiet", "--report=-"], requirements]
-                .concat();
-        let finished = self.pip(&arguments).try_query()?;
+        let arguments = [&["--dry-run", "--quiet", "--report=-"], requirements].concat();
+        let finished = match self.upgrade {
+            true => self.install(&arguments).try_query()?,
+            false => {
+                self.pip(&[&["install", "--no-index"], &arguments[..]].concat()).try_query()?
+            }
+        };
         let report = serde_json::from_slice::<Value>(&finished.stdout).unwrap_or_default();
         Ok(finished.status == Status::Exited(0)
             && report["install"].as_array().is_some_and(Vec::is_empty))
@@ -140,7 +163,12 @@ impl Simple for Environment {
     }
 
     fn exists(&self) -> Result<bool> {
-        Ok(read_file(&format!("{}/pyvenv.cfg", self.path))?.is_some())
+        require(
+            self.arguments().is_empty(),
+            "ensure",
+            "would remove the whole environment, not only its `packages`; for that, leave them out",
+        )?;
+        self.is_environment()
     }
 
     fn get(&self) -> Result<Option<Self>> {
@@ -151,7 +179,7 @@ impl Simple for Environment {
                 self.path, self.user
             )));
         }
-        if !self.exists()? {
+        if !self.is_environment()? {
             let refuse = |name| {
                 Err(Error::new(format!(
                     "`{}` is no virtual environment, and has `{name}`",
@@ -204,16 +232,7 @@ impl Simple for Environment {
                 .writes(&self.path)
                 .run()?;
         }
-        let source = match self.index.starts_with('/') {
-            true => vec!["install", "--no-index", "--find-links", &self.index],
-            false => vec!["install", "--index-url", &self.index],
-        };
-        let files = (self.index == PYPI).then(|| "tcp:files.pythonhosted.org:443".to_owned());
-        let servers =
-            server_of_url(&self.index).into_iter().chain(files).chain(self.servers.clone());
-        let install = servers
-            .fold(self.pip(&[source, self.arguments()].concat()), |call, it| call.connect(&it));
-        if self.arguments().is_empty() { Ok(()) } else { install.run() }
+        if self.arguments().is_empty() { Ok(()) } else { self.install(&self.arguments()).run() }
     }
 
     fn delete(&self) -> Result<()> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use runtime_sdk::simple::*;
 use sql_clients::postgres::{MAINTENANCE_DATABASE, PSQL, check_name, identifier, literal, psql};
 
-/// The privileges of a PostgreSQL role on a database, a schema, or all its tables or sequences.
+/// The privileges of a PostgreSQL role on a database, a schema, or its tables, sequences or functions.
 #[derive(Resource, Clone)]
 #[resource(name = "postgres_grant")]
 struct Grant {
@@ -24,6 +24,12 @@ struct Grant {
     /// Port of the server, which selects its socket.
     #[attribute(identity, default = 5432)]
     port: u16,
+    /// Name of one table, sequence or function, instead of all in the schema.
+    #[attribute(identity)]
+    name: Option<String>,
+    /// Names of the tables, sequences or functions to leave alone, such as those that have a grant of their own.
+    #[attribute(default = Vec::<String>::new())]
+    except: Vec<String>,
     /// All privileges of the role on these objects, such as `select`, or `all`. Others are revoked.
     privileges: BTreeSet<String>,
 }
@@ -34,6 +40,7 @@ enum ObjectKind {
     Schema,
     Tables,
     Sequences,
+    Functions,
 }
 
 impl Grant {
@@ -44,13 +51,19 @@ impl Grant {
             "pg_namespace n, pg_database d WHERE nspname = {} AND datname = current_database()",
             literal(&self.schema)
         );
+        let only = self.name.iter().map(|name| format!(" AND NAME = {}", literal(name)));
+        let others = self.except.iter().map(|name| format!(" AND NAME <> {}", literal(name)));
+        let named = |column: &str| -> String {
+            only.clone().chain(others.clone()).map(|it| it.replacen("NAME", column, 1)).collect()
+        };
+        let (tables, has_defaults) = (named("relname"), self.name.is_none());
         let relations = |kinds: &str, word: &str, [letter, default_letter]: [char; 2]| {
             format!(
                 "SELECT '', '{word} ' || c.oid::regclass, relacl, '{letter}' FROM pg_class c, {schema}
-                   AND relnamespace = n.oid AND relkind IN ({kinds}) AND relowner <> (TABLE grantee)
+                   AND relnamespace = n.oid AND relkind IN ({kinds}) AND relowner <> (TABLE grantee){tables}
                  UNION ALL SELECT format('ALTER DEFAULT PRIVILEGES FOR ROLE %I IN SCHEMA %I', pg_get_userbyid(datdba), nspname),
                    '{word}S', (SELECT defaclacl FROM pg_default_acl WHERE defaclrole = datdba
-                     AND defaclnamespace = n.oid AND defaclobjtype = '{default_letter}'), '{letter}' FROM {schema}"
+                     AND defaclnamespace = n.oid AND defaclobjtype = '{default_letter}'), '{letter}' FROM {schema} AND {has_defaults}"
             )
         };
         let objects = match self.on {
@@ -58,6 +71,11 @@ impl Grant {
                 FROM pg_database WHERE datname = current_database()".to_owned(),
             ObjectKind::Schema => format!("SELECT '', format('SCHEMA %I', nspname), coalesce(nspacl, acldefault('n', nspowner)), 'n' FROM {schema}"),
             ObjectKind::Tables => relations("'r', 'p', 'v', 'm', 'f'", "TABLE", ['r', 'r']),
+            ObjectKind::Functions => format!(
+                "SELECT '', 'ROUTINE ' || p.oid::regprocedure, coalesce(proacl, acldefault('f', proowner)), 'f' FROM pg_proc p, {schema}
+                   AND pronamespace = n.oid AND proowner <> (TABLE grantee){}",
+                named("proname")
+            ),
             ObjectKind::Sequences => relations("'S'", "SEQUENCE", ['s', 'S']),
         };
         let grantee = match self.role.as_str() {
@@ -70,6 +88,7 @@ impl Grant {
     /// Returns the `FROM` and `WHERE` clauses that select the default privileges of the role, for all creators.
     fn defaults(&self) -> Option<String> {
         let letter = match self.on {
+            _ if self.name.is_some() => return None,
             ObjectKind::Tables => 'r',
             ObjectKind::Sequences => 'S',
             _ => return None,
@@ -148,7 +167,16 @@ impl Simple for Grant {
             "schema",
             "needs another value of `on`",
         )?;
+        self.name.iter().try_for_each(|name| check_name("name", name))?;
+        self.except.iter().try_for_each(|name| check_name("except", name))?;
+        require(
+            !matches!(self.on, ObjectKind::Database | ObjectKind::Schema)
+                || (self.name.is_none() && self.except.is_empty()),
+            "on",
+            "must be `tables`, `sequences` or `functions` with `name` or `except`",
+        )?;
         let known: &[&str] = match self.on {
+            ObjectKind::Functions => &["execute"],
             ObjectKind::Database => &["connect", "create", "temporary"],
             ObjectKind::Schema => &["create", "usage"],
             ObjectKind::Tables => &[
@@ -192,6 +220,16 @@ impl Simple for Grant {
         );
         let rows: Vec<[BTreeSet<String>; 2]> =
             psql(self.port, &self.database, select).query_json()?.unwrap_or_default();
+        if let Some(name) =
+            self.name.as_ref().filter(|_| rows.is_empty() && !self.privileges.is_empty())
+        {
+            return Err(Error::NotReady(format!(
+                "`{name}` does not exist, or belongs to the role"
+            )));
+        }
+        if self.on == ObjectKind::Functions && rows.is_empty() {
+            return Ok(Some(self.clone()));
+        }
         let held: BTreeSet<&String> = rows.iter().flat_map(|[held, _]| held).collect();
         let describe =
             |privilege: &String| match rows.iter().all(|[held, _]| held.contains(privilege)) {

@@ -72,25 +72,30 @@ impl Simple for Role {
             .is_empty())
     }
 
-    /// An expired password counts as another one. A membership that gives no rights, or those of an administrator, has a remark.
+    /// A membership that gives no rights, or those of an administrator, has a remark.
     fn get(&self) -> Result<Option<Self>> {
         let select = format!(
             "SELECT json_build_array(
                ARRAY[rolcanlogin, rolsuper, rolcreatedb, rolcreaterole, rolreplication, rolbypassrls],
-               CASE WHEN rolvaliduntil IS NULL OR rolvaliduntil > now() THEN rolpassword END,
+               rolpassword, CASE WHEN rolvaliduntil <= now() THEN rolvaliduntil::text END,
                ARRAY(SELECT pg_get_userbyid(roleid) || CASE
                  WHEN to_jsonb(m) @> '{{\"inherit_option\": false, \"set_option\": false}}' OR admin_option THEN '{OTHER_RIGHTS}' ELSE '' END
                  FROM pg_auth_members m WHERE member = r.oid))
              FROM pg_authid r WHERE rolname = {}",
             literal(&self.name)
         );
-        let Some((flags, hash, member_of)) =
-            self.sql(select).query_json::<([bool; 6], Option<String>, _)>()?
+        let Some((flags, hash, expired, member_of)) =
+            self.sql(select).query_json::<([bool; 6], Option<String>, Option<String>, _)>()?
         else {
             return Ok(None);
         };
         let [login, superuser, create_databases, create_roles, replication, bypass_row_security] =
             flags;
+        if let Some(end) = expired.filter(|_| self.password.is_some()) {
+            runtime_sdk::log::warning(&format!(
+                "the password has expired at {end}; `ALTER ROLE … VALID UNTIL` allows logins again"
+            ));
+        }
         let password = self.password.if_matches(hash)?;
         Ok(Some(Self {
             login,
@@ -121,9 +126,7 @@ impl Simple for Role {
         if let Some(password) =
             self.password.as_ref().filter(|_| found.is_none_or(|it| it.password.is_none()))
         {
-            script = script
-                .plain(" VALID UNTIL 'infinity' PASSWORD ")
-                .sql(password.hash(Scheme::ScramSha256)?);
+            script = script.plain(" PASSWORD ").sql(password.hash(Scheme::ScramSha256)?);
         }
         let current = found.and_then(|found| found.member_of.clone()).unwrap_or_default();
         let declared = self.member_of.as_ref().unwrap_or(&current);

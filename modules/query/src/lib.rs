@@ -167,6 +167,7 @@ impl Desired {
             sockets,
             timeout_ms,
             output_limit: MAX_ANSWER_BYTES,
+            login_variables: true,
             ..command.variable("PATH", PATH)
         })
     }
@@ -223,7 +224,7 @@ impl Desired {
             let words = finished
                 .last_words(500)
                 .filter(|_| !self.sensitive)
-                .map(|words| format!(": {words}"));
+                .map(|words| format!(": {}", words.replace('\n', "; ")));
             let blocked = (!finished.blocked.is_empty())
                 .then(|| format!("; it {}", finished.describe_blocked()));
             return Ok(Err(format!(

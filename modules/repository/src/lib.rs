@@ -50,12 +50,14 @@ pub struct Attributes {
     pub suites: Option<Vec<SpacelessText>>,
     /// Components of a repository for apt, such as `main`.
     pub components: Option<Vec<SpacelessText>>,
+    /// Architectures that apt fetches from the repository, such as `amd64`. The default is all of the node.
+    pub architectures: Option<Vec<SpacelessText>>,
     /// File with the public key that signs the repository, in ASCII format: a path beneath the
     /// manifest's directory, or an `https` URL. If omitted, the system must already trust the key.
     /// With apk, the key must have the name `NAME.rsa.pub`.
     #[attribute(source)]
     pub key: Option<String>,
-    /// Expected digest of `key`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin
+    /// Expected digest of `key`: `sha256:` and 64 lower-case hex digits, or `sha512:` and 128. A URL needs it, or a pin
     /// from `runtime fetch`.
     #[attribute(checksum_of = "key")]
     pub checksum: Option<String>,
@@ -115,6 +117,8 @@ pub struct Desired {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub components: Option<Vec<SpacelessText>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub architectures: Option<Vec<SpacelessText>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<Asset>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fingerprints: Option<Vec<Fingerprint>>,
@@ -155,6 +159,7 @@ impl Desired {
                 "apt needs `suites` and `components` together, unless a suite ends in `/`",
             ));
         }
+        self.architectures.iter().flatten().try_for_each(|it| it.check("architectures"))?;
         components.iter().flatten().try_for_each(|component| component.check("components"))
     }
 
@@ -311,6 +316,8 @@ impl Manager {
                     format!("Suites: {suites}"),
                 ];
                 lines.extend((!components.is_empty()).then(|| format!("Components: {components}")));
+                let architectures = Some(words(&desired.architectures)).filter(|it| !it.is_empty());
+                lines.extend(architectures.map(|it| format!("Architectures: {it}")));
                 lines.extend(has_key.then(|| format!("Signed-By: {key_path}")));
                 vec![desired.priority.and_then(|priority| text(pin(priority))), text(lines)]
             }
@@ -404,6 +411,7 @@ impl Definition for Repository {
             url: Attributes::url(parameters)?,
             suites: Attributes::suites(parameters)?,
             components: Attributes::components(parameters)?,
+            architectures: Attributes::architectures(parameters)?,
             key: key.as_ref().map(|_| Asset::pending()),
             fingerprints: Attributes::fingerprints(parameters)?,
             priority: Attributes::priority(parameters)?,
@@ -458,11 +466,20 @@ impl Definition for Repository {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, ensure, url, suites, components, key, fingerprints, priority } =
-            desired;
+        let Desired {
+            name,
+            ensure,
+            url,
+            suites,
+            components,
+            architectures,
+            key,
+            fingerprints,
+            priority,
+        } = desired;
         let view = TestedState::new(&serde_json::json!({
             "name": name, "ensure": ensure, "url": url, "suites": suites, "components": components, "priority": priority,
-            "fingerprints": fingerprints,
+            "fingerprints": fingerprints, "architectures": architectures,
         }))?;
         Ok(view.content(key.as_ref().and_then(Asset::name)))
     }

@@ -20,6 +20,8 @@ pub enum Dialect {
     Ini,
     /// Option files of MySQL and MariaDB. `-` and `_` are the same in a name.
     MySql,
+    /// `postgresql.conf`, which has no sections, and texts in single quotes.
+    Postgres,
     /// `php.ini`, whose sections mean nothing.
     Php,
     /// Files of php-fpm, which have the values of `php.ini` and a section for each pool.
@@ -68,6 +70,7 @@ impl Dialect {
         let is_php = path.starts_with("/etc/php") || path.ends_with("/php.ini");
         match path.rsplit_once('.').map_or("", |(_, extension)| extension) {
             "cnf" if !path.contains("ssl") => Self::MySql,
+            "conf" if path.contains("/postgresql") && !path.contains("/systemd/") => Self::Postgres,
             "ini" if is_php => Self::Php,
             "conf" if is_php && path.contains("fpm") => Self::PhpFpm,
             "service" | "socket" | "timer" => Self::Systemd,
@@ -92,7 +95,7 @@ impl Dialect {
                     .map_or(name, |(_, new)| (*new).to_owned())
             }
             Self::MySql => name.replace('_', "-"),
-            Self::Space => name.to_ascii_lowercase(),
+            Self::Space | Self::Postgres => name.to_ascii_lowercase(),
             Self::Ini | Self::Php | Self::PhpFpm | Self::Systemd | Self::Shell => name.to_owned(),
         }
     }
@@ -119,6 +122,7 @@ impl Dialect {
     pub fn unquoted(self, value: &str) -> String {
         let within = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
         match (self, within('\''), within('"')) {
+            (Self::Postgres, Some(text), _) => text.replace("''", "'").replace(r"\\", "\\"),
             (Self::Shell | Self::MySql | Self::Php | Self::PhpFpm, Some(text), _) => {
                 text.to_owned()
             }
@@ -156,7 +160,7 @@ impl Dialect {
 
     fn header(self, line: &str) -> Option<&str> {
         match self {
-            Self::Shell | Self::Space => None,
+            Self::Shell | Self::Space | Self::Postgres => None,
             Self::Ssh => {
                 let keyword = line.split(|c: char| c.is_whitespace() || c == '=').next()?;
                 ["match", "host"]
@@ -207,7 +211,7 @@ impl Dialect {
             let is_start = match self {
                 Self::Ini => before.is_whitespace() && matches!(c, '#' | ';'),
                 Self::Ssh | Self::Space => before.is_whitespace() && c == '#',
-                Self::MySql => c == '#',
+                Self::MySql | Self::Postgres => c == '#',
                 Self::Php | Self::PhpFpm => c == ';',
                 Self::Systemd | Self::Shell => false,
             };

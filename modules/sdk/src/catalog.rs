@@ -105,7 +105,12 @@ impl<'a> Catalog<'a> {
     /// Returns the orders of a resource that fills a directory: after those that change a directory
     /// above it, and before those that change something in it.
     pub fn edges_of_directory(&self, id: &ResourceId) -> Vec<Edge> {
-        let paths = self.find(id).map(|own| own.affected_paths).unwrap_or_default();
+        // One aspect of a tree, such as an entry of an access list, may need the files in it.
+        let is_aspect = |claim: &Claim| {
+            claim.key.ends_with(b"/**") && matches!(claim.part, Some(crate::Part::Named(_)))
+        };
+        let own = self.find(id).filter(|own| !own.claims.iter().any(is_aspect));
+        let paths = own.map(|own| own.affected_paths).unwrap_or_default();
         let within = paths.iter().flat_map(|path| {
             let beneath = [path.as_slice(), b"/"].concat();
             let is_beneath = move |peer: &Peer| {

@@ -36,6 +36,7 @@ impl Command {
             confined: false,
             writes: Vec::new(),
             others_may_write: false,
+            login_variables: false,
             more: Vec::new(),
         }
     }

@@ -27,6 +27,9 @@ const SSH_CUMULATIVE_KEYS: [&str; 17] = [
     "subsystem",
 ];
 
+/// Directory to which packages link the files of OpenSSH that they bring.
+const PACKAGED_FILES: &str = "/usr/lib/";
+
 /// Section of sshd whose values override the global ones.
 const MATCH_ALL: &str = "match all";
 
@@ -219,6 +222,10 @@ pub fn check_name(path: &str, attribute: &str) -> Result<(), Diagnostic> {
         Some(("/etc/cron.d", name)) if name.contains('.') => {
             "cron of Debian ignores a file whose name has a `.`"
         }
+        Some((
+            "/etc/cron.hourly" | "/etc/cron.daily" | "/etc/cron.weekly" | "/etc/cron.monthly",
+            name,
+        )) if name.contains('.') => "cron of Debian skips a script whose name has a `.`",
         _ => return Ok(()),
     };
     Err(Diagnostic::at(attribute, message).hint("choose another name"))
@@ -371,6 +378,7 @@ impl Reader {
         let modules = self.php_modules_directory().map(|directory| format!("{directory}/**"));
         directories
             .chain(modules)
+            .chain((self.dialect == Dialect::Ssh).then(|| format!("{PACKAGED_FILES}**")))
             .chain((self.main != path).then(|| self.main.clone()))
             .map(Effect::read_path)
             .collect()
@@ -491,7 +499,11 @@ impl Reader {
         let target = observe(path)?.and_then(|found| String::from_utf8(found.target?).ok());
         match (target, self.php_modules_directory()) {
             (Some(target), _) if self.dialect == Dialect::Ssh => {
-                Ok(Some(format!("Include {target}")))
+                let packaged =
+                    format!("/{}", target.trim_start_matches("../").trim_start_matches('/'));
+                let is_packaged = packaged.starts_with(PACKAGED_FILES) && !packaged.contains("/.");
+                let text = if is_packaged { read(&packaged)? } else { None };
+                Ok(text.or_else(|| Some(format!("Include {target}"))))
             }
             (Some(target), Some(modules))
                 if target.rsplit_once('/').is_some_and(|(parent, _)| parent == modules) =>

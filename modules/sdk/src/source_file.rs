@@ -16,16 +16,21 @@ pub fn source_file(
     source: String,
     checksum: Option<&str>,
 ) -> Result<AssetSource, Diagnostic> {
-    if checksum.is_some_and(|checksum| !is_digest(checksum)) {
-        let hint = "write `sha256:` and 64 lower-case hex digits";
-        return Err(Diagnostic::at("checksum", "invalid SHA-256 checksum").hint(hint));
+    let is_sha512 = |checksum: &str| {
+        let digits = checksum.strip_prefix("sha512:").unwrap_or_default();
+        digits.len() == 128 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+    };
+    if checksum.is_some_and(|checksum| !is_digest(checksum) && !is_sha512(checksum)) {
+        let hint = "write `sha256:` and 64 lower-case hex digits, or `sha512:` and 128";
+        return Err(Diagnostic::at("checksum", "invalid checksum").hint(hint));
     }
     if !has_scheme(&source) {
         return Ok(AssetSource::Local(source));
     }
-    if !source.starts_with(HTTPS_PREFIX) {
+    let is_checked_http = source.starts_with("http://") && checksum.is_some();
+    if !source.starts_with(HTTPS_PREFIX) && !is_checked_http {
         return Err(Diagnostic::at(attribute, "the URL does not start with `https://`")
-            .hint("use an `https` URL in lower case, or a file beneath the manifest's directory"));
+            .hint("use an `https` URL, an `http` URL with `checksum`, or a file beneath the manifest's directory"));
     }
     Ok(AssetSource::Url(source))
 }

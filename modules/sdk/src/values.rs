@@ -116,10 +116,31 @@ pub fn masked(mut value: Value) -> Value {
     value
 }
 
-/// Formats the address as `TYPE.NAME`.
+/// Splits the roles from the start of a text, where each stands between `before` and `after`.
+fn split_roles<'t>(mut text: &'t str, before: &str, after: char) -> (Vec<&'t str>, &'t str) {
+    let mut roles = Vec::new();
+    while let Some(rest) = text.strip_prefix(before) {
+        // The key of an instance is in quotes, and may contain anything.
+        let (mut is_quoted, mut is_escaped) = (false, false);
+        let Some((role, rest)) = rest.split_once(|it| {
+            is_quoted ^= it == '"' && !is_escaped;
+            is_escaped = it == '\\' && !is_escaped;
+            it == after && !is_quoted
+        }) else {
+            break;
+        };
+        roles.push(role);
+        text = rest;
+    }
+    (roles, text)
+}
+
+/// Formats the address as `TYPE.NAME`, after `role.NAME.` for each role that contains the resource.
 impl fmt::Display for ResourceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.type_name, self.name)
+        let (roles, name) = split_roles(&self.name, "", '/');
+        roles.into_iter().try_for_each(|role| write!(f, "role.{role}."))?;
+        write!(f, "{}.{name}", self.type_name)
     }
 }
 
@@ -127,9 +148,11 @@ impl FromStr for ResourceId {
     type Err = NotAnAddress;
 
     fn from_str(text: &str) -> Result<Self, NotAnAddress> {
-        match text.split_once('.') {
+        let (mut names, rest) = split_roles(text, "role.", '.');
+        match rest.split_once('.') {
             Some((type_name, name)) if !type_name.is_empty() && !name.is_empty() => {
-                Ok(Self { type_name: type_name.into(), name: name.into() })
+                names.push(name);
+                Ok(Self { type_name: type_name.into(), name: names.join("/") })
             }
             _ => Err(NotAnAddress),
         }

@@ -22,8 +22,7 @@ pub struct Attributes {
     #[attribute(identity, exported)]
     pub masked: Option<bool>,
     /// Action when a resource that the service subscribes to has changed: `restart`, `reload`, or
-    /// `reload_or_restart`. Applies only with `ensure = "running"`. Any other service is never
-    /// refreshed, so it accepts only the default, `restart`.
+    /// `reload_or_restart`. A refresh never starts a service that does not run.
     #[attribute(identity, default = "restart")]
     pub on_refresh: OnRefresh,
     /// Resources whose changes need only a reload, such as `[file.site]`. The service subscribes to

@@ -20,7 +20,7 @@ use runtime_sdk::{
     selected_provider,
 };
 use service_provider::{
-    DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, ServiceStep, steps,
+    Activity, DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, starts_anew,
 };
 
 /// Time limit, longer than init systems wait for a service to start or stop.
@@ -85,8 +85,16 @@ impl ResourceType for Service {
         Ok(Safety { claims: claims(desired, identity), affected_paths: Vec::new() })
     }
 
-    fn check(desired: &Desired, _context: &Context) -> NodeResult<CheckResult<Observation>> {
-        let found: Observation = selected_provider::read(desired)?;
+    fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Observation>> {
+        let mut found: Observation = selected_provider::read(desired)?;
+        // A generator may make the service from any file, but only at a reload.
+        let is_reloaded = context.performed.iter().any(|action| action == DAEMON_RELOAD);
+        found.definition_changed |= found.may_be_generated && !is_reloaded;
+        if desired.enabled == Some(false) && found.boot == service_provider::Boot::ByOthers {
+            runtime_sdk::log::warning(
+                "`enabled = false` has no effect, because another unit starts the service; set `masked = true`",
+            );
+        }
         plan(desired, found)
     }
 
@@ -152,18 +160,21 @@ fn claims(desired: &Desired, identity: Identity) -> Vec<Claim> {
 /// Plans the changes from the observed to the desired state.
 fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observation>> {
     let differences = compare::differences(desired, &found)?;
-    let is_unread = found.definition_changed && desired.daemon_reload && desired.needs_definition();
+    let is_running = desired.may_run() && found.activity == Activity::Running;
+    let is_unread = found.definition_changed
+        && desired.daemon_reload
+        && (desired.needs_definition() || is_running);
     if differences.changes.is_empty() && !is_unread {
         differences.fail_if_refused(EffectClass::BeforeChange)?;
         return Ok(CheckResult::InSync(Reading {
             observed: Some(drift_state(&found)),
-            refreshable: desired.runs(),
+            refreshable: is_running,
             ..Reading::default()
         }));
     }
     let mut needed = Needed::new(Action::Update, differences.changes, found);
     needed.incomplete_preview = differences.refusal.map(|refusal| refusal.message);
-    needed.handles_refresh = steps(desired, &needed.work).contains(&ServiceStep::Start);
+    needed.handles_refresh = starts_anew(desired, &needed.work);
     needed.prerequisite = is_unread.then(|| DAEMON_RELOAD.to_owned());
     if !needed.work.exists && desired.needs_definition() {
         needed.incomplete_preview = Some("the service does not exist on this node yet".to_owned());

@@ -20,7 +20,16 @@ fn running() -> Desired {
 
 fn found(activity: Activity, boot: Boot, mask: Mask) -> Observation {
     let words = "active (running)".to_owned();
-    Observation { exists: true, activity, words, boot, mask, definition_changed: false }
+    Observation {
+        may_be_generated: false,
+        parts_down: Vec::new(),
+        exists: true,
+        activity,
+        words,
+        boot,
+        mask,
+        definition_changed: false,
+    }
 }
 
 fn up() -> Observation {
@@ -59,14 +68,12 @@ fn omitted_attributes_are_ignored() {
 }
 
 #[test]
-fn on_refresh_requires_running_service() {
+fn on_refresh_requires_service_that_may_run() {
     let refusal = |declaration: Declaration| match compile::<Service>(&declaration, any_digest) {
         Err(DefinitionError::Invalid(mut all)) => all.remove(0).attribute,
         other => panic!("{other:?}"),
     };
-    for declaration in
-        [declared(), declared().set("ensure", "stopped"), declared().set("enabled", true)]
-    {
+    for declaration in [declared().set("ensure", "stopped"), declared().set("masked", true)] {
         assert_eq!(refusal(declaration.set("on_refresh", "reload")).as_deref(), Some("on_refresh"));
     }
     assert_eq!(
@@ -158,7 +165,7 @@ fn only_running_service_is_refreshable() {
         other => panic!("{other:?}"),
     };
     assert!(refreshable(&running()));
-    assert!(!refreshable(&desired(declared().set("enabled", true))));
+    assert!(refreshable(&desired(declared().set("enabled", true))));
 }
 
 #[test]
@@ -196,7 +203,8 @@ fn changed_definition_requires_daemon_reload() {
     );
     assert_eq!(
         prerequisite(&desired(declared().set("enabled", false).set("masked", false))).0,
-        None
+        Some(DAEMON_RELOAD.to_owned()),
+        "it runs, so a refresh must find its new definition"
     );
 }
 

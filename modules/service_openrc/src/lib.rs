@@ -199,6 +199,8 @@ fn observation(
         boot: if is_enabled { Boot::Enabled } else { Boot::Disabled },
         mask: Mask::Unmasked,
         definition_changed: false,
+        may_be_generated: false,
+        parts_down: Vec::new(),
     }
 }
 

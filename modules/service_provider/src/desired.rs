@@ -54,6 +54,11 @@ impl Desired {
         self.ensure == Some(Ensure::Running)
     }
 
+    /// Returns true unless the service must be stopped or masked. A refresh then restarts it, if it runs.
+    pub fn may_run(&self) -> bool {
+        self.ensure != Some(Ensure::Stopped) && self.masked != Some(true)
+    }
+
     /// Returns true if any attribute of the service is managed.
     pub fn changes_anything(&self) -> bool {
         self.ensure.is_some() || self.enabled.is_some() || self.masked.is_some()
@@ -70,16 +75,16 @@ impl Desired {
     pub fn footprint(&self) -> Footprint {
         let mut verbs = vec!["read"];
         match self.ensure {
-            Some(Ensure::Running) => {
-                verbs.extend(["start", "reset-failed"]);
-                verbs.push(match self.on_refresh {
-                    OnRefresh::Restart | OnRefresh::ReloadOrRestart => "restart",
-                    OnRefresh::Reload => "reload",
-                });
-                verbs.extend(self.reload_on.as_ref().map(|_| "reload"));
-            }
+            Some(Ensure::Running) => verbs.extend(["start", "reset-failed"]),
             Some(Ensure::Stopped) => verbs.push("stop"),
             None => {}
+        }
+        if self.may_run() {
+            verbs.push(match self.on_refresh {
+                OnRefresh::Restart | OnRefresh::ReloadOrRestart => "restart",
+                OnRefresh::Reload => "reload",
+            });
+            verbs.extend(self.reload_on.as_ref().map(|_| "reload"));
         }
         verbs.extend(self.enabled.map(|enabled| if enabled { "enable" } else { "disable" }));
         verbs.extend(self.masked.map(|masked| if masked { "mask" } else { "unmask" }));
@@ -91,10 +96,10 @@ impl Desired {
         if ServiceName::parse("name", self.name.unit())? != self.name {
             return Err(Diagnostic::at("name", "`name` is not in its canonical form"));
         }
-        if self.reload_on.is_some() && (!self.runs() || self.on_refresh != OnRefresh::Restart) {
+        if self.reload_on.is_some() && (!self.may_run() || self.on_refresh != OnRefresh::Restart) {
             return Err(Diagnostic::at(
                 "reload_on",
-                "`reload_on` needs `ensure = \"running\"`, and no other `on_refresh` than `restart`",
+                "`reload_on` needs a service that may run, and no other `on_refresh` than `restart`",
             ));
         }
         let contradicts = |what: &str| {
@@ -105,11 +110,11 @@ impl Desired {
             (Some(true), true, _) => contradicts("running"),
             (Some(true), _, Some(true)) => contradicts("enabled"),
             // The default is accepted, since it has no effect.
-            (_, false, _) if self.on_refresh != OnRefresh::Restart => Err(Diagnostic::at(
+            _ if !self.may_run() && self.on_refresh != OnRefresh::Restart => Err(Diagnostic::at(
                 "on_refresh",
-                "`on_refresh` has no effect unless `ensure` is `running`",
+                "`on_refresh` has no effect on a stopped or masked service",
             )
-            .hint("remove `on_refresh`, or set `ensure = \"running\"`")),
+            .hint("remove `on_refresh`")),
             _ => Ok(()),
         }
     }
@@ -142,7 +147,7 @@ pub(crate) mod tests {
 
     #[test]
     fn footprint_has_only_needed_actions() {
-        assert_eq!(verbs(&desired(None, None, None)), "read");
+        assert_eq!(verbs(&desired(None, None, None)), "read restart");
         assert_eq!(
             verbs(&desired(Some(Ensure::Running), Some(true), None)),
             "read start reset-failed restart enable"

@@ -13,7 +13,7 @@ mod unit_files;
 pub use desired::{Desired, Ensure, OnRefresh};
 pub use name::ServiceName;
 pub use observation::{Activity, Boot, Identity, Mask, Observation};
-pub use steps::{ServiceStep, converge, refresh, steps};
+pub use steps::{ServiceStep, converge, refresh, starts_anew, steps};
 pub use unit_files::{UNIT_DIRECTORIES, is_unit_file};
 
 /// Key of the shared action that makes systemd load all unit files again.

@@ -56,6 +56,12 @@ pub struct Observation {
     pub mask: Mask,
     /// True if the definition on disk differs from the one that the init system has loaded.
     pub definition_changed: bool,
+    /// True if the service does not exist, but loading the definitions may create it.
+    #[serde(default)]
+    pub may_be_generated: bool,
+    /// Parts of a running service that are down, such as a cluster of PostgreSQL.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts_down: Vec<String>,
 }
 
 /// Identity of a service, which only the node knows.

@@ -46,6 +46,10 @@ pub fn steps(desired: &Desired, found: &Observation) -> Vec<ServiceStep> {
         (Some(Ensure::Running), Activity::Stopped | Activity::Changing) => {
             steps.push(ServiceStep::Start)
         }
+        // Starting a running service starts the parts that it wants.
+        (Some(Ensure::Running), Activity::Running) if !found.parts_down.is_empty() => {
+            steps.push(ServiceStep::Start)
+        }
         (Some(Ensure::Stopped), Activity::Running | Activity::Changing) => {
             steps.push(ServiceStep::Stop)
         }
@@ -55,6 +59,11 @@ pub fn steps(desired: &Desired, found: &Observation) -> Vec<ServiceStep> {
         steps.push(ServiceStep::Mask);
     }
     steps
+}
+
+/// Returns true if the steps start the whole service, so that it needs no refresh.
+pub fn starts_anew(desired: &Desired, found: &Observation) -> bool {
+    desired.runs() && found.activity != Activity::Running
 }
 
 /// Runs the steps. `take` requests one of them from the init system.
@@ -93,7 +102,7 @@ pub fn converge(
         });
     }
     let mut outcome = Outcome::changed();
-    outcome.handled_refresh = steps.contains(&ServiceStep::Start);
+    outcome.handled_refresh = starts_anew(desired, found);
     Ok(outcome)
 }
 
@@ -128,6 +137,8 @@ mod tests {
             boot,
             mask,
             definition_changed: false,
+            may_be_generated: false,
+            parts_down: Vec::new(),
         }
     }
 

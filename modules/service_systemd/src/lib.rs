@@ -254,6 +254,13 @@ fn run_start_job(
 ) -> NodeResult<()> {
     run_job(progress, doing, name, ended)?;
     let found = progress.harmless("read the state of the service", read_when_settled(name))?;
+    if let Some(part) = found.parts_down.first() {
+        let _ = systemd::show_log(name.unit());
+        let error = Diagnostic::new(format!("`{part}`, which is a part of the service, is down"));
+        return Err(
+            progress.failed(error.hint(format!("run `journalctl -u {part}` to read its log")))
+        );
+    }
     if found.activity == Activity::Running {
         return Ok(());
     }

@@ -12,6 +12,8 @@ pub fn observation(unit: &Unit) -> Observation {
         boot: boot(unit),
         mask: mask(unit),
         definition_changed: unit.need_daemon_reload,
+        may_be_generated: unit.load_state == LoadState::NotFound,
+        parts_down: unit.parts_down.clone(),
     }
 }
 
@@ -133,6 +135,7 @@ mod tests {
             active_ms: None,
             signals_readiness: true,
             restarts: 0,
+            parts_down: Vec::new(),
         }
     }
 

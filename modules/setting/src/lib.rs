@@ -54,7 +54,7 @@ impl Format {
                 Self::Space
             }
             "ini" | "cnf" | "service" | "socket" | "timer" | "repo" => Self::Ini,
-            "conf" if path.starts_with("/etc/systemd/") => Self::Ini,
+            "conf" if path.starts_with("/etc/systemd/") || name == "postgresql.conf" => Self::Ini,
             "env" => Self::Env,
             "json" => Self::Json,
             "toml" => Self::Toml,

@@ -87,6 +87,18 @@ fn is_bare_in_php(text: &str) -> bool {
         || text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+@%*".contains(c))
 }
 
+/// Returns true if PostgreSQL reads the text without further quotes: a word, a number with a unit, or a quoted text.
+fn is_bare_in_postgres(text: &str) -> bool {
+    let is_word = text.starts_with(char::is_alphabetic)
+        && text.chars().all(|c| c.is_alphanumeric() || c == '_');
+    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let is_quoted = text.len() > 1 && text.starts_with('\'') && text.ends_with('\'');
+    is_word
+        || is_quoted
+        || number.parse::<i64>().is_ok()
+        || (text.contains('.') && text.parse::<f64>().is_ok())
+}
+
 /// Returns the texts of a value, one for each line. `None` if lines cannot represent it.
 fn texts(dialect: Dialect, value: &Value) -> Option<Vec<String>> {
     let one = |value: &Value| match value {
@@ -136,8 +148,39 @@ pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, D
         return Err(Diagnostic::at("path", message)
             .hint("give it a plain line of its own with the declared spelling, or use `line`"));
     }
+    let is_empty =
+        |value: &Value| value.is_null() || value.as_object().is_some_and(|it| it.is_empty());
+    if let Some((_, section)) = parsed.sections.iter().find(|(_, name)| {
+        values.0.get(name).is_some_and(is_empty)
+            && !parsed.assignments.iter().any(|it| it.name == *name)
+    }) {
+        return Err(Diagnostic::at(
+            "values",
+            format!("`{section}` is a section, which cannot be removed as a whole"),
+        )
+        .hint("set each of its values to null; the header goes with the last one"));
+    }
     let before = others(&parsed);
     settings.iter().try_for_each(|setting| setting.set(&mut lines.list))?;
+    // An empty section can have a meaning of its own, such as a share of Samba without a path.
+    let is_emptied = |section: &str| {
+        let is_removed = |setting: &Setting<'_>| {
+            setting.section == section && !setting.matching_assignments(&parsed).is_empty()
+        };
+        dialect == Dialect::Ini && settings.iter().any(is_removed)
+    };
+    let mut end = lines.list.len();
+    for (start, section) in dialect.parse(&lines.list).sections.into_iter().rev() {
+        let is_blank = |line: &String| line.trim().is_empty();
+        let is_empty = lines.list[start + 1..end].iter().all(is_blank) && is_emptied(&section);
+        let gap = usize::from(
+            is_empty && end == lines.list.len() && lines.list[..start].last().is_some_and(is_blank),
+        );
+        if is_empty {
+            lines.list.drain(start - gap..end);
+        }
+        end = start - gap;
+    }
     let after = dialect.parse(&lines.list);
     let wrong = settings
         .iter()
@@ -188,7 +231,8 @@ impl Setting<'_> {
             // Some programs ignore the case of names.
             Dialect::Ini if found.is_empty() => {
                 let is_alike = |other: &&Assignment| {
-                    other.section == self.section && other.name.eq_ignore_ascii_case(self.name)
+                    other.section.eq_ignore_ascii_case(self.section)
+                        && other.name.eq_ignore_ascii_case(self.name)
                 };
                 parsed.assignments.iter().find(is_alike).map(|other| other.lines.start)
             }
@@ -222,7 +266,9 @@ impl Setting<'_> {
         let with_suffix =
             self.dialect == Dialect::Ini && format!("{value}{}", found.suffix).trim_end() == text;
         let is_same = match self.dialect {
-            Dialect::Php | Dialect::PhpFpm if value == text => self.quoted(text, "") == text,
+            Dialect::Php | Dialect::PhpFpm | Dialect::Postgres if value == text => {
+                self.quoted(text, "") == text
+            }
             dialect => {
                 (value == text && dialect != Dialect::Shell) || dialect.unquoted(value) == text
             }
@@ -378,6 +424,9 @@ impl Setting<'_> {
     /// Returns a text with the quotes that it needs, or that the `old` value has.
     fn quoted(&self, text: &str, old: &str) -> String {
         let (needs_quotes, escaped) = match self.dialect {
+            Dialect::Postgres if !is_bare_in_postgres(text) => {
+                return format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"));
+            }
             Dialect::Shell => (
                 old.starts_with('"')
                     || !text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+@%".contains(c)),
@@ -385,7 +434,9 @@ impl Setting<'_> {
             ),
             Dialect::MySql => (text.contains('#') && !text.starts_with(['"', '\'']), "\"\\"),
             Dialect::Php | Dialect::PhpFpm => (!is_bare_in_php(text), "\"\\"),
-            Dialect::Ini | Dialect::Systemd | Dialect::Ssh | Dialect::Space => (false, ""),
+            Dialect::Ini | Dialect::Systemd | Dialect::Ssh | Dialect::Space | Dialect::Postgres => {
+                (false, "")
+            }
         };
         let characters =
             text.chars().flat_map(|c| escaped.contains(c).then_some('\\').into_iter().chain([c]));
@@ -474,7 +525,7 @@ mod tests {
         );
         assert_eq!(
             changed(Dialect::Ini, json!({ "mysqld": { "port": null } }), before),
-            before.replace("port = 1\n", "")
+            before.replace("[mysqld]\nport = 1\n\n", "")
         );
         assert_eq!(changed(Dialect::Ini, json!({ "other": { "port": null } }), before), before);
     }

@@ -12,7 +12,7 @@ use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Facilities, Footprint, HostCall as _, HostError,
     InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId,
-    Semantics, StateType, TestedState, TextFile, owned_files, path,
+    Semantics, StateType, TextFile, owned_files, path,
 };
 use serde::{Deserialize, Serialize};
 

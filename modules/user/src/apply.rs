@@ -27,7 +27,11 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     match (desired.ensure, &checked.user) {
         (Presence::Absent, found) => remove(desired, checked, found.is_some(), &mut progress),
         (Presence::Present, None) => {
-            let user = new_user(desired, checked);
+            let mut user = new_user(desired, checked);
+            if let Some(home) = desired.identity().first_home() {
+                let is_missing = runtime_sdk::text_file::observe(&home)?.is_none();
+                (user.home, user.make_home) = (Some(home), is_missing);
+            }
             progress.whole("create the user", accounts::create_user(&desired.name.0, &user))
         }
         (Presence::Present, Some(found)) => change(desired, checked, found, &mut progress),

@@ -45,8 +45,9 @@ pub struct Attributes {
     /// `/etc/skel` for a new user. If `ensure` is `absent`, it is removed with all its contents.
     /// The resource fails instead if another user owns the directory or has a home in it, if
     /// something is mounted in it, or if the account has another home. Requires `home`.
-    #[attribute(identity, destructive, default = false)]
-    pub manage_home: bool,
+    /// If omitted, only a new user that is no `system` user gets a home.
+    #[attribute(identity, destructive)]
+    pub manage_home: Option<bool>,
     /// Absolute path of the login shell.
     #[attribute(exported)]
     pub shell: Option<Shell>,
@@ -71,7 +72,7 @@ pub struct Attributes {
     pub password_inactive_days: Option<u32>,
     /// If true, a new user gets an id from the range of system users. Has no effect on an existing
     /// user.
-    #[attribute(default = false)]
+    #[attribute(identity, default = false)]
     pub system: bool,
 }
 

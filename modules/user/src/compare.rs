@@ -378,7 +378,7 @@ mod tests {
             locked: Some(true),
             password_hash: Some(Asset::pending()),
             home: Some(crate::home::Home("/h".into())),
-            manage_home: true,
+            manage_home: Some(true),
             ..desired(Presence::Present)
         };
         let nothing = State { has_home: Some(false), ..state(None) };
@@ -466,7 +466,7 @@ mod tests {
     fn foreign_home_is_never_removed() {
         let declared = Desired {
             home: Some(crate::home::Home("/srv/app".into())),
-            manage_home: true,
+            manage_home: Some(true),
             ..desired(Presence::Absent)
         };
         let refusal = |users: &[&str], home_is_foreign| {
@@ -515,7 +515,7 @@ mod tests {
     fn leftover_home_is_removed() {
         let gone = Desired {
             home: Some(crate::home::Home("/h".into())),
-            manage_home: true,
+            manage_home: Some(true),
             ..desired(Presence::Absent)
         };
         let left = State { has_home: Some(true), ..state(None) };

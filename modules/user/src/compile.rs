@@ -23,7 +23,8 @@ pub struct DeclaredIdentity {
     group: Option<PrimaryGroup>,
     groups: Option<Vec<AccountName>>,
     home: Option<Home>,
-    manage_home: bool,
+    manage_home: Option<bool>,
+    system: bool,
 }
 
 impl DeclaredIdentity {
@@ -35,6 +36,7 @@ impl DeclaredIdentity {
             groups: self.groups.as_deref().unwrap_or_default(),
             home: self.home.as_ref(),
             manage_home: self.manage_home,
+            system: self.system,
         };
         identity.footprint()
     }
@@ -42,23 +44,24 @@ impl DeclaredIdentity {
 
 /// Reads the attributes that determine claims and effects.
 pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
+    let (name, group) = (Attributes::name(parameters)?, Attributes::group(parameters)?);
+    let (ensure, home) = (Attributes::ensure(parameters)?, Attributes::home(parameters)?);
     let mut groups = Attributes::groups(parameters)?;
     if let Some(groups) = &mut groups {
+        // The user is a member of the primary group anyway.
+        let primary = group.as_ref().map_or(name.0.clone(), PrimaryGroup::text);
+        groups.retain(|it| it.0 != primary);
         groups.sort();
         groups.dedup();
     }
-    Ok(DeclaredIdentity {
-        name: Attributes::name(parameters)?,
-        ensure: Attributes::ensure(parameters)?,
-        group: Attributes::group(parameters)?,
-        groups,
-        home: Attributes::home(parameters)?,
-        manage_home: Attributes::manage_home(parameters)?,
-    })
+    let manage_home = Attributes::manage_home(parameters)?;
+    let system = Attributes::system(parameters)?;
+    Ok(DeclaredIdentity { name, ensure, group, groups, home, manage_home, system })
 }
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-    let DeclaredIdentity { name, ensure, group, groups, home, manage_home } = identity(parameters)?;
+    let DeclaredIdentity { name, ensure, group, groups, home, manage_home, system } =
+        identity(parameters)?;
     if ensure == Presence::Absent {
         // Their values do not matter. The two excluded attributes have defaults, which mean the
         // same as omitting them.
@@ -92,7 +95,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
             warning: Attributes::password_warn_days(parameters)?,
             inactive: Attributes::password_inactive_days(parameters)?,
         },
-        system: Attributes::system(parameters)?,
+        system,
     };
     validate::check(&desired)?;
     let compiled = Compiled::new(desired);
@@ -184,7 +187,7 @@ mod tests {
 
     #[test]
     fn name_alone_manages_no_attributes() {
-        let expected = r#"{"ensure":"present","manage_home":false,"membership":"minimum","name":"web","system":false}"#;
+        let expected = r#"{"ensure":"present","membership":"minimum","name":"web","system":false}"#;
         assert_eq!(desired(&user()), expected);
     }
 
@@ -233,7 +236,10 @@ mod tests {
             .deferred("password_hash");
         assert_eq!(
             footprint(deferred).effects,
-            [Effect::user("web", &["read", "create", "modify"])]
+            [
+                Effect::user("web", &["read", "create", "modify"]),
+                Effect::make_directory("/home/web")
+            ]
         );
         let all = footprint(whole());
         let expected = [

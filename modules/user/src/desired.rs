@@ -20,10 +20,21 @@ pub struct Identity<'a> {
     pub groups: &'a [AccountName],
     pub home: Option<&'a Home>,
     /// True if the home directory is created and removed with the user.
-    pub manage_home: bool,
+    pub manage_home: Option<bool>,
+    pub system: bool,
 }
 
 impl Identity<'_> {
+    /// Returns the home that a new person gets by default, and that is left alone afterwards.
+    pub fn first_home(&self) -> Option<String> {
+        let home =
+            self.home.map_or_else(|| format!("/home/{}", self.name.0), |home| home.0.clone());
+        let is_wanted =
+            self.ensure == Presence::Present && self.manage_home.is_none() && !self.system;
+        let is_home = !["/", "/dev/null", "/nonexistent"].contains(&home.as_str());
+        (is_wanted && is_home && crate::home::is_path(&home)).then_some(home)
+    }
+
     /// Returns the effects on the user, its groups and its managed home directory. Each
     /// supplementary group adds a claim on this one membership.
     ///
@@ -45,7 +56,10 @@ impl Identity<'_> {
             Claim::new("group", &*group.0).part(format!("member:{}", self.name.0))
         };
         footprint.claims.extend(self.groups.iter().map(membership));
-        let Some(Home(home)) = self.home.filter(|_| self.manage_home) else { return footprint };
+        footprint.effects.extend(self.first_home().map(Effect::make_directory));
+        let Some(Home(home)) = self.home.filter(|_| self.manage_home == Some(true)) else {
+            return footprint;
+        };
         let footprint = footprint.affects(home.as_str());
         match self.ensure {
             Presence::Present => footprint.effect(Effect::need_directory(home)),
@@ -77,7 +91,8 @@ pub struct Desired {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<Home>,
     /// True if the home directory is created and removed with the user.
-    pub manage_home: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manage_home: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shell: Option<Shell>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -104,11 +119,12 @@ impl Desired {
             groups: self.groups.as_deref().unwrap_or_default(),
             home: self.home.as_ref(),
             manage_home: self.manage_home,
+            system: self.system,
         }
     }
 
     /// Returns the home directory, if it is managed.
     pub fn managed_home(&self) -> Option<&str> {
-        self.home.as_ref().filter(|_| self.manage_home).map(|home| home.0.as_str())
+        self.home.as_ref().filter(|_| self.manage_home == Some(true)).map(|home| home.0.as_str())
     }
 }

@@ -99,7 +99,7 @@ pub fn remove(home: &str, progress: &mut Progress) -> NodeResult<()> {
 
 /// Removes the files that an interrupted operation staged next to the home directory.
 pub fn recover(desired: &Desired, operation: &InterruptedOperation) -> NodeResult<()> {
-    if let (true, Some(home)) = (desired.manage_home, &desired.home) {
+    if let (Some(true), Some(home)) = (desired.manage_home, &desired.home) {
         files::discard_staged(home.0.as_bytes(), &operation.staging_name)
             .before_change("remove the temporary files of an interrupted operation")?;
     }

@@ -18,7 +18,7 @@ pub fn desired(ensure: Presence) -> Desired {
         membership: Membership::Minimum,
         comment: None,
         home: None,
-        manage_home: false,
+        manage_home: None,
         shell: None,
         expires: None,
         locked: None,

@@ -71,7 +71,7 @@ fn required_permissions(desired: &Desired) -> Vec<&'static str> {
     if desired.group.is_some() || desired.groups.as_ref().is_some_and(|groups| !groups.is_empty()) {
         rights.push("accounts.join");
     }
-    if desired.manage_home {
+    if desired.manage_home == Some(true) || desired.identity().first_home().is_some() {
         rights.extend(["files.read", "files.write"]);
         rights.extend((desired.ensure == Presence::Present).then_some("files.chown"));
     }
@@ -92,9 +92,12 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
         desired.groups.as_deref().and_then(check_groups),
         desired
             .groups
-            .as_ref()
-            .zip(desired.group.as_ref())
-            .and_then(|(groups, primary)| check_primary_not_listed(groups, primary)),
+            .iter()
+            .flatten()
+            .any(|it| {
+                it.0 == desired.group.as_ref().map_or(desired.name.0.clone(), PrimaryGroup::text)
+            })
+            .then(|| Diagnostic::at("groups", "`groups` contains the primary group")),
         desired
             .comment
             .as_deref()
@@ -153,7 +156,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
     let meaningless = MEANINGLESS_WHEN_ABSENT.iter().zip(parameters).find(|(_, is_set)| *is_set);
     match (ensure, meaningless) {
         (Presence::Absent, Some((name, _))) => return Err(meaningless_attribute(name).into()),
-        (Presence::Absent, None) if desired.home.is_some() && !desired.manage_home => {
+        (Presence::Absent, None) if desired.home.is_some() && desired.manage_home != Some(true) => {
             return Err(Diagnostic::at(
                 "home",
                 "`home` has no effect when `ensure` is `absent` and `manage_home` is false",
@@ -166,7 +169,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
         }
         _ => {}
     }
-    match (desired.manage_home, desired.home.as_ref()) {
+    match (desired.manage_home == Some(true), desired.home.as_ref()) {
         (true, None) => Err(Diagnostic::at("manage_home", "`manage_home` requires `home`")
             .hint("set `home` to the path of the directory")
             .into()),
@@ -184,15 +187,6 @@ fn check_groups(groups: &[AccountName]) -> Option<Diagnostic> {
     let is_sorted = groups.windows(2).all(|pair| pair[0] < pair[1]);
     (!is_sorted)
         .then(|| Diagnostic::at("groups", "`groups` is not sorted, or contains a duplicate"))
-}
-
-fn check_primary_not_listed(groups: &[AccountName], primary: &PrimaryGroup) -> Option<Diagnostic> {
-    let is_among = matches!(primary, PrimaryGroup::Name(name) if groups.contains(name));
-    let message = "`groups` contains the primary group";
-    is_among.then(|| {
-        Diagnostic::at("groups", message)
-            .hint("remove it from `groups`: `group` already makes the user a member")
-    })
 }
 
 fn is_comment(comment: &str) -> bool {

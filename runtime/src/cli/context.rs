@@ -153,7 +153,7 @@ pub fn unused_inputs(bundle: &Path) -> CommandError {
 }
 
 /// Returns the request for `manifest`, with a bundle beside it.
-fn inputs_request(
+pub(in crate::cli) fn inputs_request(
     manifest: &Path,
     inputs: &InputOptions,
     environment: &Environment,

@@ -1,16 +1,16 @@
   module "gadget" {
-    digest = "sha256:450760ae64acd7ec1158431abe10faef904a5fda99b5ee1b8d4f613962c76229"
+    digest = "sha256:7c3081022e34eb63e3d4cbda79a1dbea2f437ff69c51cb72c231cd7b950679fd"
     files { read = ["/srv/*"] }
     files { write = ["/srv/*"] }
   }
   module "gadget_shelf" {
-    digest = "sha256:34645e2698cd0a05ec0d08f079e657f5071e80e92f7c7d5a974f6d59e66e0e01"
+    digest = "sha256:c03bb9ecb4985fffeeed578e1b1ed13205b60ad2fb6e86f822f1e07d189f7753"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
   }
   module "hostile" {
-    digest = "sha256:6928139ecceb16c54cb1475d03109db6d4ffc913a7a287438e7297804ea5068a"
+    digest = "sha256:3722bd256f868543dcec3580cfce8b6fcf414c79c4c22a9674c78544e8335b82"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
@@ -37,7 +37,7 @@
     }
   }
   module "errand" {
-    digest = "sha256:334e0249e2ae028baa75b52752395909c8d23569006060a3d58ebf01487a30a4"
+    digest = "sha256:f32c0dff044e4a29c819b19250a28a9d156862805534782e0e25dffce70471fd"
     files { read = ["/srv/**"] }
     files { write = ["/srv/**"] }
     http { read = ["GET http://127.0.0.1:8080/api/**", "GET http://api.example.org:8080/api/**"] }

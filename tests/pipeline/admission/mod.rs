@@ -93,6 +93,7 @@ fn sample() -> Catalog {
     Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
+        skipped_roles: Vec::new(),
         language_version: LANGUAGE_VERSION,
         owner: "site".parse().unwrap(),
         serial: 1,

@@ -246,10 +246,10 @@ pub fn is_read_only(verb: &str) -> bool {
     matches!(verb, "read" | "query")
 }
 
-/// Returns true if this verb claims the object for one resource. Joining a group and making a
-/// parent directory do not, because several resources may do both.
+/// Returns true if this verb claims the object for one resource. Joining a group, making a parent
+/// directory and refreshing a service do not, because several resources may do each.
 pub fn is_exclusive(verb: &str) -> bool {
-    !is_read_only(verb) && verb != JOIN && verb != MAKE_DIRECTORY
+    !is_read_only(verb) && ![JOIN, MAKE_DIRECTORY, "restart", "reload"].contains(&verb)
 }
 
 #[cfg(test)]

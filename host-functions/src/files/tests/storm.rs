@@ -201,6 +201,7 @@ fn program(path: &str) -> processes::Command {
         sockets: Vec::new(),
         confined: false,
         others_may_write: false,
+        login_variables: false,
         writes: Vec::new(),
         more: Vec::new(),
     }

@@ -112,6 +112,28 @@ impl Driver for Apt {
             .collect())
     }
 
+    fn candidate_in_release(
+        &self,
+        tools: &dyn Tools,
+        subject: &PackageName,
+        release: &str,
+    ) -> Result<Option<String>, HostCallError> {
+        let name = package_argument(subject);
+        let arguments = ["-t", release, "policy", "--", &name];
+        // apt-cache fails for a release that is not in the index yet.
+        let finished = tools.run(&ToolInvocation::new(ToolMode::Read, APT_CACHE, &arguments))?;
+        Ok(parse::policy(&finished.text()).remove(&name).and_then(|offer| offer.candidate))
+    }
+
+    fn providers(&self, tools: &dyn Tools, name: &str) -> Result<Vec<String>, HostCallError> {
+        let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["showpkg", "--", name]);
+        Ok(parse::providers(&tools.run(&invocation)?.text(), name))
+    }
+
+    fn is_failed_download(&self, error: &HostCallError) -> bool {
+        matches!(error, HostCallError::Other(output) if output.contains("E: Unable to fetch some archives"))
+    }
+
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
         Ok(tools
             .run(&ToolInvocation::new(ToolMode::Read, APT_CACHE, &["pkgnames"]))?
@@ -180,6 +202,8 @@ impl Driver for Apt {
         PackageIndex {
             directories: &["/var/lib/apt/lists"],
             time_source: FetchTimeSource::Directory,
+            // apt never writes to this file, and a failed fetch changes the time of the directory.
+            stamp: Some("/var/lib/apt/lists/lock"),
             sources,
         }
     }
@@ -246,7 +270,7 @@ impl Driver for Apt {
 }
 
 /// Returns the arguments of a transaction, without the packages.
-fn install_options(transaction: &Transaction) -> Vec<&'static str> {
+fn install_options(transaction: &Transaction) -> Vec<&str> {
     let has = |verb: PackageVerb| transaction.changes.iter().any(|change| change.verb == verb);
     let mut arguments = APT_GET_OPTIONS.to_vec();
     arguments.extend(match transaction.configuration_files {
@@ -271,6 +295,7 @@ fn install_options(transaction: &Transaction) -> Vec<&'static str> {
     // If the transaction also removes packages without purging them, `purge_rest` purges the
     // others afterwards.
     arguments.extend((has(PackageVerb::Purge) && !has(PackageVerb::Remove)).then_some("--purge"));
+    arguments.extend(transaction.release.iter().flat_map(|release| ["-t", release]));
     arguments.push("install");
     arguments
 }

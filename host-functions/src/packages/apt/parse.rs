@@ -90,6 +90,15 @@ pub(super) fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
     offers
 }
 
+/// Parses the output of `apt-cache showpkg`. Returns the packages that provide `name`, in order.
+pub(super) fn providers(text: &str, name: &str) -> Vec<String> {
+    let record = text.lines().skip_while(|line| line.strip_prefix("Package: ") != Some(name));
+    let lines = record.skip_while(|line| line.trim_end() != "Reverse Provides:").skip(1);
+    let lines = lines.take_while(|line| !line.starts_with("Package: "));
+    let names = lines.filter_map(|line| line.split([' ', ':']).next()).filter(|it| !it.is_empty());
+    std::collections::BTreeSet::from_iter(names.map(str::to_owned)).into_iter().collect()
+}
+
 /// Parses the steps in the output of `apt-get -s`.
 pub(super) fn simulation(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let (mut steps, mut configured) = (Vec::new(), Vec::new());

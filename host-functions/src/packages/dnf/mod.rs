@@ -156,6 +156,7 @@ impl Driver for Dnf {
     fn index(&self) -> PackageIndex {
         let sources = &["/etc/yum.repos.d", "/etc/dnf/dnf.conf"];
         PackageIndex {
+            stamp: None,
             directories: &["/var/cache/dnf", "/var/cache/libdnf5"],
             time_source: FetchTimeSource::Files(&["primary.xml"]),
             sources,

@@ -1,5 +1,5 @@
 //! Runs the programs of package managers, and other tools of the system, with a clean environment,
-//! no input, limited output and a deadline.
+//! limited output and a deadline.
 //!
 //! A program that only reads runs with all file systems read-only, so it leaves no caches or logs
 //! behind. A program that installs or removes packages is never killed, and finishes even if this
@@ -150,6 +150,8 @@ pub(crate) struct NodeTools<'n> {
     pub systemd: &'n Systemd,
     pub interrupt: &'n Interrupt,
     pub deadline: Instant,
+    /// Standard input of the programs. By default they get none.
+    pub input: Option<&'n File>,
 }
 
 impl Tools for NodeTools<'_> {
@@ -195,6 +197,9 @@ impl NodeTools<'_> {
         command.args(&invocation.arguments).env("HOME", "/root").env("COLUMNS", "250");
         command.envs(invocation.environment.iter().copied());
         command.envs(crate::rehearsal::proxy_variables(true));
+        if let Some(input) = self.input {
+            command.stdin(input.try_clone()?);
+        }
         match files {
             Some(files) => {
                 command.stdout(files.stdout.try_clone()?).stderr(files.stderr.try_clone()?)

@@ -15,7 +15,7 @@ impl NativeManager for FullManager {
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("noarch", "all")];
     const OFFERS: OfferedOptions =
-        OfferedOptions { recommends: true, start_services: false, file_extension: Some(".deb") };
+        OfferedOptions { recommends: true, is_apt: false, file_extension: Some(".deb") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         if desired.name == "refused" {
@@ -42,7 +42,13 @@ fn options_are_optional() {
     assert!(compiled.assets.is_empty());
     assert_eq!(
         compiled.desired,
-        Options { index_max_age: None, recommends: None, start_services: None, source: None }
+        Options {
+            index_max_age: None,
+            recommends: None,
+            start_services: None,
+            release: None,
+            source: None
+        }
     );
     assert!(validated(&compiled.desired, &desired("demo")));
     assert!(

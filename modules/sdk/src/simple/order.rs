@@ -7,7 +7,8 @@ use crate::{Catalog, Edge, ResourceId, Value, json};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Order {
     type_name: &'static str,
-    key: String,
+    /// `None` for all resources of the type.
+    key: Option<String>,
     is_before: bool,
 }
 
@@ -15,7 +16,7 @@ impl Order {
     /// Comes after that resource. With `ensure = "absent"`, comes before it if its type is simple
     /// too.
     pub fn after(type_name: &'static str, identity: &[Value]) -> Self {
-        Self { type_name, key: claim_key(identity), is_before: false }
+        Self { type_name, key: Some(claim_key(identity)), is_before: false }
     }
 
     /// Comes before that resource.
@@ -23,18 +24,27 @@ impl Order {
         Self { is_before: true, ..Self::after(type_name, identity) }
     }
 
-    pub(super) fn edge(&self, id: &ResourceId, is_absent: bool, catalog: &Catalog) -> Option<Edge> {
-        let mut peers = catalog.of_type(self.type_name).into_iter().filter(|peer| peer.id != *id);
-        let (peer, claim) = peers.find_map(|peer| {
-            let claim = peer.claims.into_iter().find(|claim| claim.key == self.key.as_bytes())?;
-            Some((peer.id, claim))
-        })?;
-        let (first, second) = match (self.is_before, is_absent) {
-            (false, false) => (&peer, id),
-            (false, true) if !claim.domain.ends_with("/name") => return None,
-            _ => (id, &peer),
+    /// Comes before all resources of a type.
+    pub fn before_all(type_name: &'static str) -> Self {
+        Self { type_name, key: None, is_before: true }
+    }
+
+    pub(super) fn edges(&self, id: &ResourceId, is_absent: bool, catalog: &Catalog) -> Vec<Edge> {
+        let peers = catalog.of_type(self.type_name).into_iter().filter(|peer| peer.id != *id);
+        let Some(key) = &self.key else {
+            let reason = "it comes before all resources of this type";
+            return peers.map(|peer| Edge::after(&peer.id, id, reason)).collect();
         };
-        Some(Edge::after(second, first, "one names the object of the other"))
+        let edges = peers.filter_map(|peer| {
+            let claim = peer.claims.iter().find(|claim| claim.key == key.as_bytes())?;
+            let (first, second) = match (self.is_before, is_absent) {
+                (false, false) => (&peer.id, id),
+                (false, true) if !claim.domain.ends_with("/name") => return None,
+                _ => (id, &peer.id),
+            };
+            Some(Edge::after(second, first, "one names the object of the other"))
+        });
+        edges.take(1).collect()
     }
 }
 

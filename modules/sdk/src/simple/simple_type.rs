@@ -148,7 +148,7 @@ impl<T: Simple> Definition for SimpleType<T> {
         let mut edges = catalog.edges_of_directory(id);
         if let Some(desired) = desired {
             let orders = with_parameters(desired, T::read)?.orders();
-            edges.extend(orders.iter().filter_map(|it| it.edge(id, is_absent(desired), catalog)));
+            edges.extend(orders.iter().flat_map(|it| it.edges(id, is_absent(desired), catalog)));
         }
         Ok(edges)
     }

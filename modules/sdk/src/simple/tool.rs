@@ -279,7 +279,7 @@ impl Call {
         {
             let servers = self.command.sockets.join("`, `");
             return Err(Error::NotReady(format!(
-                "no server answers at `{servers}`; `require` its service"
+                "no server answers at `{servers}`; start it, or `require` its service"
             )));
         }
         let blocked = finished.blocked.iter().find(|blocked| **blocked != Unreachable::Processes);

@@ -85,6 +85,7 @@ fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, Stri
         prior: None,
         changed: Vec::new(),
         follows_failure: false,
+        performed: Vec::new(),
         is_removal: false,
         live: true,
         more: Vec::new(),

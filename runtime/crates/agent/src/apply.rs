@@ -204,7 +204,7 @@ impl Pass<'_> {
             self.apply(&NodeRequest { mode: RunMode::Noop, allow_older: true, ..it })
         });
         self.state.manifests[index].is_current_undone |=
-            matches!(plan, Err(CommandError::Node(NodeError::HeldBack { .. })));
+            plan.as_ref().is_ok_and(|plan| plan.hold().is_some());
         let has_failed = |pass: &Self| {
             pass.state.manifests[index].last_run.as_ref().is_some_and(|it| it.has_failed)
         };

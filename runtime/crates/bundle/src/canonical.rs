@@ -62,6 +62,7 @@ fn write_chunks(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalM
         resources,
         secrets,
         serial,
+        skipped_roles,
         target_facts,
     } = catalog;
     let mut writer = CanonicalWriter(sink);
@@ -89,6 +90,9 @@ fn write_chunks(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalM
     writer.write_list_member("resources", resources)?;
     writer.write_list_member("secrets", secrets)?;
     writer.write_member("serial", serial)?;
+    if !skipped_roles.is_empty() {
+        writer.write_member("skipped_roles", skipped_roles)?;
+    }
     writer.write_member("target_facts", target_facts)?;
     writer.write_text("}")
 }

@@ -89,6 +89,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
     Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
+        skipped_roles: Vec::new(),
         language_version: LANGUAGE_VERSION,
         owner: "site".parse().unwrap(),
         serial: 7,

@@ -99,7 +99,7 @@ impl Exit {
                 "only with `--detailed-exitcode`: the run succeeded, and something changed or would change"
             }
             Self::NotConverged => {
-                "nothing failed, but a resource has no provider, is blocked, cannot be planned or rehearsed, or is stuck, a release is held back, \
+                "nothing failed, but a resource has no provider, is blocked, cannot be planned (that fails an apply) or rehearsed, or is stuck, a release is held back, \
                  or a rule could not be tested"
             }
             Self::Refused => {

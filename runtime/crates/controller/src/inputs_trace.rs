@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use runtime_engine::MAX_COMPONENT_BYTES;
 use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use sha2::{Digest as _, Sha256};
@@ -303,7 +304,7 @@ impl Acquire for RecordedSources {
         self.inner.pinned(address)
     }
 
-    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError> {
+    fn fetch(&self, address: &str, checksum: Checksum) -> Result<AcquiredSource, AcquireError> {
         self.inner.fetch(address, checksum)
     }
 }

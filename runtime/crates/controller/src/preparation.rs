@@ -249,6 +249,38 @@ impl Preparation {
         })
     }
 
+    fn rollouts_of(&self, host: &Host) -> Vec<&RolloutBlock> {
+        let holds = |rollout: &&RolloutBlock| {
+            let hosts = self.inventory.select_known(&rollout.selector).unwrap_or_default();
+            rollout.selector == "all" || hosts.iter().any(|it| it.name == host.name)
+        };
+        self.manifest.rollouts.iter().filter(holds).collect()
+    }
+
+    /// Returns the name of the manifest and the steps around a change of a host. An undo needs no more, so
+    /// errors in resources do not count.
+    ///
+    /// # Errors
+    /// If a step cannot be evaluated.
+    pub fn steps_for(
+        &self,
+        host: &Host,
+    ) -> Result<(runtime_model::ids::OwnerName, Vec<manifest::HostStep>), ControllerError> {
+        let mut inputs = self.inputs.clone();
+        inputs.host(host, &self.manifest);
+        let evaluation = manifest::Evaluation::new(
+            Arc::clone(&self.manifest),
+            &inputs,
+            None,
+            Arc::clone(&self.files) as _,
+        )
+        .map_err(ControllerError::Manifest)?;
+        let steps: Option<Vec<_>> =
+            self.rollouts_of(host).into_iter().map(|it| evaluation.steps_alone(it)).collect();
+        let steps = steps.ok_or_else(|| ControllerError::Manifest(evaluation.diagnostics()))?;
+        Ok((self.manifest.name.clone(), steps.into_iter().flatten().collect()))
+    }
+
     /// Compiles the bundle for a host. Without `facts`, the node evaluates what reads them.
     ///
     /// # Errors
@@ -262,11 +294,7 @@ impl Preparation {
         let mut inputs = self.inputs.clone();
         inputs.host(host, &self.manifest);
         self.distrust_facts(&mut inputs);
-        let holds = |rollout: &&RolloutBlock| {
-            let hosts = self.inventory.select_known(&rollout.selector).unwrap_or_default();
-            rollout.selector == "all" || hosts.iter().any(|it| it.name == host.name)
-        };
-        let rollouts = Vec::from_iter(self.manifest.rollouts.iter().filter(holds));
+        let rollouts = self.rollouts_of(host);
         let packed = self.pack(inputs, facts, &rollouts, progress)?;
         let components = Vec::from_iter(packed.components.clone());
         let (catalog, assets) = (packed.encode_catalog()?, packed.asset_list());

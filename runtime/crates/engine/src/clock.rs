@@ -31,3 +31,25 @@ pub(super) fn set_deadline<T: 'static>(store: &mut Store<T>, deadline: Instant) 
     });
     store.set_epoch_deadline(1);
 }
+
+/// Returns the processor time that this thread has used.
+pub(super) fn processor_time() -> Duration {
+    cpu_time::ThreadTime::try_now().map(|time| time.as_duration()).unwrap_or_default()
+}
+
+/// Interrupts a pure function once it has used `limit` of this thread's processor time, so that a busy
+/// machine gives the same result. `excused` returns the time that does not count.
+pub(super) fn limit_processor_time<T: 'static>(
+    store: &mut Store<T>,
+    limit: Duration,
+    excused: fn(&T) -> Duration,
+) {
+    // Most calls end before the first tick, and need no reading of the clock.
+    let mut first = None;
+    store.epoch_deadline_callback(move |store| {
+        let used = processor_time().saturating_sub(excused(store.data()));
+        let is_over = used.saturating_sub(*first.get_or_insert(used)) >= limit;
+        Ok(if is_over { UpdateDeadline::Interrupt } else { UpdateDeadline::Continue(1) })
+    });
+    store.set_epoch_deadline(1);
+}

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{Claim, EdgeReason, Effect, Footprint, Semantics};
-use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use runtime_model::kind::RedactedJson;
@@ -102,7 +102,7 @@ pub struct AssetRequest {
     pub slot: String,
     pub source: RequestedContent,
     /// Expected digest.
-    pub checksum: Option<AssetDigest>,
+    pub checksum: Option<Checksum>,
     /// Error message for a wrong digest.
     pub checksum_error: Option<String>,
     /// Path of the attribute that errors refer to.

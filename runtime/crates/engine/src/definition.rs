@@ -52,7 +52,9 @@ impl<K: ComponentWorld> Component<K> {
         let mut store = Store::new(self.wasmtime(), DefinitionState::new());
         store.limiter(|state| &mut state.limiter);
         store.set_hostcall_fuel(HOSTCALL_BYTES);
-        clock::set_deadline(&mut store, started + self.definition_deadline());
+        clock::limit_processor_time(&mut store, self.definition_deadline(), |it| {
+            it.evaluation_time
+        });
         match self.instantiate_definition(&mut store) {
             Ok((instance, guest)) => {
                 Ok(Session { component: self.clone(), store, instance, guest, function, started })
@@ -79,7 +81,8 @@ impl<K: ComponentWorld> Session<K> {
     pub(super) fn begin(&mut self, function: &'static str) {
         self.store.data_mut().hide_inputs();
         (self.function, self.started) = (function, Instant::now());
-        clock::set_deadline(&mut self.store, self.started + self.component.definition_deadline());
+        let limit = self.component.definition_deadline();
+        clock::limit_processor_time(&mut self.store, limit, |it| it.evaluation_time);
     }
 
     /// Asks the component to describe itself. The inner error says why the host cannot use the

@@ -160,6 +160,7 @@ impl TypeSession {
             prior: None,
             changed: Vec::new(),
             follows_failure: false,
+            performed: Vec::new(),
             is_removal: false,
             live: true,
             more: Vec::new(),

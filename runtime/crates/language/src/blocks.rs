@@ -209,6 +209,13 @@ impl BlockReader<'_> {
 fn has_reference(expression: &Hcl) -> bool {
     match expression {
         Hcl::Variable(_) | Hcl::Traversal(_) | Hcl::FuncCall(_) | Hcl::ForExpr(_) => true,
+        Hcl::BinaryOp(it) => has_reference(&it.lhs_expr) || has_reference(&it.rhs_expr),
+        Hcl::UnaryOp(it) => has_reference(&it.expr),
+        Hcl::Parenthesis(it) => has_reference(it.inner()),
+        Hcl::Conditional(it) => {
+            [&it.cond_expr, &it.true_expr, &it.false_expr].into_iter().any(has_reference)
+        }
+        Hcl::Array(items) => items.iter().any(has_reference),
         Hcl::StringTemplate(template) => {
             template.iter().any(|element| !matches!(element, Element::Literal(_)))
         }

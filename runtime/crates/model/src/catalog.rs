@@ -50,6 +50,9 @@ pub struct Catalog {
     /// True if the manifest has a `rollout` block, so that `--on` must not apply the bundle without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_rollout: bool,
+    /// Roles that were not evaluated, sorted. What a node has recorded in them counts as skipped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_roles: Vec<ResourceId>,
     /// Facts that were read under `--target`, by dotted path. A node with a different value
     /// refuses the bundle.
     pub target_facts: BTreeMap<String, Json>,
@@ -841,6 +844,13 @@ impl From<&SourceSpan> for SourcePosition {
 impl fmt::Display for SourcePosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}:{}", escape(&self.file), self.line, self.column)
+    }
+}
+
+impl Catalog {
+    /// Returns true if this address lies in one of `skipped_roles`.
+    pub fn is_in_skipped_role(&self, id: &ResourceId) -> bool {
+        self.skipped_roles.iter().any(|role| id.is_in(role))
     }
 }
 

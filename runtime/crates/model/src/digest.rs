@@ -152,6 +152,71 @@ impl<'de, K> Deserialize<'de> for TypedDigest<K> {
     }
 }
 
+/// The checksum that a manifest expects of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Checksum {
+    /// `sha256:` and 64 hex digits. It is also the name of the asset.
+    Sha256(AssetDigest),
+    /// `sha512:` and 128 hex digits.
+    Sha512([u8; 64]),
+}
+
+impl Checksum {
+    /// Returns true if these bytes have the checksum.
+    pub fn matches(&self, content: &[u8]) -> bool {
+        match self {
+            Self::Sha256(digest) => AssetDigest::of(content) == *digest,
+            Self::Sha512(bytes) => sha2::Sha512::digest(content)[..] == bytes[..],
+        }
+    }
+
+    /// Returns the checksum of the same kind for an asset, which `open` reads.
+    ///
+    /// # Errors
+    /// If the asset cannot be read.
+    pub fn of_asset<R: std::io::Read>(
+        &self,
+        digest: AssetDigest,
+        open: impl FnOnce() -> std::io::Result<R>,
+    ) -> std::io::Result<Self> {
+        let Self::Sha512(_) = self else { return Ok(Self::Sha256(digest)) };
+        let (mut content, mut hasher, mut block) = (open()?, sha2::Sha512::new(), vec![0; 1 << 16]);
+        loop {
+            match content.read(&mut block)? {
+                0 => return Ok(Self::Sha512(hasher.finalize().into())),
+                count => hasher.update(&block[..count]),
+            }
+        }
+    }
+}
+
+impl FromStr for Checksum {
+    type Err = TypedDigestError;
+
+    fn from_str(text: &str) -> Result<Self, TypedDigestError> {
+        let mut bytes = [0; 64];
+        match text.strip_prefix("sha512:").map(|digits| hex::decode_to_slice(digits, &mut bytes)) {
+            Some(Ok(())) => Ok(Self::Sha512(bytes)),
+            _ => text.parse().map(Self::Sha256),
+        }
+    }
+}
+
+impl fmt::Display for Checksum {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sha256(digest) => digest.fmt(f),
+            Self::Sha512(bytes) => write!(f, "sha512:{}", hex::encode(bytes)),
+        }
+    }
+}
+
+impl Serialize for Checksum {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -73,6 +73,11 @@ pub struct Report {
 }
 
 impl Report {
+    /// Returns the note of a plan whose release an undo has taken back.
+    pub fn hold(&self) -> Option<&Note> {
+        self.notes.iter().find(|note| note.kind == Some(NoteKind::HeldBack))
+    }
+
     /// Puts the resources in the order of the catalog. Records come in the order in which they have ended.
     pub fn sort_like(&mut self, catalog: &super::catalog::Catalog) {
         let positions = BTreeMap::from_iter(catalog.resources.iter().map(|it| &it.id).zip(0..));
@@ -148,6 +153,8 @@ pub enum NoteKind {
     Reboot,
     /// `--undo-on-failure` has taken this apply back.
     Undone,
+    /// An undo has taken this release back, so an apply would be refused.
+    HeldBack,
     /// This undo takes back the run that began at this time.
     Undoes { run: RunId, began: String },
     /// The bundle does not use this row of the policy.

@@ -58,8 +58,16 @@ impl Selection {
 
     /// Returns the selectors that name no resource of the catalog.
     pub fn unmatched(&self, catalog: &Catalog) -> Vec<&String> {
-        let is_unmatched =
-            |selector: &&String| !catalog.resources.iter().any(|it| names_resource(selector, it));
+        let is_unmatched = |selector: &&String| {
+            // The catalog has neither the resources of a skipped role nor their tags.
+            let may_name = |role: &ResourceId| {
+                is_tag(selector)
+                    || names_address(selector, role)
+                    || selector.starts_with(&format!("{role}."))
+            };
+            !catalog.resources.iter().any(|it| names_resource(selector, it))
+                && !catalog.skipped_roles.iter().any(may_name)
+        };
         let skip = self.skip.iter().filter(|selector| !selector.is_empty());
         self.only.iter().chain(skip).filter(is_unmatched).collect()
     }

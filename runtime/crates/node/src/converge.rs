@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use host_functions::Node;
 use host_functions::assets::AssetSource;
 use host_functions::files::KnownContent;
-use host_functions::systemd::is_read_at_reload;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
@@ -43,7 +42,7 @@ use crate::time::{now, now_unix_ms};
 use crate::traces::{ManifestTrace, RunInputs, RunTrace, TraceFile, Traces};
 use crate::undo::confirm;
 use crate::undo::confirm::Confirmation;
-use crate::{last_run, migration, removals, saved_plans, secrets, undo};
+use crate::{last_run, migration, removals, saved_plans, secrets, undo, units};
 
 /// An admitted bundle, with what the steps of its run pass on.
 pub(crate) struct Convergence<'r> {
@@ -119,12 +118,9 @@ impl Work for Convergence<'_> {
             saved_plans::check(request, session.state.view(), &self.release)?;
         }
         if !request.health_only {
-            undo::check_hold(
-                request,
-                self.owner(),
-                &self.release.to_string(),
-                completed_undo.as_ref(),
-            )?;
+            let release = self.release.to_string();
+            let held = undo::check_hold(request, self.owner(), &release, completed_undo.as_ref())?;
+            self.admitted.notes.extend(held);
         }
         self.admitted.notes.extend(completed_undo);
         let Session { context, state, .. } = session;
@@ -142,7 +138,7 @@ impl Work for Convergence<'_> {
         stored_modules::load(&mut self.admitted, state.view(), context, &request.state_dir)?;
         if let Some(id) = id {
             // This reads the newest run, so it comes before the record of this one.
-            self.note_unread_files(context, state.view())?;
+            units::note_unread_files(&context.node, state.view(), self.owner())?;
             self.confirmation =
                 Arc::new(Confirmation::of(request, id, context.policy.undo_limits().runs > 0));
         }
@@ -253,12 +249,20 @@ impl Work for Convergence<'_> {
             return Ok(report);
         };
         let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
+        let began = Instant::now();
+        context.node.systemd().hide_logs_of(units::followers_of_secrets(&self.admitted.catalog));
         let walked = self.walk(context, prepared, Some(journal.handle()));
         // The journal is written to its end, also after an error.
         let finished = journal.finish();
         let ((mut resources, _), mut store) = (walked?, finished?);
         let leftovers = removals::forget(&mut store, &self.admitted, context, &resources)?;
-        Self::reload_systemd(context, &mut resources);
+        units::reload(&context.node, &mut resources);
+        self.admitted.notes.extend(units::failure_notes(
+            &context.node,
+            &self.admitted.catalog,
+            &resources,
+            began,
+        ));
         self.traces.write(&resources, self.run_trace.take().filter(|_| leftovers.is_empty()));
         self.admitted.notes.extend(leftovers);
         let report = self.report(context, Some(id.clone()), resources);
@@ -441,49 +445,6 @@ impl<'r> Convergence<'r> {
             .filter(|holding| holding.owner != *self.owner())
             .map(|holding| holding.held.claim)
             .collect())
-    }
-
-    /// Notes the files of systemd that the last apply may have written without a reload, because it
-    /// was killed or has failed.
-    fn note_unread_files(&self, context: &RunContext, view: &StateView) -> Result<(), NodeError> {
-        let last = view.runs(Some(self.owner()), 1)?.pop();
-        if last.is_some_and(|last| {
-            last.kind == RunKind::Apply
-                && !matches!(last.ending, Some(RunEnding::Converged | RunEnding::Incomplete))
-        }) {
-            let holdings = view.holdings(Some(self.owner()), None)?;
-            let writers =
-                holdings.iter().filter(|holding| is_read_at_reload(&holding.held.claim.key.0));
-            writers.for_each(|holding| {
-                context.node.systemd().mark_awaiting_reload(&holding.held.resource.to_string())
-            });
-        }
-        Ok(())
-    }
-
-    /// Makes systemd read the files that have changed since its last reload. If it does not, their
-    /// resources have failed.
-    fn reload_systemd(context: &RunContext, reports: &mut [ResourceReport]) {
-        const RELOAD_TIMEOUT: Duration = Duration::from_secs(120);
-        let systemd = context.node.systemd();
-        let writers = systemd.take_resources_awaiting_reload();
-        if !writers.is_empty()
-            && systemd.is_init()
-            && let Err(error) = systemd.daemon_reload(Instant::now() + RELOAD_TIMEOUT)
-        {
-            let has_converged = |report: &ResourceReport| {
-                matches!(report.outcome, Outcome::Changed | Outcome::Unchanged)
-            };
-            for report in reports
-                .iter_mut()
-                .filter(|report| has_converged(report) && writers.contains(&report.id.to_string()))
-            {
-                (report.outcome, report.reason) = (
-                    Outcome::Failed,
-                    Some(format!("systemd has not read its files again: {error}")),
-                );
-            }
-        }
     }
 
     fn read_secrets(&self, context: &RunContext) -> Result<RunSecrets, NodeError> {

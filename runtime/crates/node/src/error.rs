@@ -28,6 +28,8 @@ pub enum NodeError {
     NoLog { run: String, known: Vec<RunId> },
     #[error("the undo of run {run} was interrupted, so the node is partly in its earlier state")]
     UndoInterrupted { run: RunId },
+    #[error("the undo of run {run} has begun, and is not complete")]
+    UndoUnfinished { run: RunId, source: StoreError },
     #[error("`{selector}` is neither the address of a resource or role, nor a tag")]
     UnknownSelector { selector: String, hint: Option<String> },
     #[error("the policy keeps no runs for an undo")]
@@ -260,6 +262,7 @@ impl NodeError {
             Self::Store(StoreError::Blocked { .. }) => ErrorKind::Unresolved,
             Self::Open(_)
             | Self::Store(_)
+            | Self::UndoUnfinished { .. }
             | Self::ReadPlan { .. }
             | Self::SavePlan { .. }
             | Self::ReportVersionMismatch { .. }
@@ -322,6 +325,7 @@ impl NodeError {
             Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),
             Self::UnknownSelector { hint, .. } => hint.clone(),
             Self::UndoInterrupted { .. } => Some("run `runtime undo` to complete it".into()),
+            Self::UndoUnfinished { .. } => Some("remove the cause, and run `runtime undo`; an `apply` also completes this undo first".into()),
             Self::UndoDisabled => Some("raise `runs` in the row `undo` of the policy".into()),
             Self::HeldBack { notes, .. } => {
                 let advice = "change the manifest, its files or its variables, or pass `--again`";

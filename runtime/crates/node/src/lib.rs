@@ -33,6 +33,7 @@ mod stored_report;
 mod time;
 mod traces;
 mod undo;
+mod units;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -89,7 +89,8 @@ pub fn rehearse(
 /// Returns the options of `request` that the plans and applies of a rehearsal share.
 fn run_arguments(request: &NodeRequest) -> Vec<String> {
     let flags = set_flags([
-        ("--again", request.again),
+        // A copy may try what an undo has taken back.
+        ("--again", true),
         ("--allow-older", request.allow_older),
         ("--allow-removals", request.allow_removals),
         ("--full", request.full),

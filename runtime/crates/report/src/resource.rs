@@ -84,6 +84,7 @@ fn resource_usage(resource: &ResourceReport) -> Option<String> {
 fn describe_action(key: &str) -> String {
     match key {
         "package.refresh_index.v1" => "update the package index".to_owned(),
+        "systemd.daemon_reload.v1" => "reload systemd".to_owned(),
         _ => key.to_owned(),
     }
 }

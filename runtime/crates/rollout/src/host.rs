@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use host_access::Domain;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::set_flags;
@@ -12,6 +13,7 @@ use runtime_controller::manifest::{Host, StepPhase};
 use runtime_controller::remote::protocol::{BootPhase, CommandInput, HostStatus, Invocation};
 use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_error};
 use runtime_model::author::RunAuthor;
+use runtime_model::catalog::Resource;
 use runtime_model::ids::OwnerName;
 use runtime_model::report::{EffectClass, Note, NoteKind, Outcome, Report, RunMode, Severity};
 use runtime_model::saved_plan::SavedPlan;
@@ -254,11 +256,19 @@ impl HostRun<'_> {
             self.change.add(&self.host.name);
             return (result, None);
         };
+        // The host must not leave its service for an apply that it will refuse.
+        if let Some(hold) = plan.hold().filter(|_| self.settings.apply.is_some()) {
+            let mut refused = HostResult::not_run(&self.host.name, "");
+            let hint = hold.hint.as_deref().unwrap_or_default();
+            refused.fail(Exit::NotConverged, format!("{}; {hint}", hold.message));
+            return (refused, None);
+        }
         self.change = HostChange::of_plan(plan);
+        let is_grave = self.deletes_or_gives_access(plan);
         self.is_settled = self.change.is_empty();
         self.has_drift = plan.summary().drifted > 0;
         let reboots = self.settings.options.may_reboot && plan.needs_reboot;
-        let checked = self.check_commits().and_then(|()| Ok(self.read_open_steps()?));
+        let checked = self.check_commits(is_grave).and_then(|()| Ok(self.read_open_steps()?));
         let checked = checked.and_then(|()| if reboots { self.check_safeguards() } else { Ok(()) });
         let extras = [("reboot", reboots), ("steps", !self.open_steps.is_empty())];
         set_flags(extras).for_each(|action| self.change.add(&action));
@@ -323,39 +333,55 @@ impl HostRun<'_> {
         })
     }
 
-    /// Refuses a change from a checkout that lacks what earlier applies have brought.
-    fn check_commits(&mut self) -> Result<(), CommandError> {
+    /// Returns true if the plan deletes an object, or changes an account, a key or a rule of sudo.
+    fn deletes_or_gives_access(&self, plan: &Report) -> bool {
+        let gives_access = |resource: &Resource| {
+            resource.state.semantics().is_some_and(|semantics| semantics.access.is_some())
+                || resource.claims.iter().any(|claim| {
+                    matches!(Domain::parse(&claim.domain), Some(Domain::User | Domain::Group))
+                })
+        };
+        let granting =
+            self.bundle.catalog.resources.iter().filter(|resource| gives_access(resource));
+        let granting = BTreeSet::from_iter(granting.map(|resource| &resource.id));
+        runtime_command::question::destroys(plan)
+            || plan
+                .resources
+                .iter()
+                .any(|report| report.is_planned() && granting.contains(&report.id))
+    }
+
+    /// Warns of a change from a checkout that lacks what earlier applies have brought. Refuses it if it `is_grave`.
+    fn check_commits(&mut self, is_grave: bool) -> Result<(), CommandError> {
         if self.settings.options.allow_older || self.change.is_empty() {
             return Ok(());
         }
         let owner = format!("--owner={}", self.bundle.catalog.owner);
         let history = invocation(["--json", "history", "--limit=100", &owner]);
         let (_, records) = self.with_session(|session| session.output(history, QUERY_TIMEOUT))?;
-        let (mut authors, mut newest) = (Vec::new(), None);
+        let mut authors = Vec::new();
         let runs = records.lines().rev().filter_map(|line| serde_json::from_str::<Json>(line).ok());
         for record in runs {
             let (run, counts) = (&record["run"], &record["run"]["counts"]);
+            let is_partial = !counts["left_out"].is_null();
             let is_without_effect = counts["changed"] == 0 && counts["failed"] == 0;
-            if run["mode"] != "apply" || run["outcome"] == "refused" {
+            if run["mode"] != "apply"
+                || run["outcome"] == "refused"
+                || (is_partial && is_without_effect)
+            {
                 continue;
             }
             let author = serde_json::from_value::<RunAuthor>(run["author"].clone()).ok();
-            if is_without_effect {
-                newest = newest.or(author);
-                continue;
-            }
-            authors.extend(author.filter(|it| !authors.contains(it)));
-            // A partial run leaves the changes of earlier ones in place.
-            if counts["left_out"].is_null() {
-                newest = None;
+            authors.extend(author.filter(|author| !authors.contains(author)));
+            // A complete run has made the host equal to its commit, or has found it so.
+            if !is_partial {
                 break;
             }
         }
-        // The history may have lost the last change.
-        authors.into_iter().chain(newest).try_for_each(|author| self.check_commit(author))
+        authors.into_iter().try_for_each(|author| self.check_commit(author, is_grave))
     }
 
-    fn check_commit(&mut self, earlier: RunAuthor) -> Result<(), CommandError> {
+    fn check_commit(&mut self, earlier: RunAuthor, is_grave: bool) -> Result<(), CommandError> {
         let RolloutOptions { is_manifest, checkout, author, .. } = self.settings.options;
         let RunAuthor { user, commit: Some(commit) } = earlier else { return Ok(()) };
         // People rebase and amend their own commits, and go back to earlier ones.
@@ -370,7 +396,7 @@ impl HostRun<'_> {
             Some(_) => return Ok(()),
         };
         let message = format!("{user} has applied the commit {commit}, {gap}");
-        if is_own || !is_certain || !is_manifest {
+        if is_own || !is_certain || !is_manifest || !is_grave {
             self.notes.push(Note { kind: None, severity: Severity::Warning, message, hint: None });
             return Ok(());
         }
@@ -476,14 +502,8 @@ impl HostRun<'_> {
     }
 
     fn run_steps(&self, phase: StepPhase, done: &mut Vec<String>) -> Result<(), RemoteError> {
-        for step in self.bundle.steps.iter().filter(|step| step.settings.phase == phase) {
-            let title = steps::title(step);
-            self.show(&title);
-            steps::run(step, self.settings.estate, &self.settings.options.directory)
-                .map_err(|reason| RemoteError::Failed(format!("{title} has failed: {reason}")))?;
-            done.push(format!("{title}: done"));
-        }
-        Ok(())
+        let place = (self.settings.estate, self.settings.options.directory.as_path());
+        steps::run_phase(&self.bundle.steps, phase, self.host, place, done)
     }
 
     /// Applies, confirms and reboots. `before` is `None` if the plan had no change.

@@ -7,7 +7,8 @@ use std::time::Duration;
 use runtime_command::{program, set_flags};
 use runtime_controller::manifest::{Host, HostStep, StepPhase};
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
-use runtime_controller::remote::{Login, last_error};
+use runtime_controller::remote::{Login, RemoteError, Session, last_error};
+use runtime_model::ids::OwnerName;
 
 use crate::estate::{Estate, QUERY_TIMEOUT, invocation};
 use crate::overview::message;
@@ -43,8 +44,54 @@ pub fn describe(step: &HostStep) -> String {
     format!("{}, on {place}: {}{stdin}", title(step), Vec::from_iter(command).join(" "))
 }
 
+/// Runs the steps of one phase for `host`, and adds a line to `done` for each. Stops at a failure.
+pub(crate) fn run_phase(
+    steps: &[HostStep],
+    phase: StepPhase,
+    host: &Host,
+    (estate, directory): (&Estate, &Path),
+    done: &mut Vec<String>,
+) -> Result<(), RemoteError> {
+    for step in steps.iter().filter(|step| step.settings.phase == phase) {
+        let title = title(step);
+        estate.progress.update(&host.name, &title);
+        run(step, estate, directory)
+            .map_err(|reason| RemoteError::Failed(format!("{title} has failed: {reason}")))?;
+        done.push(format!("{title}: done"));
+    }
+    Ok(())
+}
+
+/// Runs the `undo` of a host between its steps. Adds a line to `done` for each step.
+///
+/// `undo` returns true if the host may serve again. Otherwise the host stays out of service, and records that.
+pub fn around_undo(
+    steps: &[HostStep],
+    (host, owner): (&Host, &OwnerName),
+    place: (&Estate, &Path),
+    session: &mut Session,
+    done: &mut Vec<String>,
+    undo: impl FnOnce(&mut Session) -> Result<bool, RemoteError>,
+) -> Result<(), RemoteError> {
+    session.lock(&format!("an undo, process {}", std::process::id()))?;
+    let was_out_of_service = session.status()?.open_steps.contains(owner);
+    session.mark_steps(owner, true)?;
+    let drained = run_phase(steps, StepPhase::Before, host, place, done);
+    let may_serve = if drained.is_ok() { undo(session)? } else { !was_out_of_service };
+    if may_serve {
+        run_phase(steps, StepPhase::After, host, place, done)?;
+        session.mark_steps(owner, false)?;
+    } else {
+        done.push(
+            "the host may be out of service: the next apply that succeeds finishes its steps"
+                .to_owned(),
+        );
+    }
+    drained
+}
+
 /// Runs a step on each of its hosts, or in `directory` of the controller. Returns the reason if it fails.
-pub(crate) fn run(step: &HostStep, estate: &Estate, directory: &Path) -> Result<(), String> {
+fn run(step: &HostStep, estate: &Estate, directory: &Path) -> Result<(), String> {
     let with_tries = |once: &dyn Fn() -> Result<(), String>| {
         let (mut result, seen) = (once(), estate.interrupts.count());
         for _ in 1..step.settings.tries {

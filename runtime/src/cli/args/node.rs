@@ -222,6 +222,9 @@ pub struct UndoArgs {
     /// afterwards
     #[arg(long, conflicts_with_all = ["run", "noop", "packages"])]
     pub forget: bool,
+    /// Manifest whose `rollout` steps drain each host [default: site.hcl]
+    #[arg(long, value_name = "FILE", requires = "on")]
+    pub manifest: Option<PathBuf>,
     /// Wait for the confirmation of a run, and take it back if none comes
     #[arg(long, hide = true)]
     pub unconfirmed: bool,

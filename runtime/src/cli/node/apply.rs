@@ -65,7 +65,13 @@ pub(super) fn run(
             )?;
         }
     }
-    report(&args.run, &request, "apply", false, output)
+    report(&args.run, &request, "apply", false, output).map(|mut result| {
+        if !environment.is_root && args.run.node.state.root.is_none() && result.exit == Exit::Failed
+        {
+            result.remark += "hint: this ran without root, which most resources need: use `sudo`\n";
+        }
+        result
+    })
 }
 
 /// Returns the request for a run with the manifest or the bundle that `args` names.

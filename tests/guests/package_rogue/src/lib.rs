@@ -92,6 +92,7 @@ const OPERATIONS: PackageOperations<'static> = PackageOperations {
     manager: "apt",
     index_max_age: None,
     recommends: None,
+    release: None,
     start_services: true,
     source: None,
 };
@@ -140,6 +141,7 @@ fn transact(changes: Vec<Change>) {
             configuration_files,
             change_held: true,
             recommends: Some(true),
+            release: None,
             start_services: true,
         },
     ));

@@ -7,6 +7,7 @@ use runtime_engine::declaration::compile::AssetNames;
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::asset::AssetRef;
 use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::SecretSlot;
 
@@ -39,7 +40,7 @@ pub(super) struct PendingAsset {
     pub(super) name: String,
     pub(super) origin: AssetOrigin,
     /// Expected digest.
-    pub(super) checksum: Option<AssetDigest>,
+    pub(super) checksum: Option<Checksum>,
     /// Error message of the module for a wrong checksum.
     pub(super) checksum_error: Option<String>,
     /// Position for error messages.
@@ -152,9 +153,20 @@ impl Compiler {
             // Sensitive text is stored in the secrets layer instead.
             (AssetOrigin::Secret(_), _) => return None,
         };
-        let acquired = acquired.and_then(|(found, size, content)| match pending.checksum {
-            Some(expected) if expected != found => Err(AcquireError::Mismatch { found }),
-            _ => Ok((found, size, content)),
+        let acquired = acquired.and_then(|(found, size, content)| {
+            if let Some(expected) = pending.checksum {
+                let open = || match &content {
+                    AssetLocation::Stored(stored) => (stored.open)(),
+                    AssetLocation::Bytes(bytes) => {
+                        Ok(Box::new(std::io::Cursor::new(Arc::clone(bytes))) as _)
+                    }
+                };
+                let found = expected.of_asset(found, open).map_err(AcquireError::Unreadable)?;
+                if found != expected {
+                    return Err(AcquireError::Mismatch { found });
+                }
+            }
+            Ok((found, size, content))
         });
         match acquired {
             Ok(acquired) => Some(acquired),
@@ -166,10 +178,13 @@ impl Compiler {
     }
 
     /// Returns the checksum from the manifest, or else from the lock file.
-    fn checksum_of(&self, pending: &PendingAsset) -> Option<AssetDigest> {
+    fn checksum_of(&self, pending: &PendingAsset) -> Option<Checksum> {
         pending.checksum.or_else(|| {
-            if let AssetOrigin::Url(address) = &pending.origin {
-                self.acquire.pinned(address)
+            // Without TLS, anybody on the way could choose what gets pinned.
+            if let AssetOrigin::Url(address) = &pending.origin
+                && address.starts_with("https:")
+            {
+                self.acquire.pinned(address).map(Checksum::Sha256)
             } else {
                 None
             }

@@ -18,7 +18,7 @@ use runtime_language::value::Taint;
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::Footprint;
 use runtime_model::description::is_secret_slot;
-use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::SecretSlot;
 use runtime_model::secret;
@@ -220,11 +220,7 @@ impl<'c> Compilation<'c> {
 
     /// Returns the text of an attribute as content. An error about sensitive text omits its
     /// digest.
-    fn content(
-        &self,
-        path: &str,
-        checksum: Option<AssetDigest>,
-    ) -> Result<AssetOrigin, NotCompiled> {
+    fn content(&self, path: &str, checksum: Option<Checksum>) -> Result<AssetOrigin, NotCompiled> {
         let not_text = || self.broken(format!("requests `{path}` as content, which is not text"));
         let value = match self.attributes.read_path(path) {
             Ok(Some(Json::String(text))) => {
@@ -241,7 +237,7 @@ impl<'c> Compilation<'c> {
             .slot_value(&slot)
             .and_then(|value| value.content())
             .ok_or_else(not_text)?;
-        if checksum.is_some_and(|expected| AssetDigest::of(&content) != expected) {
+        if checksum.is_some_and(|expected| !expected.matches(&content)) {
             let span = self.compiler.span_at(self.declaration, path);
             return self.report(Diagnostic::error(&span, "checksum mismatch"));
         }

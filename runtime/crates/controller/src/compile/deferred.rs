@@ -7,7 +7,7 @@ use runtime_engine::{Module, Parameters as _};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::catalog::{CatalogState, DeferredBlock};
 use runtime_model::description::{Attribute, BlockKind};
-use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 use runtime_model::expression::{Expression, SourceSpan};
 use serde_json::Value as Json;
 
@@ -102,7 +102,7 @@ impl Compilation<'_> {
         part: DeclarationPart,
         known: &[Attribute],
         source: &str,
-    ) -> Result<Option<AssetDigest>, NotCompiled> {
+    ) -> Result<Option<Checksum>, NotCompiled> {
         let checksum =
             known.iter().find(|attribute| attribute.checksum_of.as_deref() == Some(source));
         let Some(Attribute { name, .. }) = checksum else { return Ok(None) };
@@ -135,7 +135,7 @@ impl Compilation<'_> {
         part: DeclarationPart,
         name: &str,
         text: String,
-        checksum: Option<AssetDigest>,
+        checksum: Option<Checksum>,
         span: SourceSpan,
     ) -> Result<PendingAsset, NotCompiled> {
         let name = match self.provider {

@@ -26,7 +26,11 @@ impl Compiler {
         let mut edges = self.derived_edges(compiled);
         declared.into_iter().for_each(|edge| edges.add(edge));
         let cycle_hints = edges.cycle_hints().clone();
-        (edges.into_sorted(), cycle_hints)
+        let (mut edges, role_orders) = (edges.into_sorted(), self.evaluation.role_orders());
+        graph::relax(&mut edges, |edge| {
+            edge.reason == EdgeReason::Require && role_orders.contains(&edge.source)
+        });
+        (edges, cycle_hints)
     }
 
     /// Returns the edges from `meta` blocks and references. `compiled` has all resources of the
@@ -66,7 +70,13 @@ impl Compiler {
                 .before
                 .iter()
                 .for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
+            let required =
+                BTreeSet::from_iter(declaration.meta.require.iter().map(|(other, _)| other));
             for (other, span) in &declaration.meta.notify_role {
+                // Of a role that it requires, a resource precedes only what it refreshes.
+                if unrefreshable.contains(other) && required.contains(other) {
+                    continue;
+                }
                 add(
                     id,
                     other,

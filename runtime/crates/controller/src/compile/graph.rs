@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use petgraph::algo::tarjan_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
+use petgraph::graphmap::DiGraphMap;
+use petgraph::visit::{Dfs, Walker as _};
 use runtime_model::catalog::Edge;
 use runtime_model::ids::ResourceId;
 
@@ -46,6 +48,35 @@ pub(super) fn order(ids: &[ResourceId], edges: &[Edge]) -> Result<Vec<usize>, Ve
         }
     }
     if order.len() == ids.len() { Ok(order) } else { Err(cycles(ids, edges)) }
+}
+
+/// Removes the orders between whole roles that contradict a more specific one.
+///
+/// A role that requires another does not wait for a service that it refreshes there, for a resource that a
+/// type puts later, or for what follows those. Other cycles stay.
+pub(super) fn relax(edges: &mut Vec<Edge>, is_between_roles: impl Fn(&Edge) -> bool) {
+    if !edges.iter().any(&is_between_roles) {
+        return;
+    }
+    let graph: DiGraphMap<&ResourceId, ()> =
+        edges.iter().map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
+    let components = tarjan_scc(&graph).into_iter().enumerate();
+    let component: BTreeMap<&ResourceId, usize> =
+        components.flat_map(|(index, ids)| ids.into_iter().map(move |id| (id, index))).collect();
+    let is_in_cycle = |edge: &Edge| component[&edge.prerequisite] == component[&edge.dependent];
+    let specific: Vec<&Edge> =
+        edges.iter().filter(|edge| is_in_cycle(edge) && !is_between_roles(edge)).collect();
+    let seeds = specific.iter().filter(|it| it.reason.is_subscription() || it.reason.is_derived());
+    let following: DiGraphMap<&ResourceId, ()> =
+        specific.iter().map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
+    let mut search = Dfs::empty(&following);
+    search.stack.extend(seeds.map(|edge| &edge.dependent));
+    let later: BTreeSet<&ResourceId> = search.iter(&following).collect();
+    let stays = |edge: &Edge| {
+        !(is_between_roles(edge) && is_in_cycle(edge) && later.contains(&edge.prerequisite))
+    };
+    let mut stays = edges.iter().map(stays).collect::<Vec<_>>().into_iter();
+    edges.retain(|_| stays.next().unwrap_or(true));
 }
 
 fn cycles(ids: &[ResourceId], edges: &[Edge]) -> Vec<Cycle> {

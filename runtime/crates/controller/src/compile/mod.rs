@@ -266,6 +266,7 @@ impl Compiler {
             serial: manifest.serial,
             audience: manifest.audience.clone(),
             host: None,
+            skipped_roles: self.evaluation.skipped_roles(),
             target_facts: self
                 .evaluation
                 .facts_read()

@@ -118,8 +118,12 @@ struct EvaluationState {
     /// Parts of `each` whose marks or notation an expression cannot hold, by the name of the
     /// variable that stands for them.
     carried: BTreeMap<String, Value>,
-    /// Blocks `role` whose `for_each` is empty.
+    /// Blocks `role` that add no resources.
     empty_roles: Vec<Declaration>,
+    /// Roles whose `control` is false, or whose `on` names other hosts.
+    skipped_roles: BTreeSet<ResourceId>,
+    /// Places where `require` or a similar list names a whole role.
+    role_orders: BTreeSet<runtime_model::catalog::SourcePosition>,
     /// Time that Jinja templates have taken.
     jinja_time: Duration,
     diagnostics: Vec<Diagnostic>,
@@ -246,6 +250,16 @@ impl Evaluation {
             &EvaluationStack::default(),
             exports,
         )
+    }
+
+    /// Returns the roles that are not evaluated, because their `control` is false.
+    pub fn skipped_roles(&self) -> Vec<ResourceId> {
+        self.state().skipped_roles.iter().cloned().collect()
+    }
+
+    /// Returns the places where `require` or a similar list names a whole role.
+    pub fn role_orders(&self) -> BTreeSet<runtime_model::catalog::SourcePosition> {
+        self.state().role_orders.clone()
     }
 
     /// Evaluates all locals, to find errors in unused ones too.

@@ -206,7 +206,15 @@ pub fn read_inventory(
     }
     reader.errors.extend(files.iter().flat_map(|(layer, file)| layers.add_file(layer, file)));
     reader.errors.extend(groups::apply(&groups, &layers, &mut hosts));
-    reader.errors.extend(files.iter().filter_map(|it| unused_file_error(it, &groups, &hosts)));
+    for (file, error) in
+        files.iter().filter_map(|it| Some((it, unused_file_error(it, &groups, &hosts)?)))
+    {
+        match file {
+            // Old repositories are full of the files of retired hosts.
+            (VariableLayer::Host(_), _) => tracing::warn!("{}", error.summary),
+            (VariableLayer::Group(_), _) => reader.errors.push(error),
+        }
+    }
     let mut unlisted = Host::new("");
     groups::inherit_variables(&groups, &layers, &mut unlisted);
     let entries =

@@ -116,6 +116,11 @@ impl ManifestReader<'_> {
                 Structure::Block(inner) => blocks.push(self.child_block(inner, &id, names)),
             }
         }
+        if let Some(on) =
+            attributes.get(super::roles::ON_ATTRIBUTE).filter(|_| id.is_role() && names.is_from_git)
+        {
+            self.error(&on.name_span, "a role from git cannot choose hosts with `on`");
+        }
         let meta = meta.map(|meta| self.meta(meta, &id, names)).unwrap_or_default();
         let (attributes, blocks) = (Arc::new(attributes), Arc::new(blocks));
         Declaration { id, span, type_span, repetition, attributes, blocks, meta }

@@ -23,8 +23,11 @@ const MIN_COUNTED_ROLE_BYTES: usize = 8 << 10;
 /// Attribute of a `role` block with its directory.
 pub const SOURCE_ATTRIBUTE: &str = "source";
 
-/// Returns the names and texts of the manifest in a directory: all `.hcl` files, except for tests
-/// and `hosts.hcl`.
+/// Attribute of a `role` block that names the groups and hosts that get the role.
+pub(super) const ON_ATTRIBUTE: &str = "on";
+
+/// Returns the names and texts of the manifest in a directory: all `.hcl` files, except for tests,
+/// declared types and `hosts.hcl`.
 ///
 /// # Errors
 /// If the directory cannot be read, or contains no manifest.
@@ -34,6 +37,7 @@ pub fn texts_of(directory: &str, files: &dyn Files) -> Result<Vec<(String, Strin
             && !name.contains('/')
             && name.ends_with(".hcl")
             && !name.ends_with(".test.hcl")
+            && !name.ends_with(".type.hcl")
             && name != "hosts.hcl"
     };
     let names = files

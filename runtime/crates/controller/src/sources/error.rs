@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 
 use crate::manifest::FileError;
 
@@ -92,7 +92,7 @@ pub enum AcquireError {
     #[error("checksum mismatch")]
     Mismatch {
         /// Actual digest.
-        found: AssetDigest,
+        found: Checksum,
     },
     #[error("cannot use the certificates in `{}`: {reason}", path.display())]
     Certificates { path: PathBuf, reason: String },

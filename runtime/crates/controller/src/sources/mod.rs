@@ -22,6 +22,7 @@ pub use error::{AcquireError, RedirectError};
 pub use fetch::{Address, Logins, PrefixError, ProxySettings, UrlPrefix};
 pub(crate) use local::LocalSources;
 use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 use sha2::{Digest as _, Sha256};
 
 /// Default maximum size of a source, in bytes (1 GiB).
@@ -122,7 +123,7 @@ pub trait Acquire: Send + Sync {
     ///
     /// # Errors
     /// If it is not allowed, cannot be fetched, or has another checksum.
-    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError>;
+    fn fetch(&self, address: &str, checksum: Checksum) -> Result<AcquiredSource, AcquireError>;
 }
 
 /// Receives the progress of downloads, to display it.
@@ -209,7 +210,7 @@ impl Acquire for Acquirer {
         self.pins.get(address).copied()
     }
 
-    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError> {
+    fn fetch(&self, address: &str, checksum: Checksum) -> Result<AcquiredSource, AcquireError> {
         self.fetcher.fetch(address, checksum)
     }
 }

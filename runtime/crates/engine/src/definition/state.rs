@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use runtime_model::description::Attribute;
 use runtime_model::ids::TypeName;
@@ -15,12 +16,19 @@ use crate::convert;
 use crate::error::Fault;
 use crate::limits::Limiter;
 
+/// Time from which the evaluation of an attribute does not count for the module.
+const SLOW_EVALUATION: Duration = Duration::from_millis(10);
+
 /// Returns true if a definition may read an attribute. Takes the name of the child block (`None`
 /// for the declaration itself) and of the attribute. Unknown attributes are allowed.
 pub(crate) type AttributeFilter = Rc<dyn Fn(Option<&str>, &str) -> bool>;
 
 /// State of the store for definition calls.
 pub(crate) struct DefinitionState {
+    /// Attributes whose evaluation is in `evaluation_time`.
+    excused: std::collections::BTreeSet<String>,
+    /// Time of the slow evaluations of attributes, which is not that of the module.
+    pub(super) evaluation_time: Duration,
     pub(crate) limiter: Limiter,
     declaration: Option<VisibleDeclaration>,
     /// The catalog, and the type whose desired states the guest sees.
@@ -38,7 +46,13 @@ struct VisibleDeclaration {
 
 impl DefinitionState {
     pub(crate) fn new() -> Self {
-        Self { limiter: Limiter::strict(DEFINITION_MEMORY_BYTES), declaration: None, catalog: None }
+        Self {
+            excused: Default::default(),
+            evaluation_time: Duration::ZERO,
+            limiter: Limiter::strict(DEFINITION_MEMORY_BYTES),
+            declaration: None,
+            catalog: None,
+        }
     }
 
     /// Hides the declaration and the catalog of the last call.
@@ -77,12 +91,20 @@ impl DefinitionState {
         if !declaration.readable.as_ref().is_none_or(is_readable) {
             return Err(wasmtime::Error::new(Fault::NotIdentity { attribute: name.to_owned() }));
         }
+        let started = Instant::now();
         let answer = match block {
             None => ask(&*declaration.parameters, name),
             Some((block, index)) => declaration.children(block).and_then(|children| {
                 ask(&*children.get(index).ok_or(ParameterError::Unknown)?.parameters, name)
             }),
         };
+        // A value is evaluated once, so a module cannot gain time by reading it again and again.
+        if answer.is_ok()
+            && started.elapsed() >= SLOW_EVALUATION
+            && self.excused.insert(path.clone())
+        {
+            self.evaluation_time += started.elapsed();
+        }
         Ok(answer.map_err(|error| parameter_error(error, path)))
     }
 }

@@ -33,6 +33,7 @@ pub(super) fn context(
         changed: reason.changed.iter().map(convert::resource_id).collect(),
         follows_failure: reason.follows_failure,
         is_removal: reason.is_removal,
+        performed: reason.performed.clone(),
         live,
         more: Vec::new(),
     })

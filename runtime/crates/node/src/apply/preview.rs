@@ -1,6 +1,6 @@
 //! Files that the run will write, for programs that validate them before anything is written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use host_functions::error::HostCallError;
 use host_functions::files::FileContent;
 use host_functions::processes::native::PlannedObject;
 use runtime_engine::{Attempt, CheckResult, LifecycleContext};
-use runtime_model::catalog::{Catalog, Effect};
+use runtime_model::catalog::{Catalog, Effect, Resource};
 use runtime_model::ids::ResourceId;
 use tokio::runtime::Handle;
 
@@ -23,7 +23,13 @@ pub(super) const MAX_TOTAL_CONTENT_BYTES: usize = 24 << 20;
 
 /// Planned objects of the resources that have not ended yet.
 #[derive(Default)]
-pub struct PlannedFiles(Mutex<BTreeMap<ResourceId, PlannedObjects>>);
+pub struct PlannedFiles {
+    objects: Mutex<BTreeMap<ResourceId, PlannedObjects>>,
+    /// Resources that may still make something that no preview shows, such as a command or a certificate.
+    makers: Mutex<BTreeSet<ResourceId>>,
+    /// The makers that each resource waits for, or whose paths its files name.
+    needs: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+}
 
 /// Planned objects of one resource. `None` if they are too large, depend on values or steps of
 /// the run itself, or come from a module that is not built in.
@@ -55,23 +61,42 @@ impl PlannedFiles {
             };
             resources.insert(resource.id.clone(), known);
         }
-        Self(Mutex::new(resources))
+        let is_maker = |resource: &&Resource| {
+            resources.get(&resource.id).is_none_or(|it| it.as_ref().is_none_or(Vec::is_empty))
+                && !resource.effects.iter().any(|effect| effect.domain == Domain::Unit.as_str())
+        };
+        let makers: Vec<&Resource> = catalog.resources.iter().filter(is_maker).collect();
+        let needs = needed_makers(catalog, &makers, &resources);
+        let makers = Mutex::new(makers.iter().map(|it| it.id.clone()).collect());
+        Self { objects: Mutex::new(resources), makers, needs }
     }
 
-    /// Removes a resource that has ended: its objects are now on the node.
+    /// Removes a resource that has ended, and whose objects are now on the node.
     pub(super) fn forget(&self, id: &ResourceId) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+        self.objects.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+        self.forget_maker(id);
     }
 
-    /// Returns the planned objects of all resources except `own`, and the resources whose objects
+    /// Notes that a resource will make nothing more.
+    pub(super) fn forget_maker(&self, id: &ResourceId) {
+        self.makers.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+    }
+
+    /// Returns the resources that have yet to make something that this one may need.
+    pub(super) fn awaited_by(&self, id: &ResourceId) -> Vec<ResourceId> {
+        let makers = self.makers.lock().unwrap_or_else(PoisonError::into_inner);
+        self.needs.get(id).into_iter().flat_map(|it| it.intersection(&makers)).cloned().collect()
+    }
+
+    /// Returns the planned objects of the selected resources, and those among them whose objects
     /// are unknown.
-    pub(super) fn objects_of_others(
+    pub(super) fn objects_of(
         &self,
-        own: &ResourceId,
+        is_selected: impl Fn(&ResourceId) -> bool,
     ) -> (Vec<PlannedObject>, Vec<ResourceId>) {
-        let resources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let resources = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut objects, mut unknown) = (Vec::new(), Vec::new());
-        for (id, known) in resources.iter().filter(|(id, _)| *id != own) {
+        for (id, known) in resources.iter().filter(|(id, _)| is_selected(id)) {
             match known {
                 Some(known) => objects.extend(known.iter().cloned()),
                 None => unknown.push(id.clone()),
@@ -79,6 +104,41 @@ impl PlannedFiles {
         }
         (objects, unknown)
     }
+}
+
+/// Returns the makers that each resource with planned files waits for, or whose paths its files name.
+fn needed_makers(
+    catalog: &Catalog,
+    makers: &[&Resource],
+    planned: &BTreeMap<ResourceId, PlannedObjects>,
+) -> BTreeMap<ResourceId, BTreeSet<ResourceId>> {
+    let mut prerequisites: BTreeMap<&ResourceId, Vec<&ResourceId>> = BTreeMap::new();
+    for edge in &catalog.edges {
+        prerequisites.entry(&edge.dependent).or_default().push(&edge.prerequisite);
+    }
+    let ids = BTreeSet::from_iter(makers.iter().map(|maker| &maker.id));
+    let effects = makers.iter().flat_map(|it| it.effects.iter().map(|effect| (&it.id, effect)));
+    let paths: BTreeMap<&[u8], &ResourceId> = effects
+        .filter(|(_, effect)| writes_files(std::slice::from_ref(effect)))
+        .map(|(id, effect)| (effect.key.0.as_slice(), id))
+        .collect();
+    let of_resource = |id: &ResourceId, objects: &[PlannedObject]| {
+        let (mut earlier, mut next) = (BTreeSet::new(), vec![id]);
+        while let Some(id) = next.pop() {
+            next.extend(
+                prerequisites.get(id).into_iter().flatten().filter(|it| earlier.insert(**it)),
+            );
+        }
+        let contents = objects.iter().filter_map(PlannedObject::content);
+        let words = contents.flat_map(|it| it.bytes.split(|byte| b" \t\r\n\"'=;,".contains(byte)));
+        let named = words.filter_map(|word| paths.get(word));
+        earlier.intersection(&ids).chain(named).map(|it| (*it).clone()).collect()
+    };
+    let known = planned.iter().filter_map(|(id, objects)| Some((id, objects.as_ref()?)));
+    known
+        .filter(|(_, objects)| !objects.is_empty())
+        .map(|(id, objects)| (id.clone(), of_resource(id, objects)))
+        .collect()
 }
 
 /// Loads the content of planned objects and subtracts its size from `remaining_bytes`, in bytes.

@@ -128,6 +128,8 @@ impl WalkState {
         }
         if self.mode == RunMode::Apply {
             self.preview.forget(&report.id);
+        } else if report.outcome != Outcome::WouldChange {
+            self.preview.forget_maker(&report.id);
         }
         let recorded =
             || self.recorded.get(&report.id).and_then(|recorded| recorded.outputs.clone());

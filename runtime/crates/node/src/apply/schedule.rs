@@ -184,6 +184,7 @@ mod tests {
         Catalog {
             catalog_version: CATALOG_VERSION,
             has_rollout: false,
+            skipped_roles: Vec::new(),
             language_version: LANGUAGE_VERSION,
             owner: "m".parse().unwrap(),
             serial: 0,

@@ -194,6 +194,21 @@ fn corrected_effect(reported: EffectClass, changed: bool) -> EffectClass {
     }
 }
 
+/// Turns the report of a resource that cannot be planned into a failure that has changed nothing.
+pub(super) fn fail_unplanned(report: &mut runtime_model::report::ResourceReport) {
+    report.outcome = Outcome::Failed;
+    report.failure = Some(Failure {
+        module: report.id.type_name.to_string(),
+        phase: ReportedPhase::Check,
+        effect: EffectClass::BeforeChange,
+        attribute: None,
+        message: report.reason.take().unwrap_or_default(),
+        hint: None,
+        limit: None,
+        is_change_in_check: false,
+    });
+}
+
 #[cfg(test)]
 mod tests {
     use runtime_engine::{Fault, ModuleDiagnostic};

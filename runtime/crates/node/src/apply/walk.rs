@@ -24,7 +24,7 @@ use tokio::runtime::Handle;
 use super::resource::TurnResult;
 use super::run::WalkState;
 use super::schedule::{Schedule, UnmetResource};
-use super::{RunObserver, resource};
+use super::{RunObserver, resource, verdict};
 use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Settings of a walk.
@@ -457,6 +457,9 @@ impl Walk<'_> {
                     self.mark_pending_check(index, &mut ended.report);
                     self.mark_outdated_query(index, &mut ended);
                     self.check_directory(index, &mut ended.report);
+                } else if ended.report.outcome == Outcome::CannotPlan {
+                    // No later change of this run can bring what the resource lacks.
+                    verdict::fail_unplanned(&mut ended.report);
                 }
                 let report = self.run.note_outputs(ended);
                 let outcome = report.outcome;
@@ -600,8 +603,11 @@ impl Walk<'_> {
                         .iter()
                         .any(|entries| used.contains(&[directory, entries].concat()))
                 });
+            let may_be_server = claim.domain == Domain::Unit.as_str()
+                && self.catalog.resources[index].servers().next().is_some();
             used.contains(&claim.key.0)
                 || is_in_used_directory
+                || may_be_server
                 || (claim.domain == Domain::Package.as_str() && *lacks_file)
         };
         let required = self.schedule.transitive_prerequisites(index);

@@ -101,10 +101,22 @@ impl ExportError {
 
 /// Returns the text of a manifest that declares the objects as they are.
 pub fn export(request: &ExportRequest) -> Result<String, NodeError> {
-    manifest_text(&RunContext::open(&request.node)?, request).map_err(NodeError::from)
+    let NodeRequest { root, state_dir, scratch, .. } = request.node.clone();
+    let mut managed = BTreeSet::new();
+    if request.manual_packages || request.enabled_services {
+        let snapshot = super::on_record::StateRequest { root, state_dir, scratch }.snapshot()?;
+        let claims = snapshot.view().holdings(None, None)?.into_iter().map(|it| it.held.claim);
+        managed.extend(claims.map(|claim| format!("{}:{}", claim.domain, claim.key)));
+    }
+    manifest_text(&RunContext::open(&request.node)?, request, &managed).map_err(NodeError::from)
 }
 
-fn manifest_text(context: &RunContext, request: &ExportRequest) -> Result<String, ExportError> {
+/// `managed` has the objects that a manifest owns, as `DOMAIN:KEY`. The lists of the whole machine leave them out.
+fn manifest_text(
+    context: &RunContext,
+    request: &ExportRequest,
+    managed: &BTreeSet<String>,
+) -> Result<String, ExportError> {
     let (node, deadline) = (&context.node, Instant::now() + QUERY_TIMEOUT);
     let mut manifest = ExportedManifest::default();
     for object in &request.objects {
@@ -116,11 +128,15 @@ fn manifest_text(context: &RunContext, request: &ExportRequest) -> Result<String
             .into_iter()
             .filter(|package| !package.automatic)
             .map(|package| package.name)
+            .filter(|name| !managed.contains(&format!("package:{name}")))
             .collect();
         names.iter().for_each(|name| manifest.add("package", name, vec![("name", json!(name))]));
     }
     if request.enabled_services {
         for name in node.systemd().enabled_services(deadline)? {
+            if managed.contains(&format!("unit:{}.service", name.trim_end_matches(".service"))) {
+                continue;
+            }
             add(
                 &mut manifest,
                 context,

@@ -132,9 +132,8 @@ impl GatedAccess {
                 resources.iter().map(|it| (&it.id, with_real_paths(node, it.all_claims()))),
             )
         });
-        let of_resource = |Resource { id, state, control, .. }: &Resource| {
-            let is_always_skipped = *state == CatalogState::Skipped;
-            let record = recorded.get(id).filter(|_| is_always_skipped || control.is_some())?;
+        let of_resource = |(id, is_always_skipped): (&ResourceId, bool)| {
+            let record = recorded.get(id)?;
             let claims = own.get(id)?;
             let claim = own_claim(id, claims)?;
             let is_open_account = claim.domain == Domain::User.as_str()
@@ -156,7 +155,12 @@ impl GatedAccess {
                 report: ResourceReport::stuck(address, why, &admitted.catalog.owner, Some(claim)),
             })
         };
-        resources.iter().filter_map(of_resource).collect()
+        let gated = resources.iter().filter_map(|it| {
+            let is_always_skipped = it.state == CatalogState::Skipped;
+            (is_always_skipped || it.control.is_some()).then_some((&it.id, is_always_skipped))
+        });
+        let in_roles = recorded.keys().filter(|id| admitted.catalog.is_in_skipped_role(id));
+        gated.chain(in_roles.map(|id| (id, true))).filter_map(of_resource).collect()
     }
 
     /// Returns the resource, if its report is certain before the run.

@@ -132,9 +132,10 @@ impl<'r> Survey<'r> {
 
     fn is_declared(&self, claim: &Claim) -> bool {
         if claim.is_on_part_of_file() {
-            self.contents
-                .iter()
-                .any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
+            self.contents.iter().any(|other| {
+                (other.overlaps(claim) && !other.can_coexist_with(claim))
+                    || may_be_respelled(claim, other)
+            })
         } else {
             self.declared
                 .iter()

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use host_access::{Domain, PATH};
-use host_functions::retire::{Retirement, unit_at};
+use host_functions::retire::Retirement;
 use runtime_engine::on_large_stack;
 use runtime_model::catalog::{Catalog, CatalogModule, Claim, Resource};
 use runtime_model::description::ABSENT;
@@ -103,12 +103,18 @@ pub(crate) fn add(
     let owner = &admitted.catalog.owner;
     let left_to_rules =
         renames_left_to_rules(admitted, view, || Ok(claims_by_holder(view, owner)?.0))?;
+    let mut retained = BTreeSet::new();
+    if !admitted.catalog.skipped_roles.is_empty() {
+        let holders = claims_by_holder(view, owner)?.0.into_keys();
+        retained.extend(holders.filter(|id| admitted.catalog.is_in_skipped_role(id)));
+    }
     if !view.deletes_removed(owner)? {
-        return Ok(KeptObjects { noted: left_to_rules, ..KeptObjects::default() });
+        return Ok(KeptObjects { noted: left_to_rules, retained, ..KeptObjects::default() });
     }
     let planner =
         Planner { admitted, view, context, unresolved, secrets, builtins: OnceCell::new() };
     let (inventory, mut kept) = planner.inventory(left_to_rules)?;
+    kept.retained.extend(retained);
     let (deletions, notes) = planner.plan(&inventory, &mut kept)?;
     admitted.notes.extend(notes);
     if !deletions.is_empty() {
@@ -243,9 +249,10 @@ impl Planner<'_> {
         }
         // A service whose unit goes needs no note of its own.
         let claims = deletions.iter().flat_map(|deletion| &deletion.resource.claims);
-        let units: BTreeSet<&str> = claims.filter_map(|claim| unit_at(&claim.key.0)).collect();
+        let retirement = Retirement::new(node, "", &[]);
+        let units = BTreeSet::from_iter(claims.flat_map(|claim| retirement.units_of(&claim.key.0)));
         let loses_unit = |claim: &Claim| {
-            claim.domain == Domain::Unit.as_str() && units.contains(claim.key.to_string().as_str())
+            claim.domain == Domain::Unit.as_str() && units.contains(&claim.key.to_string())
         };
         let services = inventory.own.iter().filter(|(_, claims)| claims.iter().any(loses_unit));
         kept.noted.extend(services.map(|(id, _)| id.clone()));
@@ -307,10 +314,11 @@ impl Planner<'_> {
         };
         let gone =
             BTreeSet::from_iter(deleted.iter().filter(|it| !is_replaced(it)).map(|it| it.id));
-        let staying =
-            BTreeSet::from_iter(parts.iter().filter(|it| !gone.contains(&it.id)).map(|it| &it.of));
+        let has_other_parts = |of: &ResourceId| {
+            inventory.own.get(of).is_some_and(|claims| claims.iter().any(Claim::is_on_part_of_file))
+        };
         let removals = count(
-            &mut gone.into_iter().filter(|id| whole.get(id).is_none_or(|of| !staying.contains(of))),
+            &mut gone.into_iter().filter(|id| whole.get(id).is_none_or(|of| !has_other_parts(of))),
         );
         let objects = count(&mut inventory.recorded.keys());
         if removals * 2 > objects {

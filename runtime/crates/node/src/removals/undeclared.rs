@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::PATH;
-use runtime_model::catalog::{CatalogState, Claim, Removed, Resource};
+use runtime_model::catalog::{Catalog, CatalogState, Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Note, Outcome, ResourceReport, Severity};
 use runtime_state::journal::{CloseReason, ObligationStatus, OpenObligation, ResourceRecord};
@@ -41,15 +41,25 @@ pub(crate) fn forget(
     retained: &BTreeSet<ResourceId>,
 ) -> Result<(), NodeError> {
     let mut declared = declared_ids(admitted);
-    declared.extend(retained);
+    declared.0.extend(retained);
     let gone: Vec<ResourceId> =
         recorded.keys().filter(|id| !declared.contains(id)).cloned().collect();
     recorded.retain(|id, _| !gone.contains(id));
     if gone.is_empty() { Ok(()) } else { Ok(store.forget(&admitted.catalog.owner, &gone)?) }
 }
 
-pub(super) fn declared_ids(admitted: &AdmittedBundle) -> BTreeSet<&ResourceId> {
-    admitted.catalog.resources.iter().map(|resource| &resource.id).collect()
+/// The addresses that a manifest still has, whether or not this run applies them.
+pub(super) struct DeclaredIds<'c>(BTreeSet<&'c ResourceId>, &'c Catalog);
+
+impl DeclaredIds<'_> {
+    pub(super) fn contains(&self, id: &ResourceId) -> bool {
+        self.0.contains(id) || self.1.is_in_skipped_role(id)
+    }
+}
+
+pub(super) fn declared_ids(admitted: &AdmittedBundle) -> DeclaredIds<'_> {
+    let catalog = &*admitted.catalog;
+    DeclaredIds(catalog.resources.iter().map(|resource| &resource.id).collect(), catalog)
 }
 
 /// Returns a report for each resource that is no longer declared but has an interrupted change.
@@ -58,7 +68,7 @@ pub(crate) fn unresolved_reports(
     unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
 ) -> Vec<ResourceReport> {
     let declared = declared_ids(admitted);
-    let left = unresolved.iter().filter(|(id, _)| !declared.contains(id));
+    let left = unresolved.iter().filter(|(id, _)| !declared.0.contains(id));
     left.map(|(id, why)| ResourceReport {
         outcome: Outcome::Unresolved,
         action: Action::Skip,
@@ -103,7 +113,8 @@ pub(crate) fn notes(
         view.holdings(Some(&admitted.catalog.owner), None)?
     {
         // A resource that `control` skips on every node has no claims, but is still declared.
-        let is_skipped = by_id.get(&resource).is_some_and(|it| it.state == CatalogState::Skipped);
+        let is_skipped = by_id.get(&resource).is_some_and(|it| it.state == CatalogState::Skipped)
+            || admitted.catalog.is_in_skipped_role(&resource);
         if is_skipped || unresolved.contains_key(&resource) || noted.contains(&resource) {
             continue;
         }

@@ -13,6 +13,7 @@ use runtime_language::value::Value;
 use runtime_model::asset::AssetRef;
 use runtime_model::description::is_secret_slot;
 use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 use runtime_model::ids::{ResourceId, SecretSlot};
 use runtime_model::secret;
 use serde_json::Value as Json;
@@ -103,12 +104,17 @@ impl NodeCompileContext<'_> {
                     ))
                 };
                 let digest = *self.sources.get(&request.attribute).ok_or_else(missing)?;
-                check_sum(request, digest)?;
+                // The controller has verified any other kind of checksum.
+                check_sum(
+                    request,
+                    digest,
+                    |it| !matches!(it, Checksum::Sha256(other) if *other != digest),
+                )?;
                 return Ok(AssetRef::Plain(digest));
             }
         };
         let digest = AssetDigest::of(text.as_bytes());
-        check_sum(request, digest)?;
+        check_sum(request, digest, |it| it.matches(text.as_bytes()))?;
         self.node_assets.insert(digest, text.into_bytes().into());
         Ok(AssetRef::Plain(digest))
     }
@@ -122,15 +128,19 @@ impl NodeCompileContext<'_> {
         let value = self.attributes.slots().get(&slot).and_then(Value::json);
         let Some(Json::String(text)) = value else { return Err(error("is not text")) };
         let text = Zeroizing::new(text);
-        if request.checksum.is_some_and(|expected| AssetDigest::of(text.as_bytes()) != expected) {
+        if request.checksum.is_some_and(|expected| !expected.matches(text.as_bytes())) {
             return Err(error("does not match its checksum"));
         }
         Ok(AssetRef::Secret(slot))
     }
 }
 
-fn check_sum(request: &AssetRequest, found: AssetDigest) -> Result<(), ResolveError> {
-    if request.checksum.is_none_or(|expected| expected == found) {
+fn check_sum(
+    request: &AssetRequest,
+    found: AssetDigest,
+    matches: impl Fn(&Checksum) -> bool,
+) -> Result<(), ResolveError> {
+    if request.checksum.as_ref().is_none_or(matches) {
         return Ok(());
     }
     let own = || format!("the content of `{}` does not match its checksum", request.attribute);

@@ -103,10 +103,14 @@ pub struct ListedPart {
 }
 
 /// Drops the claims on all parts of a file where `claims` also names single parts. They only keep
-/// others out, and are no object that could be deleted or inherited.
+/// others out, and are no object that could be deleted or inherited. Nor is the directory of a tree
+/// of which the resource owns one aspect, such as an entry of its access lists.
 pub fn drop_exclusions(claims: &mut Vec<Claim>) {
     if claims.iter().any(Claim::is_on_part_of_file) {
         claims.retain(|claim| claim.qualifier != ALL_PARTS_QUALIFIER);
+    }
+    if claims.iter().any(|claim| claim.is_on_part_of_file() && claim.key.0.ends_with(b"/**")) {
+        claims.retain(|claim| claim.qualifier != runtime_model::catalog::DIRECTORY_QUALIFIER);
     }
 }
 

@@ -10,7 +10,8 @@ mod policy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use host_functions::undo::{LogSettings, StepEffect, Undo, UndoStep};
+use host_functions::undo::{Log, LogSettings, StepEffect, Undo, UndoStep};
+use runtime_model::author::RunAuthor;
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
@@ -20,7 +21,7 @@ use runtime_model::report::{
 use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
-use runtime_state::{FingerprintKey, RunKind, StateView, Store, secret_files};
+use runtime_state::{FingerprintKey, RunKind, StateView, Store, StoreError, secret_files};
 
 use self::policy::TodaysPolicy;
 use crate::admission::AdmittedBundle;
@@ -126,8 +127,11 @@ impl Work for Undoing<'_> {
         PreparedUndo { mut undo, key }: PreparedUndo,
     ) -> Result<Report, NodeError> {
         let Self { directory, selection, started } = self;
+        let record =
+            session.state.view().runs_with_prefix(selection.target.header.run.as_str(), 1)?.pop();
+        let author = record.and_then(|record| record.author);
         let Some((store, id)) = session.state.store().zip(id) else {
-            return Ok(selection.report(None, &undo.steps, started.clone()));
+            return Ok(selection.report(None, &undo.steps, started.clone(), author));
         };
         let LogHeader { run: target, owner, release, .. } = &selection.target.header;
         // Taking an undo back lifts the hold on its release.
@@ -157,30 +161,39 @@ impl Work for Undoing<'_> {
         let (recorder, logged_run, path) =
             (session.context.node.recorder(), header.run.clone(), log_directory.clone());
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
-        // The log and the hold are on disk before the first change, so the next run completes a
-        // killed undo.
-        recorder.open_now().map_err(failed("write", &log_directory))?;
-        let mut held = directory.held(owner);
-        held.retain(|other| other != release);
-        held.extend(holds.then(|| release.clone()));
-        directory.set_held(owner, &held)?;
-
-        undo.apply();
-
-        recorder.finish().map_err(failed("write", &log_directory))?;
+        let held = directory.held(owner);
+        let mut begin = || {
+            // The log and the hold are on disk before the first change, so the next run completes a
+            // killed undo.
+            recorder.open_now().map_err(failed("write", &log_directory))?;
+            let others = held.iter().filter(|other| *other != release).cloned();
+            directory.set_held(owner, &others.chain(holds.then(|| release.clone())).collect())?;
+            undo.apply();
+            recorder.finish().map_err(failed("write", &log_directory))
+        };
+        let unfinished = |error: StoreError| {
+            // The operator may choose another way now, which no later run must cross with this undo.
+            let has_begun = Log::read(&log_directory).is_ok_and(|log| !log.is_empty());
+            if !has_begun && UndoLogs::remove(&log_directory).is_ok() {
+                let _ = directory.set_held(owner, &held);
+                return error.into();
+            }
+            NodeError::UndoUnfinished { run: target.clone(), source: error }
+        };
+        begin().map_err(unfinished)?;
         let restored: BTreeSet<&String> =
             undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
         // A resource keeps its record if an object stays, or if a program has made all its changes.
         let is_left = |step: &&UndoStep| {
             !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource))
         };
-        store.record_inverse(&logged_run)?;
-        store.apply_inverse(
-            target,
-            &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect(),
-        )?;
-        let report = selection.report(Some(id.clone()), &undo.steps, started.clone());
-        UndoLogs::end_undo(&log_directory, report.summary().failed == 0)?;
+        let left = undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect();
+        store
+            .record_inverse(&logged_run)
+            .and_then(|()| store.apply_inverse(target, &left))
+            .and_then(|()| UndoLogs::end_undo(&log_directory, undo.has_restored_all()))
+            .map_err(unfinished)?;
+        let report = selection.report(Some(id.clone()), &undo.steps, started.clone(), author);
         if !keeps_logs {
             store.keep_inverse_of(
                 &directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?,
@@ -253,7 +266,8 @@ pub(crate) fn release_identity(
     })
 }
 
-/// Fails if an undo has taken this release back. Any other apply lifts the hold.
+/// Refuses an apply of a release that an undo has taken back, and warns in its plan. Any other apply
+/// lifts the hold.
 ///
 /// The error repeats the note about an undo that this run has `completed`, since no report follows.
 pub(crate) fn check_hold(
@@ -261,20 +275,28 @@ pub(crate) fn check_hold(
     owner: &OwnerName,
     release: &str,
     completed: Option<&Note>,
-) -> Result<(), NodeError> {
+) -> Result<Option<Note>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
     if logs.held(owner).contains(release) && !request.again {
         let notes = completed
             .into_iter()
             .flat_map(|note| [note.message.clone()].into_iter().chain(note.hint.clone()))
             .collect();
-        return Err(NodeError::HeldBack { owner: owner.clone(), notes });
+        let error = NodeError::HeldBack { owner: owner.clone(), notes };
+        return match request.mode {
+            RunMode::Apply => Err(error),
+            RunMode::Noop => Ok(Some(Note {
+                kind: Some(NoteKind::HeldBack),
+                severity: Severity::Warning,
+                message: format!("an apply is refused: {error}"),
+                hint: error.hint(),
+            })),
+        };
     }
     if request.mode == RunMode::Apply {
-        Ok(logs.set_held(owner, &BTreeSet::new())?)
-    } else {
-        Ok(())
+        logs.set_held(owner, &BTreeSet::new())?;
     }
+    Ok(None)
 }
 
 /// Makes the host functions and the store record this apply.
@@ -423,7 +445,13 @@ impl<'l> Selection<'l> {
     }
 
     /// Returns the report of the undo with the id `run`, or that of its plan.
-    fn report(&self, run: Option<RunId>, steps: &[UndoStep], started: String) -> Report {
+    fn report(
+        &self,
+        run: Option<RunId>,
+        steps: &[UndoStep],
+        started: String,
+        author: Option<RunAuthor>,
+    ) -> Report {
         let LogHeader { run: target, owner, began, .. } = &self.target.header;
         let mode = if run.is_some() { RunMode::Apply } else { RunMode::Noop };
         let mut order = Vec::new();
@@ -440,7 +468,10 @@ impl<'l> Selection<'l> {
         let note = Note {
             kind: Some(NoteKind::Undoes { run: target.clone(), began: began.clone() }),
             severity: Severity::Info,
-            message: format!("takes back run {target} of {began}"),
+            message: format!(
+                "takes back run {target} of {began}{}",
+                author.map(|author| format!(", by {author}")).unwrap_or_default()
+            ),
             hint: None,
         };
         Report {

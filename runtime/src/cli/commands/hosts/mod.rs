@@ -1,5 +1,6 @@
 //! Commands on other machines: `--on web1`. `runtime-rollout` does the work of `plan`, `rehearse` and `apply`.
 
+mod drain;
 pub(super) mod enrol;
 pub(super) mod list;
 pub(super) mod module_try;

@@ -16,6 +16,7 @@ use runtime_rollout::estate::{
 use runtime_rollout::overview::{conclusion, group_by, host_list, message, safe_text};
 use serde_json::{Value as Json, json};
 
+use super::drain::Drain;
 use crate::cli::args::{NodeCommand, QueryOptions};
 use crate::cli::stdin;
 
@@ -43,6 +44,12 @@ pub(in crate::cli::commands) fn run(
         _ => (None, QUERY_TIMEOUT),
     };
     let estate = Estate::open(inventory, &(&options.connection).into(), environment, output)?;
+    let drain = match command {
+        NodeCommand::Undo(args) if !args.noop && !args.forget => {
+            Some(Drain::new(args, &estate, &file, environment))
+        }
+        _ => None,
+    };
     let ask_host = |host: &Host, arguments: &[String]| {
         if estate.is_interrupted() {
             return Err(RemoteError::Interrupted);
@@ -51,7 +58,11 @@ pub(in crate::cli::commands) fn run(
         estate.progress.update(&host.name, "runs");
         let json = output.options().json.then(|| "--json".to_owned());
         let stdin = input.clone().map(CommandInput::Text).unwrap_or_default();
-        session.output(Invocation { stdin, ..invocation(json.iter().chain(arguments)) }, timeout)
+        let call = Invocation { stdin, ..invocation(json.iter().chain(arguments)) };
+        match drain.as_ref().filter(|_| !arguments.iter().any(|it| it == "--noop")) {
+            Some(drain) => drain.undo(host, &mut session, call, timeout),
+            None => session.output(call, timeout),
+        }
     };
     let ask = |hosts: &[Host], arguments: &[String], batch: usize| {
         let answer = |host: &Host| match estate

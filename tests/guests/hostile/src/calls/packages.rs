@@ -17,6 +17,14 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "packages#query" => {
             with_value(packages::query(MANAGER, &subjects(input), Detail::CANDIDATE))
         }
+        "packages#version-from" => {
+            let origin = if input.is("secret") {
+                packages::Origin::File(FOREIGN_SECRET.into())
+            } else {
+                packages::Origin::Release(input.text("stable"))
+            };
+            with_value(packages::version_from(MANAGER, &subject("demo"), &origin))
+        }
         "packages#index" => with_value(packages::index(&input.text(MANAGER))),
         "packages#compare-versions" => {
             with_value(packages::compare_versions(MANAGER, &input.text("1.0"), "2.0"))
@@ -66,6 +74,7 @@ fn transaction(input: &AttackInput<'_>) -> Transaction {
         configuration_files: ConfigurationFiles::Keep,
         change_held: input.is("held"),
         recommends: None,
+        release: None,
         start_services: true,
     }
 }

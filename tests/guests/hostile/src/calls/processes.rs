@@ -64,6 +64,7 @@ fn command(input: &AttackInput<'_>) -> Command {
             .collect(),
         confined: false,
         others_may_write: false,
+        login_variables: false,
         writes: Vec::new(),
         more: Vec::new(),
     }

@@ -32,8 +32,8 @@ const STEPS_PER_EDGE: usize = 4;
 /// Instances of one resource with `for_each`.
 #[derive(Clone)]
 pub(super) struct InstanceGroup {
-    /// Values of `each.value` by key.
-    members: Arc<BTreeMap<String, Value>>,
+    /// Each key with its `each.value`, in order.
+    members: Arc<Vec<(String, Value)>>,
     /// Addresses of the instances by key.
     pub(super) addresses: Value,
 }
@@ -91,6 +91,7 @@ impl Evaluation {
             }
         }
         expand_role_relations(&mut resources, |count, span| {
+            self.state().role_orders.insert(span.into());
             self.spend(STEPS_PER_EDGE * count, span).map_err(|failure| self.report(failure)).is_ok()
         });
         while resources.len() > first_empty {
@@ -339,7 +340,7 @@ fn group_of(
 ) -> Result<InstanceGroup, EvaluationError> {
     let members = for_each_members(value, span)?;
     let mut instances = BTreeMap::new();
-    for key in members.keys() {
+    for (key, _) in &members {
         if key.is_empty() {
             return Err(fatal_with_hint(
                 span,
@@ -371,11 +372,11 @@ pub(super) fn taint_of_keys(for_each: &Value) -> Taint {
     }
 }
 
-/// Returns the members of a map. In a list, each string is its own key.
+/// Returns the members of a map by key, or those of a list in its order. Each string of a list is its own key.
 pub(super) fn for_each_members(
     value: &Value,
     span: &SourceSpan,
-) -> Result<BTreeMap<String, Value>, EvaluationError> {
+) -> Result<Vec<(String, Value)>, EvaluationError> {
     if value.own_marks().is_sensitive() {
         return Err(sensitive_keys_error(value, span));
     }
@@ -409,7 +410,7 @@ pub(super) fn for_each_members(
             return Err(EvaluationError::fatal(span, summary));
         }
     };
-    let mut members = BTreeMap::new();
+    let (mut members, mut keys) = (Vec::new(), BTreeSet::new());
     for item in items.iter() {
         let key = match item.data() {
             ValueData::Text(_) if item.own_marks().is_sensitive() => {
@@ -424,7 +425,8 @@ pub(super) fn for_each_members(
             }
             _ => return Err(invalid_key_error(item, span)),
         };
-        if members.insert(key.clone(), tainted(item)).is_some() {
+        members.push((key.clone(), tainted(item)));
+        if !keys.insert(key.clone()) {
             let summary = format!("duplicate key `{key}` in `for_each`");
             return Err(fatal_with_hint(span, &summary, "remove duplicates with `distinct(LIST)`"));
         }

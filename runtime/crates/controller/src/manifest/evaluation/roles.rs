@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use runtime_language::diagnostic::Diagnostic;
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
 use runtime_language::evaluate::{EvaluationError, evaluate};
-use runtime_language::names::{local_of, output, parameter};
+use runtime_language::names::{host_member, local_of, output, parameter};
 use runtime_language::suggest;
-use runtime_language::value::{Marks, Taint, Value};
+use runtime_language::value::{Marks, Taint, Value, ValueData};
 use runtime_model::expression::{EachPart, Expression, ExpressionKind, Operator, SourceSpan};
 use runtime_model::ids::ResourceId;
 use runtime_model::instance_key::FOR_EACH;
@@ -21,7 +21,7 @@ use super::evaluation_stack::EvaluationStack;
 use super::instances::{DeferredExports, each_key, for_each_members, taint_of_keys};
 use super::scope::ExpressionScope;
 use crate::manifest::resource::join_conditions;
-use crate::manifest::roles::{SOURCE_ATTRIBUTE, directory_of};
+use crate::manifest::roles::{ON_ATTRIBUTE, SOURCE_ATTRIBUTE, directory_of};
 use crate::manifest::{
     AttributeMap, Declaration, Gate, Manifest, ManifestAttribute, ManifestBlock, MetaBlock,
     Repetition,
@@ -92,7 +92,18 @@ impl Evaluation {
             .and_then(|directory| self.manifest.bodies.get(&directory).cloned());
         let Some(body) = body else { return Ok(()) };
         self.check_role(role, &body);
-        let (instances, taint) = self.instances_of(role)?;
+        if !self.is_on_this_host(role)? || self.is_skipped(role, None) {
+            let mut state = self.state();
+            state.skipped_roles.insert(role.id.clone());
+            state.empty_roles.push(role.clone());
+            return Ok(());
+        }
+        let (mut instances, taint) = self.instances_of(role)?;
+        let skipped = instances.extract_if(.., |(_, member)| {
+            member.is_some() && self.is_skipped(role, member.as_ref())
+        });
+        let skipped: Vec<ResourceId> = skipped.map(|(id, _)| id).collect();
+        self.state().skipped_roles.extend(skipped);
         // A host that chooses the instances also decides if their resources exist, and what the
         // outputs are.
         let host_decides = (taint != Taint::None).then(|| {
@@ -163,11 +174,92 @@ impl Evaluation {
         Ok(())
     }
 
+    /// Evaluates an expression before the instances of resources are known.
+    fn early_value(&self, expression: &Expression) -> Result<Value, EvaluationError> {
+        let scope = ExpressionScope {
+            evaluation: self,
+            exports: &DeferredExports,
+            stack: &EvaluationStack::default(),
+            repetition: &Repetition::Single,
+        };
+        evaluate(expression, &scope, 0)
+    }
+
+    /// Returns true if the `control` of a role is certainly false. Its resources report any error in it.
+    fn is_skipped(&self, role: &Declaration, member: Option<&ForEachMember>) -> bool {
+        let Some(gate) = &role.meta.control else { return false };
+        let has_value = |condition: &Option<Expression>, wanted: bool| {
+            let Some(condition) = condition else { return false };
+            let reported = self.state().diagnostics.len();
+            let value = self.early_value(&with_member(condition, member));
+            let mut state = self.state();
+            // The condition may read an output of a role that is not added yet.
+            if value.is_err() || state.diagnostics.len() > reported {
+                state.diagnostics.truncate(reported);
+                state.locals.clear();
+                state.groups.clear();
+                return false;
+            }
+            value.is_ok_and(|value| {
+                matches!(value.data(), ValueData::Bool(it) if *it == wanted)
+                    && !value.marks().is_sensitive()
+            })
+        };
+        has_value(&gate.if_, false) || has_value(&gate.unless, true)
+    }
+
+    /// Returns false if the role has `on`, and that names neither this host nor one of its labels.
+    fn is_on_this_host(&self, role: &Declaration) -> Result<bool, EvaluationError> {
+        let Some(ManifestAttribute { value: on, .. }) =
+            role.attributes.get(ON_ATTRIBUTE).map(|it| &**it)
+        else {
+            return Ok(true);
+        };
+        let words = |expression: &Expression| {
+            let value = self.early_value(expression)?;
+            let word = |item: &Value| match item.data() {
+                ValueData::Text(text) if !item.marks().is_sensitive() => Some(text.to_string()),
+                _ => None,
+            };
+            Ok::<Option<Vec<String>>, EvaluationError>(match value.data() {
+                ValueData::List(items) => items.iter().map(word).collect(),
+                _ => word(&value).map(|word| vec![word]),
+            })
+        };
+        let Some(wanted) = words(on)? else {
+            let summary = "`on` must be the name of a group or of a host, or a list of them";
+            return Err(EvaluationError::fatal(&on.span, summary));
+        };
+        let hosts = &self.manifest.names.hosts;
+        let labels = hosts.values().filter_map(|host| host["labels"].as_array()).flatten();
+        let known: Vec<&str> =
+            labels.filter_map(Json::as_str).chain(hosts.keys().map(String::as_str)).collect();
+        for name in
+            wanted.iter().filter(|name| !known.is_empty() && !known.contains(&name.as_str()))
+        {
+            let warning = Diagnostic {
+                severity: DiagnosticSeverity::Warning,
+                ..Diagnostic::error(&on.span, format!("no host is in the group `{name}`"))
+            };
+            self.add(warning.hint(suggest::did_you_mean(name, known.iter().copied())));
+        }
+        let of_host = |member| {
+            words(&Expression::new(ExpressionKind::Variable(host_member(member)), &on.span))
+        };
+        // While somebody edits the manifest, the host is unknown.
+        let (Some(name), Some(labels)) = (of_host("name")?, of_host("labels")?) else {
+            return Ok(true);
+        };
+        Ok(name.iter().chain(&labels).any(|it| wanted.contains(it)))
+    }
+
     /// Reports variables that the role does not have or that are missing, and unsupported content.
     fn check_role(&self, role: &Declaration, body: &Manifest) {
         let id = &role.id;
-        for (name, attribute) in
-            role.attributes.iter().filter(|(name, _)| *name != SOURCE_ATTRIBUTE)
+        for (name, attribute) in role
+            .attributes
+            .iter()
+            .filter(|(name, _)| ![SOURCE_ATTRIBUTE, ON_ATTRIBUTE].contains(&name.as_str()))
         {
             if !body.variables.contains_key(name) {
                 let error = Diagnostic::error(
@@ -180,7 +272,7 @@ impl Evaluation {
             }
         }
         for (name, variable) in &body.variables {
-            if [SOURCE_ATTRIBUTE, FOR_EACH].contains(&name.as_str()) {
+            if [SOURCE_ATTRIBUTE, ON_ATTRIBUTE, FOR_EACH].contains(&name.as_str()) {
                 let error = Diagnostic::error(
                     &variable.span,
                     format!("a variable of a role cannot be called `{name}`"),
@@ -222,13 +314,7 @@ impl Evaluation {
         let Repetition::Group(expression) = &role.repetition else {
             return Ok((vec![(role.id.clone(), None)], Taint::None));
         };
-        let scope = ExpressionScope {
-            evaluation: self,
-            exports: &DeferredExports,
-            stack: &EvaluationStack::default(),
-            repetition: &Repetition::Single,
-        };
-        let for_each = evaluate(expression, &scope, 0)?;
+        let for_each = self.early_value(expression)?;
         let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
             Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
             Err(_) => Err(EvaluationError::fatal(

@@ -20,7 +20,7 @@ use super::evaluation_stack::{EvaluationFrame, MAX_EXPORT_DEPTH};
 use super::instances::each_key;
 use super::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
 use crate::manifest::git::split_copy;
-use crate::manifest::{FileError, Manifest, ManifestVariable, OtherFacts, Repetition};
+use crate::manifest::{FileError, ManifestVariable, OtherFacts, Repetition};
 
 /// Scope of one expression.
 pub(super) struct ExpressionScope<'e> {
@@ -147,8 +147,10 @@ impl EvaluationScope for ExpressionScope<'_> {
             return known.clone();
         }
         let manifest = &self.evaluation.manifest;
-        let expression =
-            manifest.locals.get(name).ok_or_else(|| unknown_local_error(manifest, name, span))?;
+        let expression = manifest
+            .locals
+            .get(name)
+            .ok_or_else(|| unknown_local_error(self.evaluation, name, span))?;
         let stack = self.stack.within(frame, depth);
         let scope = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*self };
         let value = evaluate(expression, &scope, depth);
@@ -373,10 +375,21 @@ fn rough_duration(duration: Duration) -> String {
 }
 
 /// Returns the error for a local that does not exist. Only outputs of roles are not checked before.
-fn unknown_local_error(manifest: &Manifest, name: &str, span: &SourceSpan) -> EvaluationError {
+fn unknown_local_error(evaluation: &Evaluation, name: &str, span: &SourceSpan) -> EvaluationError {
+    let manifest = &evaluation.manifest;
     let Some((role, own)) = split_local(name) else {
         return EvaluationError::catchable(span, format!("unknown local `{name}`"));
     };
+    if evaluation
+        .state()
+        .skipped_roles
+        .iter()
+        .any(|it| role == *it || role.split_key().is_some_and(|(group, _)| group == *it))
+    {
+        let summary = format!("`{role}` is skipped on this host, so it has no outputs");
+        let hint = "give what reads the output the same condition, or use `try(…, DEFAULT)`";
+        return EvaluationError::catchable(span, summary).map(|it| it.hint(hint.to_owned()));
+    }
     if !manifest.errors.is_empty() {
         // The role may have no outputs because of another error.
         return EvaluationError::Reported;

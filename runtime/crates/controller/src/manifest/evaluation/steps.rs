@@ -32,6 +32,12 @@ impl Evaluation {
         rollout.steps.iter().filter_map(step).collect()
     }
 
+    /// Returns the steps of a `rollout` block without compiling a resource. `None` after an error.
+    pub fn steps_alone(&self, rollout: &RolloutBlock) -> Option<Vec<HostStep>> {
+        let steps = self.steps(rollout, &super::instances::DeferredExports);
+        (steps.len() == rollout.steps.len()).then_some(steps)
+    }
+
     fn public_step_value<T: DeserializeOwned>(
         &self,
         expression: &Expression,

@@ -9,7 +9,7 @@ use url::Url;
 /// Maximum length of an address, in bytes.
 const MAX_ADDRESS_BYTES: usize = 2_048;
 
-/// A normalized `https` address: lower-case host, no default port, no `.` and `..`, no fragment,
+/// A normalized `https` or `http` address: lower-case host, no default port, no `.` and `..`, no fragment,
 /// no credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address(Url);
@@ -24,11 +24,15 @@ impl Address {
     /// Resolves the target of a redirect, which may be relative to this address.
     pub(super) fn join(&self, location: &str) -> Result<Self, String> {
         check_text(location)?;
-        Self::check(self.0.join(location).map_err(|error| error.to_string())?)
+        let next = Self::check(self.0.join(location).map_err(|error| error.to_string())?)?;
+        if self.is_encrypted() && !next.is_encrypted() {
+            return Err("it leads from `https:` to `http:`".to_owned());
+        }
+        Ok(next)
     }
 
     fn check(mut url: Url) -> Result<Self, String> {
-        if url.scheme() != "https" {
+        if !matches!(url.scheme(), "https" | "http") {
             return Err(format!("unsupported scheme `{}:`, expected `https:`", url.scheme()));
         }
         if !url.username().is_empty() || url.password().is_some() {
@@ -46,6 +50,11 @@ impl Address {
     /// Returns the address as sent in requests.
     pub(super) fn as_str(&self) -> &str {
         self.0.as_str()
+    }
+
+    /// Returns true for `https`.
+    pub(super) fn is_encrypted(&self) -> bool {
+        self.0.scheme() == "https"
     }
 
     /// Returns host and port, for messages and proxies.
@@ -106,7 +115,8 @@ impl UrlPrefix {
     /// beneath its own.
     pub fn covers(&self, address: &Address) -> bool {
         let (own, other) = (&self.0.0, &address.0);
-        let same_server = own.host_str() == other.host_str()
+        let same_server = own.scheme() == other.scheme()
+            && own.host_str() == other.host_str()
             && own.port_or_known_default() == other.port_or_known_default();
         let beneath = other.path().strip_prefix(own.path());
         same_server
@@ -175,7 +185,6 @@ mod tests {
     #[test]
     fn misleading_addresses_are_rejected() {
         for (bad, why) in [
-            ("http://example.org/a", "`http:`"),
             ("ftp://example.org/a", "`ftp:`"),
             ("https://user:pass@example.org/a", "password"),
             ("https://example.org@evil.net/a", "user name"),

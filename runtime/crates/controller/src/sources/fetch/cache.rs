@@ -3,12 +3,12 @@
 //! confidential.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use private_directory::create_private;
-use runtime_model::digest::AssetDigest;
+use runtime_model::digest::{AssetDigest, Checksum};
 use tempfile::{NamedTempFile, TempDir};
 
 use super::AcquireError;
@@ -82,6 +82,21 @@ impl DownloadCache {
         Ok(Box::new(File::open(self.path(digest))?))
     }
 
+    /// Returns the digest under which a file with this checksum is cached, if that is known.
+    pub(super) fn digest_of(&self, checksum: Checksum) -> Option<AssetDigest> {
+        if let Checksum::Sha256(digest) = checksum {
+            return Some(digest);
+        }
+        io::read_to_string(self.open_file(alias(checksum)).ok()?.take(100)).ok()?.parse().ok()
+    }
+
+    /// Records the answer of [`digest_of`](Self::digest_of).
+    pub(super) fn note_digest(&self, checksum: Checksum, digest: AssetDigest) -> io::Result<()> {
+        let mut part = self.create_partial_file()?;
+        write!(part, "{digest}")?;
+        self.put(part, alias(checksum))
+    }
+
     /// Creates a temporary file for a download. It is deleted on drop.
     pub(super) fn create_partial_file(&self) -> io::Result<NamedTempFile> {
         tempfile::Builder::new().prefix(PARTIAL_FILE_PREFIX).tempfile_in(&self.directory)
@@ -91,6 +106,11 @@ impl DownloadCache {
     pub(super) fn put(&self, part: NamedTempFile, digest: AssetDigest) -> io::Result<()> {
         part.persist(self.path(digest)).map(|_| ()).map_err(|error| error.error)
     }
+}
+
+/// Returns the name of the small file that has the digest for another kind of checksum.
+fn alias(checksum: Checksum) -> AssetDigest {
+    AssetDigest::of(checksum.to_string().as_bytes())
 }
 
 /// Deletes incomplete files of killed processes. Errors are ignored, because they only cost disk

@@ -72,6 +72,7 @@ impl Client {
         let mut request = self
             .logins
             .headers(address)
+            .filter(|_| address.is_encrypted())
             .fold(self.agent.get(address.as_str()), |request, (name, value)| {
                 request.header(name, value)
             });
@@ -81,8 +82,12 @@ impl Client {
                 .header(header::IF_RANGE, &rest.validator);
         }
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-        let request =
-            request.config().https_only(true).proxy(proxy).timeout_global(Some(left)).build();
+        let request = request
+            .config()
+            .https_only(address.is_encrypted())
+            .proxy(proxy)
+            .timeout_global(Some(left))
+            .build();
         request.call().map_err(|error| convert_http_error(error, address))
     }
 }

@@ -17,6 +17,7 @@ pub use login::Logins;
 pub use runtime_distribution::http::ProxySettings;
 use runtime_distribution::http::{CertificatesError, trusted_roots};
 use runtime_model::digest::AssetDigest;
+use runtime_model::digest::Checksum;
 
 use super::{
     AcquireError, AcquiredSource, DownloadDirectories, DownloadProgress, SourceSettings,
@@ -60,15 +61,23 @@ impl Fetcher {
     pub(super) fn fetch(
         &self,
         text: &str,
-        checksum: AssetDigest,
+        expected: Checksum,
     ) -> Result<AcquiredSource, AcquireError> {
         // Check this before the cache. Otherwise the result would depend on earlier runs.
         let address = self.parse_allowed_address(text)?;
         let session = self.session()?;
-        let size = match session.cache.size(checksum, self.settings.max_size)? {
-            Some(size) => size,
-            None => self.download(&session, &address, Some(checksum))?.1,
+        let known = session.cache.digest_of(expected);
+        let cached = known.map(|it| session.cache.size(it, self.settings.max_size)).transpose()?;
+        let (checksum, size) = match known.zip(cached.flatten()) {
+            Some(cached) => cached,
+            None => self.download(&session, &address, Some(expected))?,
         };
+        if known != Some(checksum) {
+            session
+                .cache
+                .note_digest(expected, checksum)
+                .map_err(|source| AcquireError::Store { source })?;
+        }
         let cache = Arc::clone(&session.cache);
         let open = move || cache.open_file(checksum);
         let stored = StoredSource { path: session.cache.path(checksum), open: Arc::new(open) };
@@ -85,7 +94,7 @@ impl Fetcher {
         &self,
         session: &FetchSession,
         address: &Address,
-        checksum: Option<AssetDigest>,
+        checksum: Option<Checksum>,
     ) -> Result<(AssetDigest, u64), AcquireError> {
         let limits = download::DownloadLimits {
             max_size: self.settings.max_size,
@@ -102,8 +111,12 @@ impl Fetcher {
             download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
         self.progress.ended();
         let (found, size) = downloaded?;
-        if checksum.is_some_and(|checksum| found != checksum) {
-            return Err(AcquireError::Mismatch { found });
+        if let Some(expected) = checksum {
+            let found =
+                expected.of_asset(found, || part.reopen()).map_err(AcquireError::Unreadable)?;
+            if found != expected {
+                return Err(AcquireError::Mismatch { found });
+            }
         }
         session.cache.put(part, found).map_err(|source| AcquireError::Store { source })?;
         Ok((found, size))

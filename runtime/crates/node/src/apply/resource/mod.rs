@@ -338,6 +338,7 @@ impl<'a> ResourceTurn<'a> {
             prior: self.prior(),
             follows_failure,
             is_removal: self.is_undeclared(),
+            performed: self.requested_actions.clone(),
             ..LifecycleContext::default()
         };
         if self.run.mode == RunMode::Apply && trace::is_traceable(self.resolved) {

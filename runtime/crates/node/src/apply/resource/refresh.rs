@@ -128,7 +128,8 @@ impl ResourceTurn<'_> {
         let token = self.run.journal().intend(self.new_intent(IntentOperation::Refresh)).await?;
         context.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
-        attempt.host().is_refreshing = true;
+        attempt.host().refresh_causes =
+            Some(context.changed.iter().map(ToString::to_string).collect());
         let result = self.refresh_and_check(attempt, &context).await;
         self.created_paths.extend(attempt.host().end_change());
         let closed = |closing| owed.iter().map(|owed| (owed.obligation, closing)).collect();

@@ -28,9 +28,9 @@ impl ResourceTurn<'_> {
         validation: &ValidationCommand,
         planned: &[PlannedObject<FileContent>],
     ) -> Result<(), FailureVerdict> {
-        let (mut objects, unknown) = self.run.preview.objects_of_others(self.resolved.id());
-        let host = attempt.host();
-        let validate = || {
+        let (id, preview, host) = (self.resolved.id(), &self.run.preview, attempt.host());
+        let (objects, unknown) = preview.objects_of(|other| other != id);
+        let mut validate = |mut objects: Vec<PlannedObject>| {
             let mut room = preview::MAX_TOTAL_CONTENT_BYTES;
             let own =
                 preview::load_contents(host, planned.to_vec(), &mut room)?.ok_or_else(|| {
@@ -43,7 +43,16 @@ impl ResourceTurn<'_> {
             host.validate(&command(validation)?, objects)
         };
         let is_plan = self.run.mode == RunMode::Noop;
-        match validate() {
+        let (ready, _) =
+            preview.objects_of(|other| other != id && preview.awaited_by(other).is_empty());
+        let some_wait = ready.len() < objects.len();
+        // A file that waits for a command, such as an HTTPS site for its certificate, is judged in its own turn.
+        let result = match validate(objects) {
+            Ok(result) if result.ended != ProcessStatus::Exited(0) && some_wait => validate(ready),
+            result => result,
+        };
+        let awaited = preview.awaited_by(id);
+        match result {
             Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
                 if is_plan && !unknown.is_empty() {
                     self.report.log.push(format!(
@@ -52,6 +61,13 @@ impl ResourceTurn<'_> {
                         missing_files_clause(&unknown)
                     ));
                 }
+                Ok(())
+            }
+            Ok(result) if is_plan && !awaited.is_empty() => {
+                let name = &validation.attribute;
+                self.report.incomplete_preview =
+                    Some(format!("`{name}` fails now, and runs again after `{}`", awaited[0]));
+                self.report.log.push(failure_message(&result));
                 Ok(())
             }
             Ok(result) if is_plan && !unknown.is_empty() => {
