@@ -135,22 +135,17 @@ impl HostContext {
         }
     }
 
-    /// Moves the context to another resource of the same module, to repeat its traces.
-    ///
-    /// From now on, consecutive paths in one directory share the open directory. Use it only while
-    /// the run changes nothing.
-    pub fn reuse_for(
-        &mut self,
-        resource: &str,
-        effects: Vec<PermittedEffect>,
-        provider: Option<String>,
-        reads_secret_files: bool,
-    ) {
-        self.permissions.reads_secret_files = reads_secret_files && self.permissions.grant.builtin;
-        self.has_read_secret = false;
-        resource.clone_into(&mut self.permissions.resource);
-        (self.permissions.effects, self.permissions.provider) = (effects, provider);
-        (self.provider, self.is_reused) = (None, true);
+    /// Lets consecutive paths in one directory share the open directory, also that of `earlier`, the
+    /// context of another resource. Use it only while the run changes nothing.
+    pub fn share_lookups(&mut self, earlier: Option<Self>) {
+        self.is_reused = true;
+        // What is denied depends on the grant.
+        if let Some(earlier) = earlier
+            && Arc::ptr_eq(&earlier.permissions.grant, &self.permissions.grant)
+        {
+            (self.last_directory, self.denied_objects) =
+                (earlier.last_directory, earlier.denied_objects);
+        }
     }
 
     /// Makes the next changes of the host those of this resource, with this limit for files with a secret.

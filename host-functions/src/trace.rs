@@ -20,7 +20,6 @@ use crate::bindings::runtime::unstable::kernel;
 use crate::context::HostContext;
 use crate::files::{Detail, FileHandle, KnownContent};
 use crate::packages::{PackageManager, PackageName};
-use crate::processes::Command;
 use crate::tree::secret_files::SecretFile;
 
 /// Maximum number of calls in a trace. Longer ones take too much memory.
@@ -32,22 +31,6 @@ pub struct Trace {
     steps: Vec<TraceStep>,
     /// True if the resource has a sensitive value, or has looked at a file that holds one.
     is_sensitive: bool,
-}
-
-impl Trace {
-    /// Returns true if the trace has no calls.
-    pub fn is_empty(&self) -> bool {
-        self.steps.is_empty()
-    }
-
-    /// Returns true if repeating the calls starts a program.
-    pub fn runs_programs(&self) -> bool {
-        self.steps.iter().any(|step| match &step.call {
-            Call::Query { .. } => true,
-            Call::Provider { calls } => calls.runs_programs(),
-            _ => false,
-        })
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,10 +103,6 @@ pub(crate) enum Call {
         manager: PackageManager,
         left: String,
         right: String,
-    },
-    /// A confined program, such as a guard or the reader of a configuration file.
-    Query {
-        command: Box<Command>,
     },
     Settled {
         name: String,
@@ -232,7 +211,6 @@ impl HostContext {
             Call::CompareVersions { manager, left, right } => {
                 self.compare_versions_traced(*manager, left, right).map(drop)
             }
-            Call::Query { command } => self.query_traced_program(command).map(drop),
             Call::Settled { name, patience_ms, steady_ms } => {
                 self.settled_traced(name, *patience_ms, *steady_ms).map(drop)
             }

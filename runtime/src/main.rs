@@ -4,14 +4,10 @@
 
 use std::process::ExitCode;
 
-/// Static programs would otherwise have the allocator of musl, which makes a run several times
-/// slower.
-#[cfg(target_env = "musl")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 #[expect(clippy::disallowed_methods, reason = "the arguments of the command line")]
 fn main() -> ExitCode {
+    #[cfg(target_env = "musl")]
+    runtime_memory::return_free_memory_early();
     let arguments: Vec<_> = std::env::args_os().collect();
     #[cfg(target_os = "linux")]
     if let Some(code) = host_functions::processes::native::helper(&arguments) {

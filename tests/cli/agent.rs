@@ -357,7 +357,6 @@ fn node_checks_signer_version_and_requests_of_a_module() {
     agent.assert_keeps("one", 0, "");
     push("1.2.0 --key ops.key", "", "two");
     agent.assert_keeps("two", 0, "");
-    assert!(agent.pass_with("-vv").success().stderr.contains("the catalog is not loaded"));
     for (signing, reason) in [
         ("1.1.0 --key ops.key", "has the version 1.1.0, but this node has already run 1.2.0"),
         ("1.3.0 --key thief.key", "is signed by another key, [thief]"),

@@ -7,6 +7,7 @@ mod after_failure;
 mod agent;
 mod blocks;
 mod bundle;
+mod cache;
 mod catalogs;
 mod compile;
 mod contract;
@@ -41,7 +42,6 @@ mod roles;
 mod saved_plans;
 mod sources;
 mod tests_of_manifests;
-mod unchanged_manifest;
 mod without_effect;
 
 /// Returns a new node for one test.

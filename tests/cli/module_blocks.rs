@@ -48,8 +48,7 @@ fn run_notices_changed_module_of_role() {
     node.write("web/it.wasm", guests::REFRESHABLE);
     allow(&node, "");
     assert_says(&apply(&node).success(), &["1 created"]);
-    let _ = apply(&node).success();
-    assert_says(&apply(&node).success(), &["the catalog is not loaded"]);
+    assert_says(&apply(&node).success(), &["no changes"]);
     node.write("web/it.wasm", rebuilt(guests::REFRESHABLE));
     assert_says(&apply(&node).exits_with(4), &["allows another version"]);
 }

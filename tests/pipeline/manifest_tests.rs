@@ -73,6 +73,7 @@ fn site() -> CompiledManifest {
             .unwrap();
     let sources = CompileInputs {
         rollouts: &[],
+        cache: None,
         inputs: &inputs,
         facts: None,
         files: Arc::new(NoFiles),

@@ -4,12 +4,10 @@ use std::fs::{self, File, FileTimes};
 use std::io::Read as _;
 use std::os::unix::fs::symlink;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use runtime_model::ids::ResourceId;
-use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
-use runtime_node::{NodeRequest, ReleaseRequest, RunObserver, StateRequest};
+use runtime_model::report::{Outcome, Report, RunMode};
+use runtime_node::NodeRequest;
 use testkit::InProcessNode;
 use testkit::in_process_node::{
     Recorder, apply, assert_all, error_code, error_message, of, outcomes,
@@ -147,7 +145,6 @@ fn files_on_fuse_are_always_read() {
     let node = converged();
     let _mount = Mount::fuse(&node.rooted("/srv"));
     settle(&node);
-    assert!(!loads_catalog(&node));
     assert_eq!(node.noop("site").files_read, 1);
 }
 
@@ -178,7 +175,6 @@ fn option_and_policy_read_known_files() {
     assert_eq!((node.noop("site").files_read, full_plan(&node).files_read), (0, 1));
     node.set_policy("checks {\n  full = true\n}\n");
     assert_eq!(node.apply("site").files_read, 1);
-    assert!(!loads_catalog(&node));
     assert_eq!(node.noop("site").files_read, 1);
 }
 
@@ -188,89 +184,35 @@ fn settle(node: &InProcessNode) {
     let _ = node.apply("site");
 }
 
-/// Returns true if a plan is a complete run. Only such a run starts resources.
-fn loads_catalog(node: &InProcessNode) -> bool {
-    struct Started(AtomicBool);
-    impl RunObserver for Started {
-        fn run_started(&self, _: usize) {}
-        fn resource_finished(&self, _: &ResourceReport) {}
-        fn started(&self, _: &ResourceId) {
-            self.0.store(true, Ordering::SeqCst);
-        }
-    }
-    let started = Started(false.into());
-    let _ = apply(&node.request("site", RunMode::Noop), &started).unwrap();
-    started.0.into_inner()
-}
-
-fn state(node: &InProcessNode) -> StateRequest {
-    StateRequest {
-        root: node.path("root"),
-        state_dir: node.path("state"),
-        scratch: node.path("scratch"),
-    }
-}
-
 #[test]
-fn unchanged_node_needs_no_catalog() {
-    let node = InProcessNode::new();
-    let many = r#"
-        resource "file" "directory" {
-          path   = "/srv/many"
-          ensure = "directory"
+fn repeated_check_sees_directory_that_the_run_has_replaced() {
+    const SITE: &str = r#"
+        resource "file" "first" {
+          path    = "/srv/current/first"
+          content = "one"
         }
 
-        resource "file" "many" {
-          for_each = [for number in range(250) : tostring(number)]
-          path     = "/srv/many/${each.key}"
-          content  = each.key
+        resource "file" "link" {
+          path   = "/srv/current"
+          ensure = "symlink"
+          target = "1"
+        }
+
+        resource "file" "second" {
+          path    = "/srv/current/second"
+          content = "two"
         }
     "#;
-    node.compile("site", many);
-    let _ = node.apply("site");
-    node.compile("other", SITE);
-    let _ = node.apply("other");
-    assert!(!loads_catalog(&node));
-    let applied = node.apply("site");
-    assert_all(&applied, Outcome::Unchanged);
-    assert!(!loads_catalog(&node));
-    let shown = runtime_node::show(&state(&node), Some(applied.run.as_ref().unwrap().as_str()))
-        .unwrap()
-        .unwrap();
-    assert_eq!((shown.record.bundle, shown.report), (Some(applied.bundle), Some(applied)));
-    node.write("root/srv/many/249", "other");
-    assert_eq!(node.noop("site").summary().would_change, 1);
-}
-
-#[test]
-fn changed_input_loads_catalog() {
-    type Change = fn(&mut InProcessNode);
-    let changes: [(&str, Change); 6] = [
-        ("bundle", |node| drop(node.compile("site", &format!("\n{SITE}")))),
-        ("policy", |node| node.set_policy("")),
-        ("fact", |node| node.write("root/etc/hostname", "other\n")),
-        ("machine", |node| node.write("root/etc/machine-id", "1".repeat(32))),
-        ("link", |node| {
-            fs::rename(node.rooted("/srv"), node.rooted("/data")).unwrap();
-            symlink("data", node.rooted("/srv")).unwrap();
-        }),
-        ("claims", |node| {
-            let request = ReleaseRequest {
-                state: state(node),
-                owner: "site".parse().unwrap(),
-                object: None,
-                noop: false,
-            };
-            let _ = runtime_node::release(&request).unwrap();
-        }),
-    ];
-    let mut node = converged();
-    for (input, change) in changes {
-        change(&mut node);
-        assert!(loads_catalog(&node), "{input}");
-        assert_all(&node.apply("site"), Outcome::Unchanged);
-        assert!(!loads_catalog(&node), "{input}");
+    let node = InProcessNode::new();
+    ["/srv/1", "/srv/2"].iter().for_each(|path| fs::create_dir(node.rooted(path)).unwrap());
+    for target in ["\"1\"", "\"1\"", "\"2\""] {
+        node.compile("site", &SITE.replace("\"1\"", target));
+        let _ = node.apply("site");
     }
+    assert_eq!(
+        (node.read("/srv/2/first"), node.read("/srv/2/second")),
+        ("one".into(), "two".into())
+    );
 }
 
 #[test]
@@ -281,18 +223,16 @@ fn gates_follow_node() {
             &format!("target = \"a\"\n  meta {{\n    control {{ if = {condition} }}\n  }}"),
         )
     };
-    for (condition, is_traced) in
-        [("facts.hostname == \"open\"", true), ("path_exists(\"/open\")", false)]
-    {
+    for (condition, file) in [
+        ("facts.hostname == \"open\"", "root/etc/hostname"),
+        ("path_exists(\"/open\")", "root/open"),
+    ] {
         let node = InProcessNode::new();
         node.write("root/etc/hostname", "closed\n");
         node.compile("site", &gated(condition));
         let _ = node.apply("site");
-        assert_eq!(
-            (of(&node.noop("site"), "file.b").outcome, loads_catalog(&node)),
-            (Outcome::Skipped, !is_traced)
-        );
-        node.write(if is_traced { "root/etc/hostname" } else { "root/open" }, "open\n");
+        assert_eq!(of(&node.noop("site"), "file.b").outcome, Outcome::Skipped);
+        node.write(file, "open\n");
         assert_eq!(of(&node.noop("site"), "file.b").outcome, Outcome::WouldChange);
     }
 }
@@ -313,7 +253,6 @@ fn repeated_run_checks_denied_directories() {
     let mut node = converged();
     node.set_policy("deny {\n  files = [\"/private/**\"]\n}\n");
     let _ = node.apply("site");
-    assert!(!loads_catalog(&node));
     symlink("srv", node.rooted("/private")).unwrap();
     assert_eq!(of(&node.noop("site"), "file.a").outcome, Outcome::Refused);
 }

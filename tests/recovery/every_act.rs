@@ -293,7 +293,7 @@ impl RecoveryFixture {
 }
 
 /// Files in a state directory while no run is active.
-const KNOWN: [&str; 7] = [
+const KNOWN: [&str; 8] = [
     "undo",
     "lock",
     "secret-files",
@@ -301,6 +301,7 @@ const KNOWN: [&str; 7] = [
     "state.db",
     "fingerprint-key",
     "traces-site",
+    "compiled-site",
 ];
 
 fn empty(directory: &Path) {

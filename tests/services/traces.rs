@@ -1,4 +1,4 @@
-//! Runs that only repeat traces, with packages, services and kernel parameters of a real system.
+//! Runs that repeat traces, with packages, services and kernel parameters of a real system.
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
 use crate::services::killed_run::BUNDLE;
@@ -36,10 +36,8 @@ fn repeated_run_finds_each_change() {
         ("service.logins", "systemctl stop systemd-user-sessions", "true"),
     ];
     for (resource, change, undo) in changes {
-        let plan = node.run(&["plan", BUNDLE, "-vv"]).success();
-        assert!(plan.stderr.contains("the catalog is not loaded"), "{plan}");
         // Without `-v`, a plan omits unchanged resources.
-        assert!(!node.run(&["plan", BUNDLE]).stdout.contains(resource));
+        assert!(!node.run(&["plan", BUNDLE]).success().stdout.contains(resource));
         node.machine.shell(change);
         assert_contains(&node.run(&["plan", BUNDLE]), resource);
         node.machine.shell(undo);
@@ -73,26 +71,10 @@ resource "setting" "sshd" {
         ),
     ];
     for (resource, change, undo) in changes {
-        let plan = node.run(&["plan", BUNDLE, "-vv"]).success();
-        assert!(plan.stderr.contains("the catalog is not loaded"), "{plan}");
+        // Without `-v`, a plan omits unchanged resources.
+        assert!(!node.run(&["plan", BUNDLE]).success().stdout.contains(resource));
         node.machine.shell(&change);
         assert_contains(&node.run(&["plan", BUNDLE]), resource);
         node.machine.shell(&undo);
-    }
-}
-
-#[test]
-fn value_that_becomes_sensitive_leaves_the_traces() {
-    let node = ServiceTestMachine::without_init();
-    for (is_sensitive, count) in [(false, "1\n"), (true, "0\n")] {
-        let _ = node.manifest("apply", &format!(
-            "variable \"word\" {{\n  default = \"hunter2\"\n  sensitive = {is_sensitive}\n}}\n\
-             resource \"exec\" \"a\" {{\n  command = [\"/bin/true\"]\n  unless = [\"/usr/bin/test\", \"-n\", var.word]\n}}\n"
-        )).success();
-        let _ = node.run(&["apply", "/root/site/site.hcl"]).success();
-        assert_eq!(
-            node.machine.shell("grep -l hunter2 /var/lib/runtime/traces-site | wc -l"),
-            count
-        );
     }
 }

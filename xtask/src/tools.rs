@@ -61,7 +61,14 @@ pub(crate) const FOR_FLEETS: &[Tool] = &[
     tool!(Unpacked("docker-registry"), "the registry of a fleet", ["docker-registry", "--version"]),
 ];
 
-pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP];
+pub(crate) const FOR_BENCHES: &[Tool] = &[
+    MMDEBSTRAP,
+    tool!(
+        Debian("ansible-core"),
+        "the comparison with Ansible",
+        ["dpkg-query", "--list", "ansible-core"]
+    ),
+];
 
 pub(crate) const FOR_PACKAGES: &[Tool] = &[
     DPKG,

@@ -199,7 +199,10 @@ resource "service" "postgresql" {
   name    = "postgresql"
   ensure  = "running"
   enabled = true
-  meta { subscribe = [file.postgresql_config] }
+  meta {
+    subscribe = [file.postgresql_config]
+    health { command = ["/usr/bin/pg_isready"] }
+  }
 }
 
 resource "exec" "database_role" {
@@ -243,7 +246,10 @@ resource "service" "redis" {
   name    = "redis-server"
   ensure  = "running"
   enabled = true
-  meta { subscribe = [file.redis_options] }
+  meta {
+    subscribe = [file.redis_options]
+    health { command = ["/usr/bin/redis-cli", "ping"] }
+  }
 }
 
 # Backups, each night.

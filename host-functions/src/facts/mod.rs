@@ -129,16 +129,6 @@ impl Facts {
         all.into()
     }
 
-    /// Returns the facts that are known so far, by the first part of their path. A group that the
-    /// node lacks is null.
-    pub fn gathered(&self) -> Map<String, Json> {
-        let groups = self.groups.iter().flat_map(|(_, cache)| FACT_GROUPS.iter().zip(cache));
-        let groups = groups.filter_map(|((name, _), cache)| {
-            Some(((*name).to_owned(), cache.get()?.clone().unwrap_or_default()))
-        });
-        self.known.clone().into_iter().chain(groups).collect()
-    }
-
     fn group(&self, name: &str) -> Option<&Json> {
         let lazy = || {
             let (root, cache) = self.groups.as_ref()?;

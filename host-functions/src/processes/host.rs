@@ -16,7 +16,6 @@ use crate::contract::supported;
 use crate::error::HostCallError;
 use crate::secrets::text::GuestText;
 use crate::tcp_server::TcpServer;
-use crate::trace::Call;
 use crate::undo::UndoAction;
 
 impl wit::Host for HostContext {
@@ -26,9 +25,8 @@ impl wit::Host for HostContext {
         for directory in &directories {
             self.authorize(&requests::query(&command, self.inputs(&command)?))?;
             self.require_control(&command, directory)?;
-            self.spoil_trace();
         }
-        self.query_traced_program(&command)
+        self.run_query(&command)
     }
 
     fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -128,33 +126,18 @@ impl HostContext {
         Ok(ProgramInputs { unconfined, ..self.inputs(command)? })
     }
 
-    /// Implements `query`. A [trace](crate::trace) can repeat this call.
-    pub(crate) fn query_traced_program(
-        &mut self,
-        command: &Command,
-    ) -> Result<wit::Finished, HostCallError> {
+    /// Implements `query`. No [trace](crate::trace) repeats this call: the check itself costs
+    /// little more than the program.
+    fn run_query(&mut self, command: &Command) -> Result<wit::Finished, HostCallError> {
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
+        self.spoil_trace();
         self.check_files_run(&request, command)?;
-        let is_builtin = self.permissions().grant.builtin;
         // The exit code of a query is an answer, so a connection that it misses must not go unnoticed.
         let view = PrivateCopy { needs_listener: true, ..self.private_copy(command)? };
         let report = self.query_program(command, view)?;
         // The output of a query that succeeds is data, and no message for the operator.
-        let finished =
-            self.guest_result(&report, command, report.ended != ProcessStatus::Exited(0))?;
-        // A guest that has read a secret may have put it into the command. An unconfined program
-        // may change the node. Each plan says that another module reaches a server.
-        if self.has_read_secret
-            || (!is_builtin && command.sockets.len() + command.servers.len() > 0)
-            || command.withholds_output()
-            || command.stdin.is_some()
-            || self.permissions().grant.objects.unconfined_queries
-        {
-            self.spoil_trace();
-        }
-        self.trace_debug(&finished, || Call::Query { command: Box::new(command.clone()) });
-        Ok(finished)
+        self.guest_result(&report, command, report.ended != ProcessStatus::Exited(0))
     }
 
     /// Fails if the program of a module that is not built in has opened a moved secret. Its exit

@@ -88,33 +88,3 @@ pub trait SelectedProvider: Send {
     /// Extends the deadline by time that was not spent on the attempt.
     fn extend_deadline(&mut self, by: Duration);
 }
-
-/// Provider without a component. It only repeats the host calls of a [trace](crate::trace).
-pub struct TracedProvider {
-    /// Name and version of the provider that made the calls.
-    pub selected: ProviderSelection,
-    /// Context with the permissions of that provider.
-    pub context: HostContext,
-}
-
-impl SelectedProvider for TracedProvider {
-    fn selected(&self) -> ProviderSelection {
-        self.selected.clone()
-    }
-
-    fn call<'a>(
-        &'a mut self,
-        _: ProviderCall,
-        _: AttemptState,
-    ) -> Pin<Box<dyn Future<Output = ProviderAnswer> + Send + 'a>> {
-        Box::pin(std::future::ready(Err(wasmtime::Error::msg("the provider is not loaded"))))
-    }
-
-    fn context(&mut self) -> Option<&mut HostContext> {
-        Some(&mut self.context)
-    }
-
-    fn extend_deadline(&mut self, by: Duration) {
-        self.context.set_deadline(self.context.deadline() + by);
-    }
-}

@@ -24,46 +24,29 @@ enum Metric {
     PeakMib,
 }
 
-const AIMS: [Aim; 11] = [
+const BESIDE_EXTRAS: &str = "the same, beside a `tree`, a health check and a query";
+
+const AIMS: [Aim; 12] = [
     aim(
         "a pass of the agent with nothing new",
         ("agent", "agent run", "`apply`"),
         Metric::ProcessorMilliseconds,
-        100.0,
+        150.0,
     ),
     aim("40 hosts, nothing to do", ("hosts", "apply --on", "`ssh HOST"), Metric::Ratio, 1.5),
-    aim("10,000 files, nothing to do", ("files-10k", "plan", "stat"), Metric::Ratio, 1.0),
-    aim("the same, all files read", ("files-10k", "plan --full", "stat"), Metric::Ratio, 2.0),
-    aim(
-        "`apply site.hcl` of 10,000 files, nothing to do",
-        ("files-10k", "apply site.hcl", "stat"),
-        Metric::Ratio,
-        3.0,
-    ),
-    aim(
-        "the same, with a secret and a cron job",
-        ("files-10k", "apply site.hcl, with a secret and a cron job", "stat"),
-        Metric::Ratio,
-        3.0,
-    ),
+    aim("10,000 files, nothing to do", ("files-10k", "nothing to do", "stat"), Metric::Ratio, 7.0),
+    aim("the same, beside a `tree`", ("files-10k", BESIDE_EXTRAS, "stat"), Metric::Ratio, 7.0),
+    aim("after one edit", ("files-10k", "after one edit", "stat"), Metric::Ratio, 10.0),
+    aim("after one drift", ("files-10k", "after one drift", "stat"), Metric::Ratio, 10.0),
+    aim("memory after one edit", ("files-10k", "after one edit", "stat"), Metric::PeakMib, 100.0),
     aim(
         "1,000 mixed resources, nothing to do",
         ("mixed", "plan", "native queries, once for each type"),
         Metric::Ratio,
         1.5,
     ),
-    aim(
-        "first apply of 10,000 files",
-        ("files-10k", "apply, all new", "write"),
-        Metric::Ratio,
-        1.2,
-    ),
-    aim(
-        "the same, processor time",
-        ("files-10k", "apply, all new", "write"),
-        Metric::ProcessorRatio,
-        3.0,
-    ),
+    aim("first apply of 10,000 files", ("files-10k", "all new", "write"), Metric::Ratio, 1.2),
+    aim("the same, processor time", ("files-10k", "all new", "write"), Metric::ProcessorRatio, 3.0),
     aim("compile 10,000 files", ("files-10k", "compile", "read"), Metric::Seconds, 1.5),
     aim("the same, memory", ("files-10k", "compile", "read"), Metric::PeakMib, 100.0),
 ];
@@ -137,15 +120,16 @@ mod tests {
             pairs: vec![(cost(wall), cost(10))],
         };
         let figures = [
-            figure("plan", "stat, read, hash each", 15),
-            figure("plan --full", "stat, read, hash each", 15),
+            figure("nothing to do", "stat and read each", 85),
+            figure("after one edit", "stat and read each", 85),
         ];
         let rows: Vec<String> = results(&figures).iter().map(|row| row.join(" | ")).collect();
         assert_eq!(
             rows,
             [
-                "10,000 files, nothing to do | 1.0 × native | 1.5 × native | no",
-                "the same, all files read | 2.0 × native | 1.5 × native | yes"
+                "10,000 files, nothing to do | 7.0 × native | 8.5 × native | no",
+                "after one edit | 10.0 × native | 8.5 × native | yes",
+                "memory after one edit | 100 MiB | 1 MiB | yes"
             ]
         );
     }

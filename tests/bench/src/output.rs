@@ -33,6 +33,7 @@ impl BenchResults {
 fn figure_row(figure: &Figure) -> [String; 8] {
     let milliseconds =
         |value: f64| if value < 100.0 { format!("{value:.1}") } else { format!("{value:.0}") };
+    let factor = |value: f64| format!("{value:.*}", if value < 0.1 { 4 } else { 2 });
     let ((run, native), ratio) = (figure.milliseconds(), figure.ratio());
     [
         format!("`{}`", figure.bench),
@@ -40,8 +41,8 @@ fn figure_row(figure: &Figure) -> [String; 8] {
         milliseconds(run.median),
         figure.native.clone(),
         milliseconds(native.median),
-        format!("{:.2} ({:.2}–{:.2})", ratio.median, ratio.min, ratio.max),
-        format!("{:.2}", figure.cpu_ratio().median),
+        format!("{} ({}–{})", factor(ratio.median), factor(ratio.min), factor(ratio.max)),
+        factor(figure.cpu_ratio().median),
         format!("{:.0}", figure.peak_mib().max),
     ]
 }
@@ -64,18 +65,22 @@ mod tests {
     fn markdown_has_notes_aims_and_figures() {
         let cost = |wall_ns| Cost { wall_ns, cpu_ns: wall_ns, peak_kib: 2048 };
         let pairs = vec![(cost(190_000_000), cost(95_000_000))];
-        let figure =
-            Figure { bench: "files-10k", run: "plan".into(), native: "stat".into(), pairs };
+        let figure = Figure {
+            bench: "files-10k",
+            run: "nothing to do".into(),
+            native: "stat".into(),
+            pairs,
+        };
         let expected = "\
 - a note
 
 | aim | at most | measured | reached |
 |---|---|---|---|
-| 10,000 files, nothing to do | 1.0 × native | 2.0 × native | no |
+| 10,000 files, nothing to do | 7.0 × native | 2.0 × native | yes |
 
 | bench | run | ms | native task | ms | ratio | CPU | peak, MiB |
 |---|---|---|---|---|---|---|---|
-| `files-10k` | plan | 190 | stat | 95.0 | 2.00 (2.00–2.00) | 2.00 | 2 |
+| `files-10k` | nothing to do | 190 | stat | 95.0 | 2.00 (2.00–2.00) | 2.00 | 2 |
 ";
         assert_eq!(
             BenchResults { figures: vec![figure], notes: vec!["a note".into()] }.to_markdown(),

@@ -21,7 +21,7 @@ pub(crate) enum Task {
     Run { command: Vec<String>, exit_code: i32 },
     /// Runs a program once for each name, with the name as its last argument.
     RunEach { command: Vec<String>, names: Vec<String> },
-    /// Reads the metadata of each path. Files are also read and hashed (SHA-256).
+    /// Reads the metadata of each path. Files are also read.
     Read { paths: Vec<PathBuf> },
     /// Reads and hashes all files, and writes them into one synced file.
     Pack { paths: Vec<PathBuf>, into: PathBuf },
@@ -61,7 +61,12 @@ impl Task {
                 names.iter().map(|name| run(command, Some(name), 0)).sum()
             }
             Task::Read { paths } => {
-                done(paths.iter().try_for_each(|path| read(path).map_err(error_at(path))))
+                let mut buffer = vec![0; 64 << 10];
+                done(
+                    paths
+                        .iter()
+                        .try_for_each(|path| read(path, &mut buffer).map_err(error_at(path))),
+                )
             }
             Task::Pack { paths, into } => done(pack(paths, into).map_err(error_at(into))),
             Task::Write { files } => done(
@@ -132,10 +137,11 @@ fn run_to_end(command: &mut Command) -> std::io::Result<(String, ResUse)> {
     Ok((String::from_utf8_lossy(&output).into_owned(), program.wait4()?))
 }
 
-/// Reads the metadata of a path. A file is also read and hashed.
-fn read(path: &Path) -> std::io::Result<()> {
+/// Reads the metadata of a path. A file is also read.
+fn read(path: &Path, buffer: &mut [u8]) -> std::io::Result<()> {
     if fs::symlink_metadata(path)?.is_file() {
-        hash(path, &mut std::io::sink())?;
+        let mut file = File::open(path)?;
+        while file.read(buffer)? > 0 {}
     }
     Ok(())
 }

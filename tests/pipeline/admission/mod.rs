@@ -124,6 +124,7 @@ fn admit_with(
         policy,
         &ENGINE,
         &Facts::from_json(json!({ "os": { "id": "debian" } })),
+        &|_| None,
     )
 }
 
@@ -209,6 +210,7 @@ fn admit_rejects_unnamed_assets() {
         &Policy::without_file(builtins::ALL),
         &ENGINE,
         &Facts::from_json(json!({})),
+        &|_| None,
     )
     .err()
     .unwrap();

@@ -4,6 +4,7 @@
 //! and comparing all 512 bytes. Members are never unpacked: they are byte ranges of the open file.
 
 use runtime_model::digest::TypedDigest;
+use std::sync::LazyLock;
 use tar::{EntryType, Header};
 
 use super::error::{ArchiveError, BundleError, excerpt};
@@ -80,19 +81,22 @@ pub(super) struct BundleMember {
 
 /// Returns the only valid header for a member of this name and size.
 pub(super) fn header(name: MemberName, size: u64) -> [u8; BLOCK_BYTES as usize] {
-    let mut header = Header::new_ustar();
-    let text = name.text();
+    static COMMON: LazyLock<Header> = LazyLock::new(|| {
+        let mut header = Header::new_ustar();
+        if let Some(fields) = header.as_ustar_mut() {
+            fields.dev_major = *b"0000000\0";
+            fields.dev_minor = *b"0000000\0";
+        }
+        header.set_entry_type(EntryType::Regular);
+        header.set_mode(0o644);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(0);
+        header
+    });
+    let (mut header, text) = (COMMON.clone(), name.text());
     // The longest name has 77 of the 100 bytes of the field.
-    if let Some(fields) = header.as_ustar_mut() {
-        fields.name[..text.len()].copy_from_slice(text.as_bytes());
-        fields.dev_major = *b"0000000\0";
-        fields.dev_minor = *b"0000000\0";
-    }
-    header.set_entry_type(EntryType::Regular);
-    header.set_mode(0o644);
-    header.set_uid(0);
-    header.set_gid(0);
-    header.set_mtime(0);
+    header.as_old_mut().name[..text.len()].copy_from_slice(text.as_bytes());
     header.set_size(size);
     header.set_cksum();
     *header.as_bytes()

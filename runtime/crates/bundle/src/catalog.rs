@@ -4,11 +4,11 @@
 //! Admission checks the content of the catalog against its modules and the node.
 
 use host_access::text::escape;
-use runtime_model::canonical::MAX_EXACT_INTEGER;
+use runtime_model::canonical::{self, MAX_EXACT_INTEGER};
 use runtime_model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
+use runtime_model::parallel::join;
 use serde::Deserialize;
 
-use super::canonical::{self, CanonicalMismatch};
 use super::error::excerpt;
 use super::invariants;
 use super::limits::{MAX_CATALOG_BYTES, MAX_JSON_DEPTH};
@@ -96,16 +96,14 @@ struct Versions {
 /// fields.
 pub fn parse(bytes: &[u8]) -> Result<Catalog, CatalogError> {
     let catalog = parse_within_limits(bytes)?;
-    canonical::check(bytes, &catalog).map_err(not_canonical_error)?;
+    let expected = canonical::bytes(&catalog, bytes.len()).map_err(syntax_error)?;
+    if bytes != expected {
+        let offset = bytes.iter().zip(&expected).take_while(|(found, own)| found == own).count();
+        return Err(CatalogError::NotCanonical { offset });
+    }
+    drop(expected);
     invariants::check(&catalog)?;
     Ok(catalog)
-}
-
-fn not_canonical_error(difference: CanonicalMismatch) -> CatalogError {
-    match difference {
-        CanonicalMismatch::At(offset) => CatalogError::NotCanonical { offset },
-        CanonicalMismatch::Json(error) => syntax_error(error),
-    }
 }
 
 fn parse_within_limits(bytes: &[u8]) -> Result<Catalog, CatalogError> {
@@ -124,15 +122,31 @@ fn parse_within_limits(bytes: &[u8]) -> Result<Catalog, CatalogError> {
 /// # Errors
 /// If the catalog is inconsistent, too large, or has a number that canonical JSON cannot hold.
 pub fn encode(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
-    let bytes = canonical::write(catalog).map_err(not_canonical_error)?;
+    let bytes = encode_for_digest(catalog)?;
     if parse_within_limits(&bytes)? != *catalog {
-        return Err(CatalogError::rule(
-            "a number",
-            "it has no exact JSON form; integers must not exceed 2^53",
-        ));
+        return Err(inexact_number_error());
     }
-    invariants::check(catalog)?;
     Ok(bytes)
+}
+
+/// Returns the same text as [`encode`], for a catalog that nobody will parse.
+///
+/// # Errors
+/// If the catalog is inconsistent, or has an integer that canonical JSON cannot hold.
+pub fn encode_for_digest(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
+    // A resource with its edges has about 1 KiB. Capacity that stays unused costs no memory.
+    let expected_bytes = catalog.resources.len() << 11;
+    let (checked, bytes) =
+        join(|| invariants::check(catalog), || canonical::bytes(catalog, expected_bytes));
+    let bytes =
+        bytes.map_err(
+            |error| if error.is_io() { inexact_number_error() } else { syntax_error(error) },
+        )?;
+    checked.map(|()| bytes)
+}
+
+fn inexact_number_error() -> CatalogError {
+    CatalogError::rule("a number", "it has no exact JSON form; integers must not exceed 2^53")
 }
 
 fn check_version(what: &'static str, found: u64, known: u32) -> Result<(), CatalogError> {

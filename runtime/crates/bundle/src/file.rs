@@ -4,15 +4,13 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use runtime_model::digest::BundleDigest;
-
-use crate::{Bundle, BundleError, FileSource};
+use crate::{Bundle, BundleError};
 
 /// Bundle of a run.
 #[derive(Debug, Clone)]
 pub enum BundleFile {
     Path(PathBuf),
-    /// Temporary file without a name, for a manifest that was compiled on the node.
+    /// Temporary file without a name, for a bundle that came through a pipe.
     Temporary(Arc<File>),
 }
 
@@ -27,15 +25,6 @@ impl BundleFile {
                 Bundle::from_file(file)
             }
         }
-    }
-
-    /// Returns the digest that the file states, without verifying it.
-    pub fn stated_digest(&self) -> Option<BundleDigest> {
-        let source = match self {
-            Self::Path(path) => FileSource::open(path),
-            Self::Temporary(file) => FileSource::of(file.try_clone().ok()?),
-        };
-        Bundle::stated_digest(&source.ok()?)
     }
 
     /// Returns the path of a file that has one.

@@ -11,7 +11,6 @@
 )]
 
 mod archive;
-mod canonical;
 mod error;
 mod file;
 mod invariants;
@@ -48,7 +47,7 @@ pub use error::{ArchiveError, BundleError, DocumentError, ReferenceError};
 pub use file::BundleFile;
 pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE, SECRETS_TYPE};
 pub use parts::{PartDigest, PartList, PartSource};
-pub use read::{AssetReader, Bundle};
+pub use read::{AssetReader, Bundle, CompiledParts};
 pub use secrets::{SALT_BYTES, SecretLayer};
 pub use source::FileSource;
 pub use write::{

@@ -1,6 +1,7 @@
 //! Opens a bundle and reads its parts.
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -13,14 +14,19 @@ use runtime_model::secret::Secrets;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use super::archive::{BLOCK_BYTES, BlobDigest, BundleMember, ByteRange, MemberName, read_at, scan};
+use super::archive::{BlobDigest, BundleMember, ByteRange, MemberName, read_at, scan};
 use super::error::{BundleError, DocumentError, ReferenceError};
 use super::limits::{
     MAX_BUNDLE_BYTES, MAX_CATALOG_BYTES, MAX_COMPONENT_BYTES, MAX_MANIFEST_BYTES, MAX_SECRETS_BYTES,
 };
 use super::oci::{self, BlobReference, LAYOUT_CONTENT, OciManifest};
 use super::parts::{OpenPart, PartSource};
+use super::secrets::SecretLayer;
 use super::source::{FileSource, ReadAhead, ReadAt};
+use super::write::{
+    AssetContent, AssetFile, BundleAsset, BundleParts, WriteError, temporary_file, write_content,
+    write_temporary,
+};
 use super::{catalog, secrets};
 
 /// First bytes of every WebAssembly component: magic number, version 13, layer 1.
@@ -43,10 +49,29 @@ struct BundleContent {
     source: Box<dyn ReadAt>,
     digest: BundleDigest,
     catalog_digest: CatalogDigest,
-    catalog: ByteRange,
+    catalog: CatalogSource,
     components: BTreeMap<ComponentDigest, ByteRange>,
     assets: BTreeMap<AssetDigest, ByteRange>,
     secrets: Secrets,
+}
+
+enum CatalogSource {
+    Archive(ByteRange),
+    /// With all that is needed to pack the bundle later.
+    Compiled {
+        catalog: Arc<Catalog>,
+        layer: Option<SecretLayer>,
+        directory: PathBuf,
+    },
+}
+
+/// Result of a compilation, besides components and assets.
+pub struct CompiledParts {
+    pub catalog: Catalog,
+    /// Result of [`catalog::encode_for_digest`].
+    pub encoded: Vec<u8>,
+    pub secrets: Secrets,
+    pub layer: Option<SecretLayer>,
 }
 
 impl Bundle {
@@ -58,13 +83,66 @@ impl Bundle {
     }
 
     /// Opens a bundle from an open file, with the same checks as [`Bundle::open`].
-    pub fn from_file(file: std::fs::File) -> Result<Self, BundleError> {
+    pub fn from_file(file: File) -> Result<Self, BundleError> {
         Self::from_source(Box::new(FileSource::of(file)?))
     }
 
     /// Opens a bundle from memory, with the same checks as [`Bundle::open`].
     pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, BundleError> {
         Self::from_source(Box::new(bytes))
+    }
+
+    /// Returns the bundle of a catalog that this process has compiled, without packing it.
+    /// Components and assets are copied to a temporary file in `directory`, because the run itself
+    /// may change their sources.
+    pub fn of_compiled(
+        directory: &Path,
+        compiled: CompiledParts,
+        components: &[(ComponentDigest, &[u8])],
+        assets: &[BundleAsset],
+    ) -> Result<Self, WriteError> {
+        let CompiledParts { catalog, encoded, secrets, layer } = compiled;
+        let parts = BundleParts::new(&encoded, components, assets, layer.as_ref())?;
+        let (digest, catalog_digest) = (parts.digest(), parts.catalog_digest);
+        let file = temporary_file(directory, |output| {
+            components.iter().try_for_each(|(_, bytes)| output.write_bytes(bytes))?;
+            assets.iter().try_for_each(|asset| write_content(output, asset))
+        })?;
+        let source = FileSource::of(file).map_err(|error| WriteError::Io {
+            action: "read a temporary file in",
+            path: directory.to_owned(),
+            source: io::Error::other(error),
+        })?;
+        let mut end = 0;
+        let mut next = |size| {
+            end += size;
+            ByteRange { offset: end - size, size }
+        };
+        let content = BundleContent {
+            source: Box::new(source),
+            digest,
+            catalog_digest,
+            components: components
+                .iter()
+                .map(|(digest, bytes)| (*digest, next(bytes.len() as u64)))
+                .collect(),
+            assets: assets.iter().map(|asset| (asset.digest, next(asset.size))).collect(),
+            secrets,
+            catalog: CatalogSource::Compiled {
+                catalog: Arc::new(catalog),
+                layer,
+                directory: directory.to_owned(),
+            },
+        };
+        Ok(Self { inner: Arc::new(content) })
+    }
+
+    /// Returns the catalog of a bundle from [`Bundle::of_compiled`].
+    pub fn compiled_catalog(&self) -> Option<&Arc<Catalog>> {
+        match &self.inner.catalog {
+            CatalogSource::Compiled { catalog, .. } => Some(catalog),
+            CatalogSource::Archive(_) => None,
+        }
     }
 
     fn from_source(source: Box<dyn ReadAt>) -> Result<Self, BundleError> {
@@ -94,7 +172,7 @@ impl Bundle {
                 source,
                 digest,
                 catalog_digest,
-                catalog,
+                catalog: CatalogSource::Archive(catalog),
                 components,
                 assets,
                 secrets,
@@ -107,22 +185,27 @@ impl Bundle {
         self.inner.digest
     }
 
-    /// Returns the digest in `index.json`, and verifies nothing. `None` if the file does not end
-    /// like a bundle.
-    pub fn stated_digest(source: &FileSource) -> Option<BundleDigest> {
-        // The index has one block. Two of `oci-layout` and two empty ones follow.
-        let block = read_span(
-            source,
-            ByteRange { offset: source.len().checked_sub(5 * BLOCK_BYTES)?, size: BLOCK_BYTES },
-        )
-        .ok()?;
-        let index = oci::parse_index(block.split(|byte| *byte == 0).next()?).ok()?;
-        Some(BundleDigest::from_bytes(*index.digest.bytes()))
-    }
-
-    /// Returns the open file, unless the bundle is in memory.
-    pub fn file(&self) -> Option<&std::fs::File> {
-        self.inner.source.file()
+    /// Returns the archive as an open file. Packs a bundle from [`Bundle::of_compiled`].
+    ///
+    /// # Errors
+    /// If the bundle is in memory, or cannot be packed.
+    pub fn archive(&self) -> io::Result<File> {
+        let CatalogSource::Compiled { layer, directory, .. } = &self.inner.catalog else {
+            return self.inner.source.file().ok_or(io::ErrorKind::NotFound)?.try_clone();
+        };
+        let components = self.components().map(|digest| Ok((digest, self.component(digest)?)));
+        let components: Vec<_> =
+            components.collect::<Result<_, BundleError>>().map_err(io::Error::other)?;
+        let components =
+            Vec::from_iter(components.iter().map(|(digest, bytes)| (*digest, &**bytes)));
+        let asset = |(&digest, &span): (&AssetDigest, &ByteRange)| {
+            let file = AssetFile { path: directory.clone(), open: self.opener(digest, span) };
+            BundleAsset { digest, size: span.size, content: AssetContent::File(file) }
+        };
+        let assets = Vec::from_iter(self.inner.assets.iter().map(asset));
+        let catalog = self.catalog_bytes().map_err(io::Error::other)?;
+        write_temporary(directory, &catalog, &components, &assets, layer.as_ref())
+            .map_err(io::Error::other)
     }
 
     pub fn catalog_digest(&self) -> CatalogDigest {
@@ -134,7 +217,14 @@ impl Bundle {
     /// # Errors
     /// If they cannot be read, or the file changed since it was opened.
     pub fn catalog_bytes(&self) -> Result<Vec<u8>, BundleError> {
-        read_blob(&*self.inner.source, "catalog", self.inner.catalog_digest, self.inner.catalog)
+        match &self.inner.catalog {
+            CatalogSource::Archive(range) => {
+                read_blob(&*self.inner.source, "catalog", self.inner.catalog_digest, *range)
+            }
+            CatalogSource::Compiled { catalog, .. } => {
+                catalog::encode(catalog).map_err(BundleError::Catalog)
+            }
+        }
     }
 
     /// Parses the catalog. Checks it, and that it names exactly the components and assets of the
@@ -187,21 +277,23 @@ impl Bundle {
         Ok(self.range_reader(digest, self.asset_range(digest)?))
     }
 
-    /// Returns the parts, for sending them. Each is checked again while it is read.
+    /// Returns the parts of an archive, for sending them. Each is checked again while it is read.
     pub fn parts(&self) -> Result<PartSource, BundleError> {
         let part = |member: BundleMember| {
             let MemberName::Blob(digest) = member.name else { return None };
-            let (bundle, span) = (self.clone(), member.span);
-            let open: OpenPart = Arc::new(move || {
-                Ok(Box::new(bundle.range_reader(AssetDigest::from_bytes(*digest.bytes()), span)))
-            });
-            Some((digest, (span.size, open)))
+            let open = self.opener(AssetDigest::from_bytes(*digest.bytes()), member.span);
+            Some((digest, (member.span.size, open)))
         };
         let members = scan(&ReadAhead::new(&*self.inner.source))?;
         Ok(PartSource {
             digest: self.digest(),
             parts: members.into_iter().filter_map(part).collect(),
         })
+    }
+
+    fn opener(&self, digest: AssetDigest, span: ByteRange) -> OpenPart {
+        let bundle = self.clone();
+        Arc::new(move || Ok(Box::new(bundle.range_reader(digest, span))))
     }
 
     fn range_reader(&self, digest: AssetDigest, span: ByteRange) -> AssetReader {

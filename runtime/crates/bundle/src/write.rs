@@ -150,7 +150,7 @@ pub fn write(
     Ok((parts.digest(), parts.size()))
 }
 
-/// Writes a bundle to a temporary file without a name in `directory`. Nobody else can open it.
+/// Writes a bundle to a temporary file without a name in `directory`.
 pub fn write_temporary(
     directory: &Path,
     catalog: &[u8],
@@ -159,11 +159,19 @@ pub fn write_temporary(
     secrets: Option<&SecretLayer>,
 ) -> Result<File, WriteError> {
     let parts = BundleParts::new(catalog, components, assets, secrets)?;
+    temporary_file(directory, |output| parts.write_to(output))
+}
+
+/// Returns a file without a name in `directory`, which nobody else can open.
+pub(super) fn temporary_file(
+    directory: &Path,
+    write: impl FnOnce(&mut BundleOutput<'_>) -> Result<(), WriteError>,
+) -> Result<File, WriteError> {
     let failed =
         |action| move |source| WriteError::Io { action, path: directory.to_owned(), source };
     let file = tempfile::tempfile_in(directory).map_err(failed("create a temporary file in"))?;
     let mut output = BufWriter::with_capacity(COPY_BUFFER_BYTES, &file);
-    parts.write_to(&mut BundleOutput { writer: &mut output, path: directory })?;
+    write(&mut BundleOutput { writer: &mut output, path: directory })?;
     output.flush().map_err(failed("write a temporary file in"))?;
     drop(output);
     Ok(file)
@@ -211,6 +219,7 @@ pub(super) struct BundleParts<'a> {
     pub(super) blobs: BTreeMap<BlobDigest, BlobSource<'a>>,
     index: Vec<u8>,
     digest: BundleDigest,
+    pub(super) catalog_digest: CatalogDigest,
 }
 
 pub(super) enum BlobSource<'a> {
@@ -226,7 +235,7 @@ pub(super) struct BundleOutput<'a> {
 }
 
 impl BundleOutput<'_> {
-    fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
+    pub(super) fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
         let failed =
             |source| WriteError::Io { action: "write", path: self.path.to_owned(), source };
         self.writer.write_all(bytes).map_err(failed)
@@ -264,7 +273,12 @@ impl<'a> BundleParts<'a> {
         let digest = BlobDigest::of(&manifest);
         let index = oci::render_index(BlobReference { digest, size: manifest.len() as u64 });
         blobs.insert(digest, BlobSource::Manifest(manifest));
-        let parts = Self { blobs, index, digest: BundleDigest::from_bytes(*digest.bytes()) };
+        let parts = Self {
+            blobs,
+            index,
+            digest: BundleDigest::from_bytes(*digest.bytes()),
+            catalog_digest,
+        };
         check_size("the bundle", parts.size(), MAX_BUNDLE_BYTES)?;
         Ok(parts)
     }
@@ -362,15 +376,22 @@ fn write_asset(
     asset: &BundleAsset,
 ) -> Result<(), WriteError> {
     output.write_bytes(&header(name, asset.size))?;
+    write_content(output, asset)?;
+    output.pad(asset.size)
+}
+
+pub(super) fn write_content(
+    output: &mut BundleOutput<'_>,
+    asset: &BundleAsset,
+) -> Result<(), WriteError> {
     match &asset.content {
-        AssetContent::Bytes(bytes) => copy_asset(output, asset, bytes.as_slice(), None)?,
+        AssetContent::Bytes(bytes) => copy_asset(output, asset, bytes.as_slice(), None),
         AssetContent::File(file) => {
             let failed =
                 |source| WriteError::Io { action: "open", path: file.path.clone(), source };
-            copy_asset(output, asset, (file.open)().map_err(failed)?, Some(&file.path))?;
+            copy_asset(output, asset, (file.open)().map_err(failed)?, Some(&file.path))
         }
     }
-    output.pad(asset.size)
 }
 
 /// Copies an asset, and checks that its size and digest are unchanged.

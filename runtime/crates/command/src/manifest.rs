@@ -1,12 +1,12 @@
-//! Lets a run on this machine compile its manifest, if it needs the bundle.
+//! Lets a run on this machine compile its manifest.
 
 use std::error::Error;
 use std::fmt;
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use runtime_bundle::BundleFile;
-use runtime_controller::{CompileRequest, TargetFacts};
-use runtime_model::source_trace::SourceTrace;
+use runtime_bundle::Bundle;
+use runtime_controller::CompileRequest;
+use runtime_model::cache::CacheSource;
 use runtime_node::ManifestCompiler;
 
 use crate::observe::DownloadBar;
@@ -17,12 +17,13 @@ use crate::signals;
 pub struct LocalManifest {
     request: CompileRequest,
     output: OutputOptions,
-    compiled: OnceLock<(BundleFile, Option<SourceTrace>)>,
+    compiled: OnceLock<Bundle>,
+    cache_file: Mutex<Option<Vec<u8>>>,
 }
 
 impl LocalManifest {
     pub fn new(request: CompileRequest, output: OutputOptions) -> Self {
-        Self { request, output, compiled: OnceLock::new() }
+        Self { request, output, compiled: OnceLock::new(), cache_file: Mutex::default() }
     }
 }
 
@@ -33,14 +34,15 @@ impl fmt::Debug for LocalManifest {
 }
 
 impl ManifestCompiler for LocalManifest {
-    fn compile(&self) -> Result<(BundleFile, Option<SourceTrace>), Box<dyn Error + Send + Sync>> {
+    fn compile(&self, cache: CacheSource<'_>) -> Result<Bundle, Box<dyn Error + Send + Sync>> {
         if let Some(compiled) = self.compiled.get() {
             return Ok(compiled.clone());
         }
         let progress = Arc::new(DownloadBar::new(self.output));
-        let compiled = signals::with_default_effect(|| {
-            runtime_controller::compile_here(&self.request, progress)
+        let (compiled, cache_file) = signals::with_default_effect(|| {
+            runtime_controller::compile_here(&self.request, cache, progress)
         })?;
+        *self.cache_file.lock().unwrap_or_else(PoisonError::into_inner) = cache_file;
         Ok(self.compiled.get_or_init(|| compiled).clone())
     }
 
@@ -48,16 +50,7 @@ impl ManifestCompiler for LocalManifest {
         self.request.private_files()
     }
 
-    fn request_digest(&self) -> Option<[u8; 32]> {
-        // The files may have changed back since the bundle was compiled.
-        runtime_controller::request_digest(&self.request).filter(|_| self.compiled.get().is_none())
-    }
-
-    fn answers_digest(&self, questions: &str) -> Option<[u8; 32]> {
-        let TargetFacts::Own(root) = &self.request.facts else { return None };
-        let facts = LazyLock::new(|| runtime_node::facts(root).ok());
-        runtime_controller::answers_digest(&self.request, questions, &|path| {
-            facts.as_ref()?.get(path)
-        })
+    fn take_cache_file(&self) -> Option<Vec<u8>> {
+        self.cache_file.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 }

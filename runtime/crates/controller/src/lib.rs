@@ -16,7 +16,6 @@ mod fetch;
 pub mod git;
 mod host_bundle;
 mod input_files;
-mod inputs_trace;
 mod inventory;
 pub mod jinja;
 mod known_facts;
@@ -25,6 +24,7 @@ pub mod manifest;
 pub mod manifest_tests;
 mod modules;
 mod preparation;
+mod recorded_files;
 pub mod remote;
 mod request;
 pub mod sources;
@@ -38,7 +38,6 @@ pub use error::ControllerError;
 pub use fetch::{FetchedRepository, PinnedDownload, export_commit, fetch, git_command, pin};
 pub use host_bundle::HostBundle;
 pub use input_files::{manifest_directory, read_text};
-pub use inputs_trace::{answers_digest, request_digest};
 pub use inventory::HostsFile;
 pub use known_facts::KnownFacts;
 pub use locked_modules::{
@@ -46,14 +45,14 @@ pub use locked_modules::{
 };
 pub use preparation::Preparation;
 pub use request::{CompileRequest, CompileSummary, TargetFacts, UnsavedFiles};
-use runtime_bundle::{Bundle, BundleFile};
+use runtime_bundle::Bundle;
 use runtime_engine::{Engine, EngineOptions, LoadedComponent};
 use runtime_model::builtins::Builtins;
+use runtime_model::cache::CacheSource;
 use runtime_model::catalog::Catalog;
 use runtime_model::description::Description;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::provider::ProviderDescription;
-use runtime_model::source_trace::SourceTrace;
 use sources::DownloadProgress;
 pub use test_runs::{TestFile, TestResult};
 
@@ -66,24 +65,20 @@ pub fn compile(
     request: &CompileRequest,
     progress: Arc<dyn DownloadProgress>,
 ) -> Result<CompileSummary, ControllerError> {
-    let compiled = preparation::compile_request(request, progress)?;
+    let (compiled, _) = preparation::compile_request(request, &|_| None, progress)?;
     compiled.check_output(&request.output)?;
     let written = compiled.write(&request.output)?;
     Ok(compiled.summary(&written))
 }
 
-/// Compiles a manifest for a run on this machine. The bundle is a temporary file without a name.
-/// Also returns the inputs, unless one cannot be read again or has changed meanwhile.
+/// Compiles a manifest for a run on this machine. Also returns the new file of the cache, if it differs.
 pub fn compile_here(
     request: &CompileRequest,
+    cache: CacheSource<'_>,
     progress: Arc<dyn DownloadProgress>,
-) -> Result<(BundleFile, Option<SourceTrace>), ControllerError> {
-    let digest_before = request_digest(request);
-    let compiled = preparation::compile_request(request, progress)?;
-    let bundle = BundleFile::Temporary(Arc::new(compiled.write_temporary(&request.scratch)?));
-    let (questions, answers) = compiled.recorder.finish();
-    let unchanged_digest = digest_before.filter(|digest| request_digest(request) == Some(*digest));
-    Ok((bundle, unchanged_digest.map(|request| SourceTrace { request, questions, answers })))
+) -> Result<(Bundle, Option<Vec<u8>>), ControllerError> {
+    let (compiled, cache_file) = preparation::compile_request(request, cache, progress)?;
+    Ok((compiled.into_bundle(&request.scratch)?, cache_file))
 }
 
 /// Compiles a manifest without writing a bundle.
@@ -94,7 +89,7 @@ pub fn validate(
     request: &CompileRequest,
     progress: Arc<dyn DownloadProgress>,
 ) -> Result<CompileSummary, ControllerError> {
-    let compiled = preparation::compile_request(request, progress)?;
+    let (compiled, _) = preparation::compile_request(request, &|_| None, progress)?;
     let measured = compiled.measure()?;
     Ok(compiled.summary(&measured))
 }

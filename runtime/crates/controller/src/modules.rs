@@ -20,11 +20,11 @@ use runtime_signing::ModuleMetadata;
 use crate::compile::ProvidersByType;
 use crate::error::ControllerError;
 use crate::input_files::read;
-use crate::inputs_trace::RecordedFiles;
 use crate::locked_modules::{LockedModule, MODULES_DIRECTORY};
 use crate::manifest::{
     Declaration, FileError, LOCK_FILE, Lock, Manifest, ModuleBlock, ModuleSource,
 };
+use crate::recorded_files::RecordedFiles;
 
 /// Maximum size of the files of all `module` blocks, in bytes. Each counts with at least
 /// `MIN_COUNTED_MODULE_BYTES`.

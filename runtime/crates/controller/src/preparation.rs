@@ -5,11 +5,15 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use runtime_bundle::{AssetContent, AssetFile, BundleAsset, PartSource, SALT_BYTES, SecretLayer};
+use runtime_bundle::{
+    AssetContent, AssetFile, Bundle, BundleAsset, CompiledParts, PartSource, SALT_BYTES,
+    SecretLayer,
+};
 use runtime_engine::{Engine, EngineOptions, on_large_stack};
 use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics};
 use runtime_language::source::without_byte_order_mark;
 use runtime_language::suggest;
+use runtime_model::cache::{Cache, CacheSource};
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 use runtime_model::expression::SourceSpan;
@@ -21,15 +25,13 @@ use crate::encrypted::read_variable_file;
 use crate::error::{ControllerError, single_diagnostic};
 use crate::host_bundle::HostBundle;
 use crate::input_files::{directory_name, manifest_directory, read_text};
-use crate::inputs_trace::{InputQuery, InputRecorder, RecordedFiles, RecordedSources};
 use crate::inventory::HOSTS_FILE;
 use crate::known_facts::KnownFacts;
 use crate::manifest;
-use crate::manifest::{
-    Files, Host, Inventory, Manifest, OtherFacts, OtherHosts, RolloutBlock, VariableInputs,
-};
+use crate::manifest::{Files, Host, Inventory, Manifest, OtherHosts, RolloutBlock, VariableInputs};
 use crate::manifest_tests::TestRun;
 use crate::modules::LoadedModules;
+use crate::recorded_files::RecordedFiles;
 use crate::request::{CompileRequest, CompileSummary, TargetFacts};
 use crate::sources::{Acquire, Acquirer, DownloadDirectories, DownloadProgress, NoProgress};
 
@@ -38,9 +40,7 @@ pub(super) struct BundleContents {
     compiled: CompiledManifest,
     components: BTreeMap<ComponentDigest, Arc<[u8]>>,
     secrets: Option<SecretLayer>,
-    /// Directory of the manifest.
-    directory: PathBuf,
-    pub(super) recorder: Arc<InputRecorder>,
+    files: Arc<RecordedFiles>,
     /// Keeps the directory with fetched sources, which may be temporary.
     acquire: Arc<dyn Acquire>,
 }
@@ -61,7 +61,6 @@ pub(super) struct ParsedManifest {
     inventory: Inventory,
     /// They include the directories of roles beside the manifest's own.
     files: Arc<RecordedFiles>,
-    recorder: Arc<InputRecorder>,
 }
 
 impl ParsedManifest {
@@ -79,8 +78,7 @@ impl ParsedManifest {
         let is_directory = of_directory.is_some();
         let name = of_directory.unwrap_or(name);
         let directory = manifest_directory(&request.manifest);
-        let recorder = Arc::default();
-        let files = open_files(&directory, request, &recorder)?;
+        let files = open_files(&directory, request)?;
         let texts = match is_directory {
             true => manifest::texts_of("", &*files).map_err(|error| {
                 ControllerError::Directory { path: directory.clone(), reason: error.describe() }
@@ -106,7 +104,7 @@ impl ParsedManifest {
         let mut manifest = manifest::read_texts(&name, texts, &inventory.hosts)
             .map_err(ControllerError::Manifest)?;
         manifest::add_roles(&mut manifest, &*files);
-        Ok(Self { manifest, directory, reads_facts, inventory, files, recorder })
+        Ok(Self { manifest, directory, reads_facts, inventory, files })
     }
 }
 
@@ -124,25 +122,10 @@ pub struct Preparation {
     inventory: Inventory,
     /// They include the directories of roles beside the manifest's own.
     files: Arc<RecordedFiles>,
-    recorder: Arc<InputRecorder>,
     /// The engine has instance slots for one compilation at a time.
     compiling: Mutex<()>,
     /// They keep the directories with the downloads of [`HostBundle`]s, which may be temporary.
     acquirers: Mutex<Vec<Arc<dyn Acquire>>>,
-}
-
-/// Facts of other hosts for a command that connects to none.
-#[derive(Debug)]
-struct SavedFacts {
-    saved: KnownFacts,
-    recorder: Arc<InputRecorder>,
-}
-
-impl OtherHosts for SavedFacts {
-    fn facts(&self, name: &str) -> Result<OtherFacts, String> {
-        self.recorder.record(InputQuery::HostFacts, [0; 32]);
-        self.saved.facts(name)
-    }
 }
 
 impl Preparation {
@@ -165,7 +148,7 @@ impl Preparation {
         request: &CompileRequest,
         engine: &Engine,
     ) -> Result<Self, ControllerError> {
-        let ParsedManifest { manifest, directory, reads_facts, inventory, files, recorder } =
+        let ParsedManifest { manifest, directory, reads_facts, inventory, files } =
             ParsedManifest::new(request)?;
         let modules = LoadedModules::from_paths(engine, &request.modules)?
             .with_blocks(engine, &manifest, &files)?
@@ -194,7 +177,7 @@ impl Preparation {
         }
         let saved =
             KnownFacts::new(&request.hosts_file(), &inventory.hosts, request.cache.as_deref());
-        inputs.other_hosts = Some(Arc::new(SavedFacts { saved, recorder: Arc::clone(&recorder) }));
+        inputs.other_hosts = Some(Arc::new(saved));
         let compiling = Mutex::default();
         Ok(Self {
             request: request.clone(),
@@ -205,7 +188,6 @@ impl Preparation {
             reads_facts,
             inventory,
             files,
-            recorder,
             compiling,
             acquirers: Mutex::default(),
         })
@@ -295,7 +277,7 @@ impl Preparation {
         inputs.host(host, &self.manifest);
         self.distrust_facts(&mut inputs);
         let rollouts = self.rollouts_of(host);
-        let packed = self.pack(inputs, facts, &rollouts, progress)?;
+        let packed = self.pack(inputs, facts, &rollouts, None, progress)?;
         let components = Vec::from_iter(packed.components.clone());
         let (catalog, assets) = (packed.encode_catalog()?, packed.asset_list());
         let parts = PartSource::new(&catalog, &components, &assets, packed.secrets.as_ref())?;
@@ -364,7 +346,7 @@ impl Preparation {
         let mut inputs = self.inputs.clone();
         inputs.add_values(&format!("the test `{}`", run.name), run.variables.clone());
         run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
-        let packed = self.pack(inputs, facts, &[], progress)?;
+        let packed = self.pack(inputs, facts, &[], None, progress)?;
         packed.encode_catalog()?;
         Ok(packed)
     }
@@ -416,7 +398,6 @@ impl Preparation {
         let mut settings = self.request.sources.clone();
         for sibling in self.manifest.sibling_directories() {
             settings.directories.push(directory.join(&sibling));
-            self.recorder.record(InputQuery::SourceDirectory(sibling), [0; 32]);
         }
         let lock = manifest::Lock::read(&*self.files).map_err(|reason| {
             ControllerError::Manifest(single_diagnostic(Diagnostic::general(reason)))
@@ -449,10 +430,8 @@ impl Preparation {
             rollouts: &[],
             facts,
             files: Arc::clone(&self.files) as Arc<dyn Files>,
-            acquire: Arc::new(RecordedSources {
-                inner: Arc::clone(acquire) as Arc<dyn Acquire>,
-                recorder: Arc::clone(&self.recorder),
-            }),
+            acquire: Arc::clone(acquire) as Arc<dyn Acquire>,
+            cache: None,
             modules: &self.modules.types,
             providers: &self.modules.providers,
         };
@@ -465,12 +444,13 @@ impl Preparation {
         inputs: VariableInputs,
         facts: Option<&Json>,
         rollouts: &[&RolloutBlock],
+        cache: Option<&Arc<Cache>>,
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<BundleContents, ControllerError> {
         let acquire = self.acquirer(progress)?;
         let compile = |sources: &CompileInputs<'_>| {
             let (files, acquire) = (Arc::clone(&sources.files), Arc::clone(&sources.acquire));
-            let sources = CompileInputs { rollouts, files, acquire, ..*sources };
+            let sources = CompileInputs { rollouts, files, acquire, cache, ..*sources };
             crate::compile::compile(Arc::clone(&self.manifest), &sources)
         };
         let mut compiled = self.with_sources(inputs, facts, &acquire, compile)?;
@@ -478,9 +458,6 @@ impl Preparation {
             // The bundle stays on this machine. Facts such as free memory may change before the
             // run.
             compiled.catalog.target_facts.clear();
-            for path in &compiled.fact_paths {
-                self.recorder.record_fact(path, facts.unwrap_or(&Json::Null));
-            }
         }
         compiled.catalog.host.clone_from(&self.request.host);
         let used: BTreeSet<ComponentDigest> =
@@ -492,17 +469,18 @@ impl Preparation {
             compiled,
             components,
             secrets,
-            directory: self.directory.clone(),
-            recorder: Arc::clone(&self.recorder),
+            files: Arc::clone(&self.files),
             acquire,
         })
     }
 }
 
+/// Also returns the new file of the cache, if it differs.
 pub(super) fn compile_request(
     request: &CompileRequest,
+    cache: CacheSource<'_>,
     progress: Arc<dyn DownloadProgress>,
-) -> Result<BundleContents, ControllerError> {
+) -> Result<(BundleContents, Option<Vec<u8>>), ControllerError> {
     // On one thread, each step reuses the memory that the step before has freed.
     on_large_stack(|| {
         let prepared = Preparation::new(request)?;
@@ -524,16 +502,19 @@ pub(super) fn compile_request(
         ) {
             prepared.distrust_facts(&mut inputs);
         }
-        prepared.pack(inputs, facts.as_ref(), &[], progress)
+        let cache = cache(&prepared.manifest.name).map(Arc::new);
+        let contents = prepared.pack(inputs, facts.as_ref(), &[], cache.as_ref(), progress)?;
+        // The new file reuses the memory of the declarations.
+        drop(prepared);
+        Ok((contents, cache.and_then(|cache| cache.updated_file())))
     })
 }
 
 fn open_files(
     directory: &Path,
     request: &CompileRequest,
-    recorder: &Arc<InputRecorder>,
 ) -> Result<Arc<RecordedFiles>, ControllerError> {
-    let files = RecordedFiles::open(directory, request, recorder);
+    let files = RecordedFiles::open(directory, request);
     files
         .map(Arc::new)
         .map_err(|source| ControllerError::Input { path: directory.to_owned(), source })
@@ -579,10 +560,9 @@ impl BundleContents {
             AssetLocation::Bytes(_) => None,
         });
         let may_be_output = |path: &&PathBuf| path.metadata().ok().map(|it| it.len()) == size;
-        let read: Vec<PathBuf> =
-            self.recorder.files_read().iter().map(|path| self.directory.join(path)).collect();
+        let read = self.files.files_read();
         match stored
-            .chain(&read)
+            .chain(&*read)
             .filter(may_be_output)
             .find(|path| path.canonicalize().is_ok_and(|path| path == output))
         {
@@ -609,6 +589,18 @@ impl BundleContents {
             &assets,
             self.secrets.as_ref(),
         )?)
+    }
+
+    /// Returns the bundle for a run of this process, with a temporary file in `directory`.
+    pub(super) fn into_bundle(self, directory: &Path) -> Result<Bundle, ControllerError> {
+        let encoded = runtime_bundle::catalog::encode_for_digest(self.catalog())
+            .map_err(|source| ControllerError::Catalog { source })?;
+        let assets = self.asset_list();
+        let components =
+            Vec::from_iter(self.components.iter().map(|(digest, bytes)| (*digest, &**bytes)));
+        let CompiledManifest { catalog, secrets, .. } = self.compiled;
+        let compiled = CompiledParts { catalog, encoded, secrets, layer: self.secrets };
+        Ok(Bundle::of_compiled(directory, compiled, &components, &assets)?)
     }
 
     pub(super) fn measure(&self) -> Result<BundleSummary, ControllerError> {

@@ -11,6 +11,7 @@ use runtime_model::digest::Checksum;
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use runtime_model::kind::RedactedJson;
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::error::ModuleDiagnostic;
@@ -96,7 +97,7 @@ impl fmt::Debug for CompiledDeclaration {
 }
 
 /// File content that a compiled resource needs on the node.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssetRequest {
     /// Name of the asset within the resource.
     pub slot: String,
@@ -110,7 +111,7 @@ pub struct AssetRequest {
 }
 
 /// Source of an asset's content. Debug output omits text.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestedContent {
     /// Text of the attribute at this path.
     Parameter(String),
@@ -134,7 +135,7 @@ impl fmt::Debug for RequestedContent {
 }
 
 /// Result of validating a desired state or the options of a provider.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ValidatedState<S = Semantics> {
     /// Claims, effects and affected paths. For options: only those beyond the footprint of the
     /// resource type.
@@ -145,7 +146,7 @@ pub struct ValidatedState<S = Semantics> {
 }
 
 /// Order of two resources, derived by their type.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DerivedEdge {
     /// Resource that is applied first.
     pub prerequisite: ResourceId,

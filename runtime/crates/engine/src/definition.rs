@@ -17,6 +17,7 @@ use serde_json::Value as Json;
 use wasmtime::Store;
 
 pub use self::one_instance::OneInstance;
+pub(crate) use self::peers::PeerQuery;
 pub use self::peers::Peers;
 pub use self::stacks::{map_on_large_stacks, on_large_stack};
 pub(super) use self::state::{DefinitionState, is_identity};

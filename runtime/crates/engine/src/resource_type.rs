@@ -301,8 +301,8 @@ impl TypeSession {
     ) -> Result<Vec<DerivedEdge>, DefinitionError> {
         self.begin("relationships");
         let desired = desired.map(|desired| self.argument(desired)).transpose()?;
-        let Some(guest) = self.optional(|exports| &exports.orders)? else { return Ok(Vec::new()) };
         self.store.data_mut().show_peers(self.component.type_name().clone(), peers);
+        let Some(guest) = self.optional(|exports| &exports.orders)? else { return Ok(Vec::new()) };
         let answer =
             guest.call_relationships(&mut self.store, &convert::resource_id(id), desired.as_ref());
         let edges = self.answer(answer)?;

@@ -23,6 +23,9 @@ pub const MAX_SOURCE_BYTES: usize = 16 << 20;
 /// hours to parse.
 const MAX_OBJECT_MEMBERS: usize = 100_000;
 
+/// Minimum size of a [piece](pieces), in bytes.
+const PIECE_BYTES: usize = 4 << 10;
+
 /// Parses a file. Also returns its text, for further messages.
 pub fn file(source: &Arc<SourceText>) -> Result<(Body, SourceTexts), Diagnostics> {
     let mut sources = SourceTexts::default();
@@ -31,6 +34,28 @@ pub fn file(source: &Arc<SourceText>) -> Result<(Body, SourceTexts), Diagnostics
         Ok(body) => Ok((body, sources)),
         Err(error) => Err(Diagnostics { list: vec![*error], sources }),
     }
+}
+
+/// Cuts a large text behind lines that seem to end a block. Empty for a small text.
+///
+/// A syntax tree has fifty times the size of its text, so a large manifest is parsed piece by piece.
+/// A cut that is not between two blocks leaves something open, and its piece cannot be parsed.
+pub fn pieces(source: &Arc<SourceText>) -> Vec<SourceText> {
+    const BLOCK_END: &str = "\n}\n";
+    let text = source.text();
+    let is_allowed = || check_size(source).and(check_members(source, ContainerKind::Body)).is_ok();
+    let (mut pieces, mut start) = (Vec::new(), 0);
+    if text.len() < 4 * PIECE_BYTES || !is_allowed() {
+        return pieces;
+    }
+    while start < text.len() {
+        let least = text.floor_char_boundary(start + PIECE_BYTES);
+        let end =
+            text[least..].find(BLOCK_END).map_or(text.len(), |at| least + at + BLOCK_END.len());
+        pieces.push(source.piece(start..end));
+        start = end;
+    }
+    pieces
 }
 
 /// Parses a manifest or a file of variables.

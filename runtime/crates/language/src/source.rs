@@ -21,6 +21,8 @@ pub struct SourceText {
     character_counts: Vec<u32>,
     /// Byte ranges that are not shown.
     hidden: Mutex<Vec<Range<usize>>>,
+    /// For a piece: the whole text, and the numbers of bytes and of lines before the piece.
+    whole: Option<(Arc<SourceText>, usize, usize)>,
 }
 
 /// Replacement for a character that is not shown.
@@ -35,7 +37,17 @@ impl fmt::Debug for SourceText {
 impl SourceText {
     /// Creates a source text. Spans in it carry `name`. Removes a leading byte order mark.
     pub fn new(name: &str, text: String) -> Self {
-        let text = without_byte_order_mark(text);
+        Self::of(name.into(), without_byte_order_mark(text))
+    }
+
+    /// Returns whole lines as a text of their own. Its spans are those of this text.
+    pub(crate) fn piece(self: &Arc<Self>, range: Range<usize>) -> Self {
+        let lines_before = self.lines.partition_point(|line| *line < range.start);
+        let whole = Some((Arc::clone(self), range.start, lines_before));
+        Self { whole, ..Self::of(Arc::clone(&self.name), self.text[range].to_owned()) }
+    }
+
+    fn of(name: Arc<str>, text: String) -> Self {
         let bytes = text.as_bytes();
         let lines = std::iter::once(0).chain(memchr_newlines(bytes)).collect();
         let mut character_counts = vec![0];
@@ -43,7 +55,7 @@ impl SourceText {
             character_counts
                 .push(character_counts[character_counts.len() - 1] + count_characters(block));
         }
-        Self { name: name.into(), text, lines, character_counts, hidden: Mutex::default() }
+        Self { name, text, lines, character_counts, hidden: Mutex::default(), whole: None }
     }
 
     /// Creates a source text that is never shown, because all of it may be sensitive.
@@ -55,7 +67,10 @@ impl SourceText {
 
     /// Hides a range of bytes, because it holds a sensitive value.
     pub fn hide(&self, range: Range<usize>) {
-        self.hidden.lock().unwrap_or_else(PoisonError::into_inner).push(range);
+        match &self.whole {
+            Some((whole, start, _)) => whole.hide(start + range.start..start + range.end),
+            None => self.hidden.lock().unwrap_or_else(PoisonError::into_inner).push(range),
+        }
     }
 
     /// Returns a line with hidden characters replaced. The number of characters stays the same.
@@ -86,9 +101,10 @@ impl SourceText {
         let end = range.end.clamp(start, line_end.max(start));
         let column = self.characters_before(start) - self.characters_before(self.lines[index]) + 1;
         let length = (self.characters_before(end) - self.characters_before(start)).max(1);
+        let lines_before = self.whole.as_ref().map_or(0, |(_, _, lines)| *lines);
         SourceSpan {
             file: self.name.clone(),
-            line: u32::try_from(index + 1).unwrap_or(u32::MAX),
+            line: u32::try_from(lines_before + index + 1).unwrap_or(u32::MAX),
             column,
             length,
         }

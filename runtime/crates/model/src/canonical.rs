@@ -4,12 +4,16 @@
 //! writing costs. Most values of a run have sorted ASCII names and small integers. Their plain
 //! text is already canonical, so `serde_json` writes those.
 
+use std::cell::RefCell;
+use std::cmp::Ordering;
 use std::fmt;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as Json;
+use serde_json::ser::{CompactFormatter, Formatter};
 
 /// Largest absolute value of an integer that canonical JSON keeps exact: 2^53.
 pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
@@ -45,10 +49,143 @@ pub enum CanonicalJsonError {
     Unwritable(String),
 }
 
-/// Returns the canonical text of a value that was read from JSON. Such a value has no number that
-/// JSON cannot express.
-pub fn text_of_parsed<T: Serialize>(value: &T) -> Result<String, serde_json::Error> {
-    text(&serde_json::to_value(value)?)
+/// Returns the canonical text of a large value. It builds no tree of the value,
+/// which would need several times the memory of the text.
+///
+/// # Errors
+/// If the value has an integer beyond 2^53, or cannot be serialized.
+pub fn bytes<T: Serialize>(value: &T, expected_bytes: usize) -> Result<Vec<u8>, serde_json::Error> {
+    let output = RefCell::new(Vec::with_capacity(expected_bytes));
+    let formatter =
+        SortingFormatter { output: &output, members: vec![], objects: vec![], unsorted: vec![] };
+    value.serialize(&mut serde_json::Serializer::with_formatter(Output(&output), formatter))?;
+    Ok(output.into_inner())
+}
+
+struct Output<'o>(&'o RefCell<Vec<u8>>);
+
+impl Write for Output<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    /// Most pieces are one character, such as a quote.
+    #[inline(always)]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.borrow_mut().extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Sorts the members of each object in the output, once the object is complete.
+struct SortingFormatter<'o> {
+    output: &'o RefCell<Vec<u8>>,
+    /// Members of the open objects.
+    members: Vec<MemberPosition>,
+    /// For each open object, the index of its first member.
+    objects: Vec<usize>,
+    /// Copy of the object that is being sorted.
+    unsorted: Vec<u8>,
+}
+
+#[derive(Clone, Copy)]
+struct MemberPosition {
+    start: usize,
+    name_end: usize,
+    end: usize,
+}
+
+impl SortingFormatter<'_> {
+    fn member(&mut self) -> &mut MemberPosition {
+        self.members.last_mut().expect("a member has begun")
+    }
+}
+
+/// Compares two quoted names by their UTF-16 code units.
+fn compare_names(left: &[u8], right: &[u8]) -> Ordering {
+    let difference = left.iter().zip(right).find(|(left, right)| left != right || **left == b'\\');
+    match difference {
+        None => Ordering::Equal,
+        // The closing quote comes before all of these.
+        Some((left, right))
+            if [left, right].iter().all(|byte| matches!(byte, b'"'..=b'[' | b']'..=b'~')) =>
+        {
+            left.cmp(right)
+        }
+        Some(_) => {
+            let [left, right] = [left, right]
+                .map(|name| serde_json::from_slice::<String>(name).expect("a name is a string"));
+            left.encode_utf16().cmp(right.encode_utf16())
+        }
+    }
+}
+
+impl Formatter for SortingFormatter<'_> {
+    fn write_u64<W: ?Sized + Write>(&mut self, writer: &mut W, value: u64) -> io::Result<()> {
+        if value > MAX_EXACT_INTEGER {
+            return Err(io::Error::other(CanonicalJsonError::Inexact));
+        }
+        CompactFormatter.write_u64(writer, value)
+    }
+
+    fn write_i64<W: ?Sized + Write>(&mut self, writer: &mut W, value: i64) -> io::Result<()> {
+        writer.write_all(if value < 0 { b"-" } else { b"" })?;
+        self.write_u64(writer, value.unsigned_abs())
+    }
+
+    fn write_f64<W: ?Sized + Write>(&mut self, writer: &mut W, value: f64) -> io::Result<()> {
+        writer.write_all(&serde_jcs::to_vec(&value)?)
+    }
+
+    fn begin_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        self.objects.push(self.members.len());
+        writer.write_all(b"{")
+    }
+
+    fn begin_object_key<W: ?Sized + Write>(
+        &mut self,
+        writer: &mut W,
+        is_first: bool,
+    ) -> io::Result<()> {
+        CompactFormatter.begin_object_key(writer, is_first)?;
+        let start = self.output.borrow().len();
+        self.members.push(MemberPosition { start, name_end: start, end: start });
+        Ok(())
+    }
+
+    fn end_object_key<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        self.member().name_end = self.output.borrow().len();
+        Ok(())
+    }
+
+    fn end_object_value<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        self.member().end = self.output.borrow().len();
+        Ok(())
+    }
+
+    fn end_object<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        let first = self.objects.pop().expect("an object has begun");
+        let (mut output, members) = (self.output.borrow_mut(), &mut self.members[first..]);
+        let start = members.first().map_or(0, |member| member.start);
+        let name = |member: &MemberPosition| &output[member.start..member.name_end];
+        members.sort_by(|left, right| compare_names(name(left), name(right)));
+        if !members.is_sorted_by_key(|member| member.start) {
+            output[start..].clone_into(&mut self.unsorted);
+            output.truncate(start);
+            for member in members {
+                output.extend_from_slice(&self.unsorted[member.start - start..member.end - start]);
+                output.push(b',');
+            }
+            output.pop();
+        }
+        output.push(b'}');
+        self.members.truncate(first);
+        Ok(())
+    }
 }
 
 /// Returns true if `serde_json` certainly writes `json` in canonical form. A false result may be a
@@ -165,6 +302,12 @@ mod tests {
         #[test]
         fn text_equals_serde_jcs(json in json_strategy()) {
             prop_assert_eq!(text(&json).unwrap(), serde_jcs::to_string(&json).unwrap());
+        }
+
+        #[test]
+        fn bytes_equal_serde_jcs(json in json_strategy()) {
+            let is_exact = text_of_bounded(&json, usize::MAX).is_ok();
+            prop_assert_eq!(bytes(&json, 0).ok(), is_exact.then(|| serde_jcs::to_vec(&json).unwrap()));
         }
     }
 

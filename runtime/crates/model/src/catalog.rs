@@ -30,49 +30,50 @@ pub const LANGUAGE_VERSION: u32 = 1;
 /// Maximum timeout of a resource, in milliseconds (24 hours).
 pub const MAX_TIMEOUT_MS: u64 = 86_400_000;
 
-/// A compiled manifest.
+/// A compiled manifest. The fields are in the order of canonical JSON, so that writing it need not
+/// move the text of all resources.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Catalog {
-    /// Always [`CATALOG_VERSION`].
-    pub catalog_version: u32,
-    /// Always [`LANGUAGE_VERSION`].
-    pub language_version: u32,
-    /// Name of the manifest, which owns its objects on a node.
-    pub owner: OwnerName,
-    /// Release number that the author increases, or 0 if not set.
-    pub serial: u64,
+    /// Assets that resources refer to.
+    pub assets: BTreeMap<AssetDigest, CatalogAsset>,
     /// Nodes that the catalog is for, as free text by the author. Empty for any node.
     pub audience: Vec<String>,
-    /// Host of `--host`, whose variables the catalog has. `--on` sends it to no other.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub host: Option<String>,
+    /// Always [`CATALOG_VERSION`].
+    pub catalog_version: u32,
+    /// Dependencies between resources, sorted. Each pair occurs at most once for each reason.
+    #[serde(deserialize_with = "exact")]
+    pub edges: Vec<Edge>,
     /// True if the manifest has a `rollout` block, so that `--on` must not apply the bundle without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_rollout: bool,
+    /// Host of `--host`, whose variables the catalog has. `--on` sends it to no other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// Always [`LANGUAGE_VERSION`].
+    pub language_version: u32,
+    /// Module of each resource type in the catalog.
+    pub modules: BTreeMap<TypeName, CatalogModule>,
+    /// Names of the node secrets that expressions read, sorted.
+    pub node_secrets: Vec<SecretName>,
+    /// Name of the manifest, which owns its objects on a node.
+    pub owner: OwnerName,
+    /// Providers that a node may select from, for each resource type with providers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub providers: BTreeMap<TypeName, BTreeMap<ProviderName, CatalogModule>>,
+    /// All resources, in an order that respects `edges`.
+    #[serde(deserialize_with = "exact")]
+    pub resources: Vec<Resource>,
+    /// Slots of the sensitive values in the bundle's secrets layer, sorted.
+    pub secrets: Vec<SecretSlot>,
+    /// Release number that the author increases, or 0 if not set.
+    pub serial: u64,
     /// Roles that were not evaluated, sorted. What a node has recorded in them counts as skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_roles: Vec<ResourceId>,
     /// Facts that were read under `--target`, by dotted path. A node with a different value
     /// refuses the bundle.
     pub target_facts: BTreeMap<String, Json>,
-    /// Module of each resource type in the catalog.
-    pub modules: BTreeMap<TypeName, CatalogModule>,
-    /// Providers that a node may select from, for each resource type with providers.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub providers: BTreeMap<TypeName, BTreeMap<ProviderName, CatalogModule>>,
-    /// Assets that resources refer to.
-    pub assets: BTreeMap<AssetDigest, CatalogAsset>,
-    /// Slots of the sensitive values in the bundle's secrets layer, sorted.
-    pub secrets: Vec<SecretSlot>,
-    /// Names of the node secrets that expressions read, sorted.
-    pub node_secrets: Vec<SecretName>,
-    /// All resources, in an order that respects `edges`.
-    #[serde(deserialize_with = "exact")]
-    pub resources: Vec<Resource>,
-    /// Dependencies between resources, sorted. Each pair occurs at most once for each reason.
-    #[serde(deserialize_with = "exact")]
-    pub edges: Vec<Edge>,
 }
 
 impl Catalog {

@@ -96,7 +96,10 @@ impl<K> FromStr for TypedDigest<K> {
 
 impl<K> fmt::Display for TypedDigest<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "sha256:{}", self.hex())
+        let mut digits = [0; 64];
+        hex::encode_to_slice(self.bytes, &mut digits).map_err(|_| fmt::Error)?;
+        f.write_str("sha256:")?;
+        f.write_str(str::from_utf8(&digits).map_err(|_| fmt::Error)?)
     }
 }
 
@@ -208,6 +211,12 @@ impl fmt::Display for Checksum {
             Self::Sha256(digest) => digest.fmt(f),
             Self::Sha512(bytes) => write!(f, "sha512:{}", hex::encode(bytes)),
         }
+    }
+}
+
+impl<'de> Deserialize<'de> for Checksum {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }
 

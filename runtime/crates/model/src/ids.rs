@@ -307,7 +307,7 @@ impl fmt::Display for ResourceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (roles, name) = split_roles(self.name.as_str());
         roles.into_iter().try_for_each(|role| write!(f, "{ROLE_TYPE_NAME}.{role}."))?;
-        write!(f, "{}.{name}", self.type_name)
+        [self.type_name.as_str(), ".", name].into_iter().try_for_each(|part| f.write_str(part))
     }
 }
 

@@ -16,7 +16,6 @@ use crate::resolve::{NodeResource, RealDirectories, ResolvedCatalog, ResolvedRes
 pub(crate) struct RunClaims {
     pub(crate) taken: Vec<ResourceClaims>,
     pub(crate) retained: Vec<ResourceId>,
-    pub(crate) directories: RealDirectories,
 }
 
 impl RunClaims {
@@ -26,11 +25,7 @@ impl RunClaims {
         fingerprints: &SecretFingerprints,
         node: &Node,
     ) -> Self {
-        let mut claims = Self {
-            taken: Vec::new(),
-            retained: Vec::new(),
-            directories: RealDirectories::default(),
-        };
+        let mut claims = Self { taken: Vec::new(), retained: Vec::new() };
         for (planned, resource) in plan.resources.iter().zip(&admitted.catalog.resources) {
             match planned {
                 NodeResource::Resolved(resolved) => claims.taken.push(ResourceClaims {
@@ -54,10 +49,8 @@ impl RunClaims {
                 }
             }
         }
-        claims
-            .taken
-            .iter_mut()
-            .for_each(|taken| claims.directories.add_claims(node, &mut taken.claims));
+        let mut directories = RealDirectories::default();
+        claims.taken.iter_mut().for_each(|taken| directories.add_claims(node, &mut taken.claims));
         claims
     }
 }

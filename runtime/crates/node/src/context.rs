@@ -1,22 +1,21 @@
-//! Parts that a run opens before it reads the catalog: node, engine, policy and bundle.
+//! Parts that a run opens before it reads the catalog: node, engine and policy.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 
-use host_access::digest::Digest;
 use host_functions::Node;
 use host_functions::error::HostCallError;
-use host_functions::files::{self, InspectedObject, KnownContent};
+use host_functions::files::{self, InspectedObject};
 use host_functions::packages::MAX_WAITING_RESOURCES;
 use host_functions::processes::native::Runner;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::{Engine, EngineOptions};
-use runtime_model::source_trace::SourceTrace;
+use runtime_model::ids::OwnerName;
 use runtime_policy::Policy;
-use runtime_state::{RunRecord, StateView, StoreError, secret_files};
+use runtime_state::{StateLocation, secret_files};
 
 use crate::admission::AdmittedBundle;
+use crate::cache_files::CacheFile;
 use crate::error::NodeError;
 use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
@@ -39,6 +38,7 @@ pub(crate) struct RunContext {
     pub(crate) policy: Policy,
     pub(crate) foreign_modules: ForeignModules,
     pub(crate) runtime: tokio::runtime::Runtime,
+    location: StateLocation,
 }
 
 impl RunContext {
@@ -114,11 +114,13 @@ impl RunContext {
             policy,
             foreign_modules: ForeignModules::of(request),
             runtime: tokio_runtime()?,
+            location: request.location(),
         })
     }
 
     pub(crate) fn admit(&self, bundle: Bundle) -> Result<AdmittedBundle, NodeError> {
-        Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts())?)
+        let cache = |owner: &OwnerName| CacheFile::Compiled.read(&self.location, owner);
+        Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts(), &cache)?)
     }
 }
 
@@ -134,48 +136,6 @@ fn real_path(path: &Path) -> PathBuf {
     std::fs::canonicalize(path)
         .or_else(|_| std::path::absolute(path))
         .unwrap_or_else(|_| path.to_owned())
-}
-
-/// A bundle with valid structure and digests.
-pub(crate) struct VerifiedBundle {
-    pub(crate) bundle: Bundle,
-    /// `None` if a later change of its file might not be seen.
-    pub(crate) content: Option<KnownContent>,
-    /// Inputs of a bundle that this run has compiled.
-    pub(crate) sources: Option<SourceTrace>,
-}
-
-impl VerifiedBundle {
-    pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
-        let begun = SystemTime::now();
-        let (file, sources) = request.bundle_file()?;
-        let bundle = file.open()?;
-        let digest = Digest(*bundle.digest().bytes());
-        let content = bundle.file().and_then(|file| {
-            KnownContent::new(file, &rustix::fs::fstat(file).ok()?, digest, begun)
-        });
-        Ok(Self { bundle, content, sources })
-    }
-}
-
-/// Parts that were opened to repeat the last run. If that fails, the complete run takes them over.
-#[derive(Default)]
-pub(crate) struct OpenedParts {
-    pub(crate) bundle: Option<Result<VerifiedBundle, NodeError>>,
-    pub(crate) context: Option<Result<RunContext, NodeError>>,
-    /// Newest run of any manifest when `context` was opened.
-    pub(crate) newest: Vec<RunRecord>,
-}
-
-impl OpenedParts {
-    /// Drops the context if another run has had the lock since. Its facts and caches are then
-    /// outdated.
-    pub(crate) fn drop_outdated_context(&mut self, view: &StateView) -> Result<(), StoreError> {
-        if self.context.is_some() && view.runs(None, 1)? != self.newest {
-            self.context = None;
-        }
-        Ok(())
-    }
 }
 
 /// Creates the async runtime in which attempts wait. They run on the threads of `walk`.

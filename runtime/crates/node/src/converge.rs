@@ -7,21 +7,21 @@ use std::time::Instant;
 
 use host_functions::Node;
 use host_functions::assets::AssetSource;
-use host_functions::files::KnownContent;
+use runtime_bundle::Bundle;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::parallel::join;
 use runtime_model::report::{
     Action, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
 };
 use runtime_model::saved_plan::{Premises, ReleaseIdentity};
 use runtime_model::selection::{Exclusion, selectors};
-use runtime_model::source_trace::SourceTrace;
 use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation};
 use runtime_state::undo_logs::LogHeader;
 use runtime_state::{
-    Admission, FingerprintKey, Receipt, RunEnding, RunKind, StateOrigin, StateView, Store,
-    secret_files,
+    Admission, FingerprintKey, OldObjects, Receipt, RunEnding, RunKind, StateOrigin, StateView,
+    Store, secret_files,
 };
 
 use crate::admission::AdmittedBundle;
@@ -29,8 +29,9 @@ use crate::apply::{
     PlanApproval, PlannedFiles, RunObserver, SecretFingerprints, SettledIntents, SharedActions,
     Subscriptions, WalkOptions, WalkState, walk,
 };
+use crate::cache_files::CacheFile;
 use crate::claims::RunClaims;
-use crate::context::{RunContext, VerifiedBundle};
+use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::migration::MigratedRecords;
 use crate::removals::{GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
@@ -39,7 +40,7 @@ use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
 use crate::run::{Work, run_ending};
 use crate::session::Session;
 use crate::time::{now, now_unix_ms};
-use crate::traces::{ManifestTrace, RunInputs, RunTrace, TraceFile, Traces};
+use crate::traces::Traces;
 use crate::undo::confirm;
 use crate::undo::confirm::Confirmation;
 use crate::{last_run, migration, removals, saved_plans, secrets, undo, units};
@@ -58,12 +59,6 @@ pub(crate) struct Convergence<'r> {
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     has_changes: bool,
-    traces: Arc<Traces>,
-    run_trace: Option<RunTrace>,
-    /// Notes that a run with nothing to do repeats.
-    admission_notes: Vec<Note>,
-    bundle_content: Option<KnownContent>,
-    sources: Option<SourceTrace>,
 }
 
 /// Everything that the walk over the resources needs.
@@ -163,7 +158,6 @@ impl Work for Convergence<'_> {
             )?;
         }
         let view = session.state.view();
-        let earlier_notes = self.admitted.notes.len();
         let key = match id {
             Some(_) => Some(FingerprintKey::find_or_make(&request.state_dir)?),
             None => FingerprintKey::find(&request.state_dir)?,
@@ -171,57 +165,54 @@ impl Work for Convergence<'_> {
         let secrets = self.secrets.take().expect("`check` has read the secrets");
         let sources =
             SecretSources { of_run: &secrets, directory: &request.secrets_dir, key: key.as_ref() };
+        let mut records = migration::load_records(view, &self.admitted)?;
+        let (admitted, recorded) = (&mut self.admitted, &records.recorded);
         let mut kept =
-            removals::add(&mut self.admitted, view, context, &settled.unresolved, sources)?;
+            removals::add(admitted, view, recorded, context, &settled.unresolved, sources)?;
+        // A deletion can add a module, which migrates the records of its type.
+        if self.admitted.catalog.resources.last().is_some_and(|resource| resource.is_removal) {
+            records = migration::load_records(view, &self.admitted)?;
+        }
         if request.selection.is_everything() {
             self.limit_removals(&mut kept, id.is_some())?;
             self.stuck = take(&mut kept.stuck);
             self.needed_by_stuck = take(&mut kept.needed_by_stuck);
             self.gated_access = take(&mut kept.gated_access);
         }
-        let notes = undeclared::notes(view, &self.admitted, &settled.unresolved, &kept.noted)?;
-        self.admitted.notes.extend(notes);
-
-        // Resolution already traces its inspections.
         key.iter().for_each(|key| context.node.set_trace_key(key.for_traces()));
-        let resolved = self.resolve(context, secrets)?;
-        let fingerprints =
-            SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
-        let claims = RunClaims::of(&self.admitted, &resolved, &fingerprints, &context.node);
-        let earlier = match (session.state.store(), id, &fingerprints.key) {
-            (Some(store), Some(id), Some(key)) => {
-                let receipt = self.receipt();
-                let RunContext { policy, node, .. } = context;
-                let inputs = RunInputs {
-                    receipt: &receipt,
-                    policy,
-                    node,
-                    secrets_dir: &request.secrets_dir,
-                    key,
-                };
-                let manifest = self.sources.take().map(|sources| ManifestTrace::new(sources, key));
-                // The next run has to decide again about objects that are no longer declared.
-                self.run_trace =
-                    RunTrace::new(&self.admitted, &resolved, claims.directories, &inputs)
-                        .filter(|_| self.admitted.notes.len() == earlier_notes)
-                        .filter(|_| request.selection.is_everything())
-                        .map(|trace| {
-                            trace.with_admission(
-                                take(&mut self.admission_notes),
-                                self.bundle_content,
-                                manifest,
-                            )
-                        });
+
+        // Resolution and the queries of the state do not depend on each other.
+        let admitted = &self.admitted;
+        let resolve = || {
+            let resolved = resolve_catalog(admitted, request, context, secrets)?;
+            let fingerprints =
+                SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
+            let claims = RunClaims::of(admitted, &resolved, &fingerprints, &context.node);
+            Ok::<_, NodeError>((resolved, fingerprints, claims))
+        };
+        let query = || {
+            kept.outdated = removals::history::outdated_claims(view, &admitted.catalog)?;
+            undeclared::notes(view, admitted, &settled.unresolved, &kept)
+        };
+        let (resolved, queried) = join(resolve, query);
+        let (notes, (resolved, fingerprints, claims)) = (queried?, resolved?);
+        self.admitted.notes.extend(notes);
+        let earlier = match (session.state.store(), id) {
+            (Some(store), Some(id)) => {
+                let compiled = request.manifest.as_ref().and_then(|it| it.take_cache_file());
+                if let Some(file) = compiled.or(self.admitted.cache_file.take()) {
+                    CacheFile::Compiled.write(&request.location(), self.owner(), &file);
+                }
                 let kept_claims =
                     claims.retained.into_iter().chain(kept.retained.iter().cloned()).collect();
                 let admission = Admission {
                     run: id.clone(),
-                    receipt,
+                    receipt: self.receipt(),
                     resources: claims.taken,
                     skipped: kept_claims,
                     old: take(&mut kept.old),
                 };
-                let earlier = self.take_claims(store, node, &admission, &kept)?;
+                let earlier = self.take_claims(store, &context.node, &admission, &kept, records)?;
                 context.foreign_modules.add(&self.admitted)?;
                 stored_modules::store(&self.admitted, request.builtins, &request.state_dir)?;
                 request
@@ -229,7 +220,7 @@ impl Work for Convergence<'_> {
                     .map_or(Ok(()), |within| self.confirmation.request(within))?;
                 earlier
             }
-            _ => self.preview_claims(session, claims, kept)?,
+            _ => self.preview_claims(session, claims, kept, records)?,
         };
         let claims_of_others = self.claims_of_others(session.state.view())?;
         Ok(PreparedWalk { resolved, earlier, settled, claims_of_others, fingerprints })
@@ -263,7 +254,6 @@ impl Work for Convergence<'_> {
             &resources,
             began,
         ));
-        self.traces.write(&resources, self.run_trace.take().filter(|_| leftovers.is_empty()));
         self.admitted.notes.extend(leftovers);
         let report = self.report(context, Some(id.clone()), resources);
         self.has_changes = undo::end_log(&mut store, context, request, &report)?;
@@ -324,11 +314,11 @@ impl<'r> Convergence<'r> {
     /// Checks the bundle against the policy and its modules.
     pub(crate) fn admit(
         session: &Session<'r>,
-        verified: VerifiedBundle,
+        bundle: Bundle,
         observer: &'r dyn RunObserver,
     ) -> Result<Self, NodeError> {
         let (request, started) = (session.request, now());
-        let admitted = session.context.admit(verified.bundle)?;
+        let admitted = session.context.admit(bundle)?;
         Ok(Self {
             request,
             observer,
@@ -340,14 +330,6 @@ impl<'r> Convergence<'r> {
             gated_access: Vec::new(),
             confirmation: Arc::default(),
             has_changes: false,
-            traces: Arc::new(Traces::new(TraceFile::read(
-                &request.location(),
-                &admitted.catalog.owner,
-            ))),
-            run_trace: None,
-            admission_notes: admitted.notes.clone(),
-            bundle_content: verified.content,
-            sources: verified.sources,
             admitted,
         })
     }
@@ -455,25 +437,6 @@ impl<'r> Convergence<'r> {
         Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
     }
 
-    fn resolve(
-        &self,
-        context: &RunContext,
-        secrets: RunSecrets,
-    ) -> Result<ResolvedCatalog, NodeError> {
-        let resolved = resolve(
-            &self.admitted,
-            secrets,
-            &context.node,
-            self.request.parallelism,
-            context.runtime.handle(),
-        );
-        if resolved.conflicts.is_empty() {
-            Ok(resolved)
-        } else {
-            Err(NodeError::Conflicts(resolved.conflicts))
-        }
-    }
-
     /// Returns the records as an apply would have them after taking its claims. Fails if that would
     /// conflict.
     fn preview_claims(
@@ -481,14 +444,14 @@ impl<'r> Convergence<'r> {
         session: &Session<'_>,
         claims: RunClaims,
         kept: KeptObjects,
+        mut records: MigratedRecords,
     ) -> Result<ClaimedRecords, NodeError> {
         let view = session.state.view();
         let conflicts = view.conflicts(self.owner(), &claims.taken, &claims.retained)?;
         if !conflicts.is_empty() {
             return Err(NodeError::Claims(conflicts));
         }
-        let mut records = migration::load_records(view, &self.admitted)?;
-        let renamed = removals::renamed_records(view, &self.admitted, &kept.old.moved)?;
+        let renamed = removals::renamed_records(view, &self.admitted, &kept, &kept.old.moved)?;
         removals::rename(&mut records.recorded, &kept.old.moved);
         removals::rename(&mut records.recorded, &renamed);
         records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
@@ -525,14 +488,18 @@ impl<'r> Convergence<'r> {
         node: &Node,
         admission: &Admission,
         kept: &KeptObjects,
+        mut records: MigratedRecords,
     ) -> Result<ClaimedRecords, NodeError> {
         let renamed =
-            removals::renamed_records(store.view(), &self.admitted, &admission.old.moved)?;
+            removals::renamed_records(store.view(), &self.admitted, kept, &admission.old.moved)?;
         store.admit(admission)?;
         secret_files::persist(&self.request.state_dir, node.secret_files())?;
         store.move_records(&admission.run, self.owner(), &renamed)?;
         store.hand_over(&kept.shared)?;
-        let mut records = migration::load_records(store.view(), &self.admitted)?;
+        // `hand_over` changes only records of other manifests.
+        if !renamed.is_empty() || admission.old != OldObjects::default() {
+            records = migration::load_records(store.view(), &self.admitted)?;
+        }
         let created_parts = records
             .recorded
             .values()
@@ -582,6 +549,8 @@ impl<'r> Convergence<'r> {
         let (request, catalog, runtime) =
             (self.request, &self.admitted.catalog, context.runtime.handle());
         leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
+        let traces = CacheFile::Traces.read(&request.location(), self.owner());
+        let traces = Traces::new(traces, fingerprints.key.as_ref());
         let mut run = WalkState {
             mode: request.mode,
             health_only: request.health_only,
@@ -627,7 +596,7 @@ impl<'r> Convergence<'r> {
                 confirmation.request(within).map_err(|error| error.to_string())
             }),
             shared_actions: SharedActions::default(),
-            traces: Arc::clone(&self.traces),
+            traces,
             // A saved plan may come from `plan --full`.
             full: request.full || request.approved.is_some() || context.policy.reads_all_files(),
             recovery_time: settled.recovery_time,
@@ -644,6 +613,11 @@ impl<'r> Convergence<'r> {
             WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
+        if request.mode == RunMode::Apply
+            && let Some(file) = run.traces.updated_file(&resources)
+        {
+            CacheFile::Traces.write(&request.location(), self.owner(), &file);
+        }
         left_over.extend(GatedAccess::unmanaged(&self.gated_access, &resources));
         left_over.iter().for_each(|report| self.observer.resource_finished(report));
         resources.extend(left_over);
@@ -688,6 +662,21 @@ impl<'r> Convergence<'r> {
             notes: notes.clone(),
             resources,
         }
+    }
+}
+
+fn resolve_catalog(
+    admitted: &AdmittedBundle,
+    request: &NodeRequest,
+    context: &RunContext,
+    secrets: RunSecrets,
+) -> Result<ResolvedCatalog, NodeError> {
+    let resolved =
+        resolve(admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
+    if resolved.conflicts.is_empty() {
+        Ok(resolved)
+    } else {
+        Err(NodeError::Conflicts(resolved.conflicts))
     }
 }
 

@@ -12,6 +12,7 @@
 
 pub mod admission;
 mod apply;
+mod cache_files;
 mod claims;
 mod context;
 mod converge;
@@ -22,7 +23,6 @@ mod migration;
 mod queries;
 mod recovery;
 mod removals;
-mod replay;
 mod request;
 mod resolve;
 mod run;
@@ -50,8 +50,10 @@ pub use queries::why::{ManagedObject, why};
 pub use recovery::Recovery;
 pub use request::{ManifestCompiler, NodeRequest};
 use runtime_model::builtins::Builtins;
+use runtime_model::parallel::join;
 use runtime_model::report::Report;
 use runtime_policy::Policy;
+use runtime_state::CheckedPages;
 use runtime_state::journal::JournalObserver;
 pub use saved_plans::read as read_plan;
 pub use time::unix_ms_to_rfc3339;
@@ -59,9 +61,7 @@ pub use undo::confirm::{confirm_run, undo_unconfirmed};
 pub use undo::{UndoRequest, forget_old_contents, undo_run};
 
 pub use crate::apply::{RunObserver, UnresolvedIntent};
-use crate::context::{OpenedParts, VerifiedBundle};
 use crate::converge::Convergence;
-use crate::replay::Replay;
 use crate::session::{LockedState, Session};
 
 /// Applies a bundle or a manifest. With [`RunMode::Noop`](runtime_model::report::RunMode::Noop),
@@ -78,20 +78,13 @@ pub fn apply(
     observer: &dyn RunObserver,
     journal_observer: Option<JournalObserver>,
 ) -> Result<Report, NodeError> {
-    let observe_journal = |session: &mut Session<'_>| {
-        if let Some((store, journal_observer)) = session.state.store().zip(journal_observer) {
-            store.observe(journal_observer);
-        }
-    };
-    let mut opened = OpenedParts::default();
-    if let Some((replay, mut session)) = Replay::find(request, observer, &mut opened)? {
-        observe_journal(&mut session);
-        return run::run(&mut session, replay);
+    // Compiling, verifying and the check of a large database need no lock, and may take long.
+    let (checked, bundle) = join(|| CheckedPages::of(&request.state_dir), || request.open_bundle());
+    let bundle = bundle?;
+    let mut session = Session::new(request, LockedState::open(request, checked)?)?;
+    if let Some((store, journal_observer)) = session.state.store().zip(journal_observer) {
+        store.observe(journal_observer);
     }
-    // Compiling and verifying need no lock, and may take long.
-    let bundle = opened.bundle.take().unwrap_or_else(|| VerifiedBundle::open(request))?;
-    let mut session = Session::new(request, LockedState::open(request)?, opened)?;
-    observe_journal(&mut session);
     let convergence = Convergence::admit(&session, bundle, observer)?;
     run::run(&mut session, convergence)
 }

@@ -10,7 +10,7 @@ use runtime_state::{OpenIntent, RunEnding, RunKind, RunStart, Store};
 
 use crate::admission::{AdmittedBundle, BuiltinModules};
 use crate::apply::UnresolvedIntent;
-use crate::context::{OpenedParts, RunContext};
+use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::request::NodeRequest;
 use crate::session::{LockedState, Session};
@@ -36,7 +36,7 @@ pub(crate) fn recover(
     let bundle = request.bundle.as_ref().map(BundleFile::open).transpose()?;
     let state = LockedState::Exclusive(Some(Store::open(&request.location())?));
     request.require_policy(state.view())?;
-    let mut session = Session::new(request, state, OpenedParts::default())?;
+    let mut session = Session::new(request, state)?;
     session.context.node.protect(&request.state_dir)?;
     crate::undo::complete_interrupted(&mut session)?;
     let (mut store, context) =

@@ -10,27 +10,24 @@ use host_functions::processes::RevealedOutput;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_model::author::RunAuthor;
 use runtime_model::builtins::Builtins;
+use runtime_model::cache::CacheSource;
 use runtime_model::digest::ComponentDigest;
-use runtime_model::ids::TypeName;
+use runtime_model::ids::{OwnerName, TypeName};
 use runtime_model::report::RunMode;
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
-use runtime_model::source_trace::SourceTrace;
 use runtime_state::{StateLocation, StateView};
 
+use crate::cache_files::CacheFile;
 use crate::error::NodeError;
 
-/// Compiles the manifest of a run. A run with nothing to do only compares its inputs.
+/// Compiles the manifest of a run.
 pub trait ManifestCompiler: fmt::Debug + Send + Sync {
-    /// Returns the bundle, and its inputs unless one cannot be read again. All calls return the
-    /// same bundle.
-    fn compile(&self) -> Result<(BundleFile, Option<SourceTrace>), Box<dyn Error + Send + Sync>>;
+    /// Returns the bundle. All calls return the same one.
+    fn compile(&self, cache: CacheSource<'_>) -> Result<Bundle, Box<dyn Error + Send + Sync>>;
 
-    /// Returns [`SourceTrace::request`] as it is now. `None` if an input cannot be read twice.
-    fn request_digest(&self) -> Option<[u8; 32]>;
-
-    /// Returns [`SourceTrace::answers`] as they are now. `None` if one cannot be read.
-    fn answers_digest(&self, questions: &str) -> Option<[u8; 32]>;
+    /// Returns the new file of the cache, if it differs. Later calls return `None`.
+    fn take_cache_file(&self) -> Option<Vec<u8>>;
 
     /// Returns the inputs that may have sensitive values, such as files of variables.
     fn private_files(&self) -> Vec<PathBuf>;
@@ -98,17 +95,14 @@ pub struct NodeRequest {
 }
 
 impl NodeRequest {
-    /// Returns the file of the bundle. Compiles a manifest, and then also returns its inputs.
-    pub(crate) fn bundle_file(&self) -> Result<(BundleFile, Option<SourceTrace>), NodeError> {
-        match &self.manifest {
-            Some(manifest) => manifest.compile().map_err(NodeError::Compile),
-            None => Ok((self.bundle.clone().ok_or(NodeError::NoBundle)?, None)),
-        }
-    }
-
-    /// Returns the bundle, which is not verified yet. Compiles a manifest.
+    /// Returns the bundle, which is not admitted yet. Compiles a manifest.
     pub fn open_bundle(&self) -> Result<Bundle, NodeError> {
-        Ok(self.bundle_file()?.0.open()?)
+        let location = self.location();
+        let cache = |owner: &OwnerName| CacheFile::Compiled.read(&location, owner);
+        match &self.manifest {
+            Some(manifest) => manifest.compile(&cache).map_err(NodeError::Compile),
+            None => Ok(self.bundle.as_ref().ok_or(NodeError::NoBundle)?.open()?),
+        }
     }
 
     pub(crate) fn location(&self) -> StateLocation {

@@ -1,4 +1,4 @@
-//! The steps of a run. A plan, an apply, an undo and a run with nothing to do all take them.
+//! The steps of a run. A plan, an apply and an undo all take them.
 
 use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::{Note, NoteKind, Report, Severity};
@@ -24,7 +24,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     work.check(session, id.as_ref())?;
 
     // The run is on disk before any intent refers to it.
-    let start = record_start(session, &work, id.as_ref())?;
+    record_start(session, &work, id.as_ref())?;
 
     // Programs and staged files of a killed run must be gone before anything reads the node.
     let settled = recovery::settle(session, id.as_ref(), work.owner(), work.admitted())?;
@@ -39,17 +39,15 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     note_reboot(session.request, &mut report);
 
     // The run ends on disk before an undo may take it back.
-    record_end::<W>(session, start.as_ref(), &report)?;
+    record_end(session, id.as_ref(), &report)?;
     work.follow_up(session, &mut report)?;
     Ok(report)
 }
 
-/// The parts of a run that depend on its purpose: [converging](crate::converge), finding [nothing
-/// to do](crate::replay), or [undoing](crate::undo). `id` is `None` in a plan.
+/// The parts of a run that depend on its purpose: [converging](crate::converge) or
+/// [undoing](crate::undo). `id` is `None` in a plan.
 pub(crate) trait Work {
     const KIND: RunKind;
-    /// False if the work is known to change nothing. One transaction then records the whole run.
-    const MAY_CHANGE: bool = true;
     type Prepared;
 
     fn owner(&self) -> &OwnerName;
@@ -109,8 +107,8 @@ fn record_start<W: Work>(
     session: &mut Session<'_>,
     work: &W,
     id: Option<&RunId>,
-) -> Result<Option<RunStart>, NodeError> {
-    let Some((store, id)) = session.state.store().zip(id) else { return Ok(None) };
+) -> Result<(), NodeError> {
+    let Some((store, id)) = session.state.store().zip(id) else { return Ok(()) };
     let start = RunStart {
         run: id.clone(),
         kind: W::KIND,
@@ -118,11 +116,8 @@ fn record_start<W: Work>(
         author: session.request.author.clone(),
         at: now_unix_ms(),
     };
-    if W::MAY_CHANGE {
-        store.begin_run(&start)?;
-        last_run::mark(store.view(), session.request, id)?;
-    }
-    Ok(Some(start))
+    store.begin_run(&start)?;
+    Ok(last_run::mark(store.view(), session.request, id)?)
 }
 
 fn record_early_end(session: &mut Session<'_>, id: Option<&RunId>, error: NodeError) -> NodeError {
@@ -132,19 +127,14 @@ fn record_early_end(session: &mut Session<'_>, id: Option<&RunId>, error: NodeEr
     }
 }
 
-fn record_end<W: Work>(
+fn record_end(
     session: &mut Session<'_>,
-    start: Option<&RunStart>,
+    id: Option<&RunId>,
     report: &Report,
 ) -> Result<(), NodeError> {
-    let Some((store, start)) = session.state.store().zip(start) else { return Ok(()) };
-    let (encoded, summary) = (stored_report::encode(report), report.summary());
-    if W::MAY_CHANGE {
-        store.put_report(&start.run, &encoded, &summary)?;
-        return Ok(store.end_run(&start.run, run_ending(report), now_unix_ms(), None)?);
-    }
-    store.repeat_run(start, &encoded, &summary, now_unix_ms())?;
-    Ok(last_run::mark(store.view(), session.request, &start.run)?)
+    let Some((store, id)) = session.state.store().zip(id) else { return Ok(()) };
+    store.put_report(id, &stored_report::encode(report), &report.summary())?;
+    Ok(store.end_run(id, run_ending(report), now_unix_ms(), None)?)
 }
 
 pub(crate) fn run_ending(report: &Report) -> RunEnding {

@@ -2,9 +2,9 @@
 //! them.
 
 use runtime_model::report::RunMode;
-use runtime_state::{StateSnapshot, StateView, Store};
+use runtime_state::{CheckedPages, StateSnapshot, StateView, Store};
 
-use crate::context::{OpenedParts, RunContext};
+use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::request::NodeRequest;
 
@@ -18,12 +18,19 @@ pub(crate) enum LockedState {
 
 impl LockedState {
     /// Takes the lock that the mode of `request` needs.
-    pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
+    pub(crate) fn open(
+        request: &NodeRequest,
+        checked: Option<CheckedPages>,
+    ) -> Result<Self, NodeError> {
         Ok(match request.mode {
-            RunMode::Noop => {
-                Self::Shared(StateSnapshot::open(&request.location(), &request.scratch)?)
+            RunMode::Noop => Self::Shared(StateSnapshot::open_checked(
+                &request.location(),
+                &request.scratch,
+                checked,
+            )?),
+            RunMode::Apply => {
+                Self::Exclusive(Some(Store::open_checked(&request.location(), checked)?))
             }
-            RunMode::Apply => Self::Exclusive(Some(Store::open(&request.location())?)),
         })
     }
 
@@ -65,14 +72,7 @@ pub(crate) struct Session<'r> {
 }
 
 impl<'r> Session<'r> {
-    /// Opens the node, unless `opened` has it and no other run has changed it since.
-    pub(crate) fn new(
-        request: &'r NodeRequest,
-        state: LockedState,
-        mut opened: OpenedParts,
-    ) -> Result<Self, NodeError> {
-        opened.drop_outdated_context(state.view())?;
-        let context = opened.context.unwrap_or_else(|| RunContext::open(request))?;
-        Ok(Self { request, context, state })
+    pub(crate) fn new(request: &'r NodeRequest, state: LockedState) -> Result<Self, NodeError> {
+        Ok(Self { request, context: RunContext::open(request)?, state })
     }
 }

@@ -49,7 +49,7 @@ pub enum RequiredAccess {
         verb: &'static str,
         /// Path, then the arguments. `None` is a sensitive argument.
         line: Vec<Option<String>>,
-        inputs: ProgramInputs,
+        inputs: Box<ProgramInputs>,
     },
     /// A flag of `files`, such as `chown`.
     Flag(&'static str),
@@ -147,7 +147,11 @@ impl RequiredAccess {
             writes: writes.clone(),
             unconfined: *changes && !confined,
         };
-        Self::Program { verb: if *changes { "run" } else { "query" }, line: line.clone(), inputs }
+        Self::Program {
+            verb: if *changes { "run" } else { "query" },
+            line: line.clone(),
+            inputs: Box::new(inputs),
+        }
     }
 
     /// Returns false if only the state of the node shows whether the access is needed. Its absence

@@ -545,8 +545,7 @@ impl NodeCopy {
 }
 
 fn reopen(bundle: &Bundle) -> Result<File, CommandError> {
-    let file = bundle.file().ok_or(io::ErrorKind::NotFound.into()).and_then(File::try_clone);
-    let file = file.and_then(|mut file| file.rewind().map(|()| file));
+    let file = bundle.archive().and_then(|mut file| file.rewind().map(|()| file));
     file.map_err(|source| CommandError::Read { path: "the bundle".into(), source })
 }
 

@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
@@ -70,7 +70,9 @@ impl StateView {
         resources: &[ResourceClaims],
         skipped: &[ResourceId],
     ) -> Result<ClaimConflicts, StoreError> {
-        conflicts(&self.connection, owner, resources, skipped).map_err(self.failed("read claims"))
+        let (connection, failed) = (&self.connection, self.failed("read claims"));
+        let retaining = resources_keeping_claims(connection, owner, skipped).map_err(&failed)?;
+        conflicts_with(connection, owner, resources, &retaining).map_err(&failed)
     }
 }
 
@@ -90,8 +92,9 @@ impl Store {
         batch.move_resources(&receipt.owner, &old.moved)?;
         batch.separate_parts(run, &receipt.owner, &old.parts)?;
         let failed = batch.failed("record claims");
-        let found =
-            conflicts(batch.connection(), &receipt.owner, resources, skipped).map_err(&failed)?;
+        let (connection, owner) = (batch.connection(), &receipt.owner);
+        let retaining = resources_keeping_claims(connection, owner, skipped).map_err(&failed)?;
+        let found = conflicts_with(connection, owner, resources, &retaining).map_err(&failed)?;
         if !found.is_empty() {
             return Err(StoreError::Conflicts(found));
         }
@@ -106,7 +109,7 @@ impl Store {
         if bound != 1 {
             return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
         }
-        replace_claims(batch.connection(), &receipt.owner, resources, skipped).map_err(&failed)?;
+        replace_claims(batch.connection(), owner, resources, &retaining).map_err(&failed)?;
         batch.log(run, None, JournalEvent::Admitted, None)?;
         batch.commit()?;
         drop(failed);
@@ -146,20 +149,6 @@ impl Store {
 
 /// Query for claims with the declared attributes of their resources.
 const SELECT_CLAIMS: &str = "SELECT * FROM claims LEFT JOIN declared USING (owner, resource)";
-
-fn conflicts(
-    connection: &Connection,
-    owner: &OwnerName,
-    resources: &[ResourceClaims],
-    skipped: &[ResourceId],
-) -> rusqlite::Result<ClaimConflicts> {
-    conflicts_with(
-        connection,
-        owner,
-        resources,
-        &resources_keeping_claims(connection, owner, skipped)?,
-    )
-}
 
 /// Returns the conflicts of `resources` with each other, with claims of other owners, and with
 /// claims of the resources `skipped` of `owner`.
@@ -235,15 +224,64 @@ fn replace_claims(
     connection: &Connection,
     owner: &OwnerName,
     resources: &[ResourceClaims],
-    skipped: &[ResourceId],
+    retaining: &BTreeSet<ResourceId>,
 ) -> rusqlite::Result<()> {
-    let retaining = resources_keeping_claims(connection, owner, skipped)?;
-    let before = holders(connection, owner)?;
-    let mut delete = connection.prepare("DELETE FROM claims WHERE owner = ?1 AND resource = ?2")?;
-    for resource in before.iter().filter(|resource| !retaining.contains(resource)) {
-        delete.execute(params![owner.as_str(), resource.to_string()])?;
+    let mut stored = stored_claims(connection, owner)?;
+    // Only differences are written. Each written row also adds a statement for an undo.
+    let mut changed = Vec::new();
+    for wanted in resources {
+        let (address, declared) = (wanted.resource.to_string(), wanted.declared.as_ref());
+        let is_stored = stored.get(&address).map_or(wanted.claims.is_empty(), |stored| {
+            stored.declared.as_deref() == declared.map(CanonicalJson::text)
+                && (stored.claims == wanted.claims
+                    || BTreeSet::from_iter(&stored.claims) == BTreeSet::from_iter(&wanted.claims))
+        });
+        if is_stored {
+            stored.remove(&address);
+        } else {
+            changed.push(wanted.clone());
+        }
     }
-    insert_claims(connection, owner, resources)
+    retaining.iter().for_each(|resource| drop(stored.remove(&resource.to_string())));
+    if stored.is_empty() && changed.is_empty() {
+        return Ok(());
+    }
+    let mut delete = connection.prepare("DELETE FROM claims WHERE owner = ?1 AND resource = ?2")?;
+    for resource in stored.keys() {
+        delete.execute([owner.as_str(), resource])?;
+    }
+    insert_claims(connection, owner, &changed)
+}
+
+/// Claims and declared attributes of a resource, as the last admission has left them.
+#[derive(Default)]
+struct StoredClaims {
+    claims: Vec<Claim>,
+    declared: Option<String>,
+}
+
+/// Returns the claims of `owner`, by address.
+fn stored_claims(
+    connection: &Connection,
+    owner: &OwnerName,
+) -> rusqlite::Result<HashMap<String, StoredClaims>> {
+    let mut stored = HashMap::<_, StoredClaims>::new();
+    let sql = "SELECT resource, domain, key, qualifier FROM claims WHERE owner = ?1";
+    let mut claims = connection.prepare(sql)?;
+    let mut rows = claims.query([owner.as_str()])?;
+    while let Some(row) = rows.next()? {
+        let claim = Claim { domain: row.get(1)?, key: Key(row.get(2)?), qualifier: row.get(3)? };
+        stored.entry(row.get(0)?).or_default().claims.push(claim);
+    }
+    let mut declared =
+        connection.prepare("SELECT resource, attributes FROM declared WHERE owner = ?1")?;
+    let mut rows = declared.query([owner.as_str()])?;
+    while let Some(row) = rows.next()? {
+        if let Some(stored) = stored.get_mut(&row.get::<_, String>(0)?) {
+            stored.declared = row.get(1)?;
+        }
+    }
+    Ok(stored)
 }
 
 fn insert_claims(

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs::File;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -35,12 +35,55 @@ pub(super) fn wal_path(path: &Path) -> PathBuf {
     name.into()
 }
 
+/// Size from which a check of all pages is worth a thread, in bytes.
+const LARGE_DATABASE_BYTES: i64 = 1 << 20;
+
+/// A version of the database file that has no damaged page: its inode, size and change time.
+///
+/// The check reads the whole history, so a run does it while the manifest is compiled, before it
+/// takes the lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CheckedPages(u64, u64, i64, i64);
+
+impl CheckedPages {
+    /// Checks a large database in the state directory, without a lock. `None` for a small one, and
+    /// after any error, which opening the state then reports.
+    pub fn of(directory: &Path) -> Option<Self> {
+        let directory = private_directory::existing(directory).ok()??;
+        let path = directory.join(FILE_NAME);
+        own_file(&directory, &path).ok()?.filter(|stat| stat.st_size >= LARGE_DATABASE_BYTES)?;
+        let version = Self::version(&path)?;
+        let connection = open_immutable(&path).ok()?;
+        check_pages(&connection, &path).ok().map(|()| version)
+    }
+
+    /// `None` while a log has pages that the file lacks.
+    fn version(path: &Path) -> Option<Self> {
+        let file = path.symlink_metadata().ok()?;
+        let has_log = wal_path(path).symlink_metadata().is_ok_and(|log| log.len() > 0);
+        (!has_log).then(|| Self(file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
+    }
+}
+
+/// Checks all pages, unless the file is still the version in `checked`.
+pub(super) fn check_other_pages(
+    connection: &Connection,
+    path: &Path,
+    checked: Option<CheckedPages>,
+) -> Result<(), StoreError> {
+    if checked.is_some() && checked == CheckedPages::version(path) {
+        return Ok(());
+    }
+    check_pages(connection, path)
+}
+
 /// Opens the database for a run that holds the exclusive lock. Creates the database if it does not
 /// exist.
 pub(super) fn open_exclusive(
     directory: &Path,
     path: &Path,
     root: &RootIdentity,
+    checked: Option<CheckedPages>,
 ) -> Result<Connection, StoreError> {
     create_file(directory, path)?;
     let failed = database(path.into(), "open the state");
@@ -57,7 +100,7 @@ pub(super) fn open_exclusive(
     if let DatabaseContent::New = content {
         create(&mut connection, root).map_err(database(path.into(), "create the tables"))?;
     }
-    check_pages(&connection, path)?;
+    check_other_pages(&connection, path, checked)?;
     verify(&connection, directory, path, root)?;
     // Makes the name of the log durable. SQLite does this too, but ignores errors.
     sync(directory)?;

@@ -9,7 +9,7 @@ use super::error::StoreError;
 use super::store::Store;
 
 /// Tables with rows of resources: name, primary key, and the other columns.
-const TABLES: [(&str, &[&str], &[&str]); 3] = [
+const TABLES: [Table; 3] = [
     ("claims", &["domain", "key", "qualifier", "owner", "resource"], &[]),
     ("declared", &["owner", "resource"], &["attributes"]),
     (
@@ -29,16 +29,32 @@ const TABLES: [(&str, &[&str], &[&str]); 3] = [
     ),
 ];
 
+type Table = (&'static str, &'static [&'static str], &'static [&'static str]);
+
+/// Returns an SQL expression whose value is the statement that restores `row`.
+fn restoring_statement((table, key, others): Table, row: &str) -> String {
+    let columns = [key, others].concat();
+    let values = Vec::from_iter(columns.iter().map(|column| format!("quote({row}.{column})")));
+    format!(
+        "'INSERT OR REPLACE INTO {table} ({}) VALUES (' || {} || ')'",
+        columns.join(", "),
+        values.join(" || ', ' || ")
+    )
+}
+
 fn triggers(run: &RunId) -> String {
-    let of_table = |(table, key, others): (&str, &[&str], &[&str])| {
-        let columns = [key, others].concat();
-        let values: Vec<String> =
-            columns.iter().map(|column| format!("quote(OLD.{column})")).collect();
-        let put = format!(
-            "'INSERT OR REPLACE INTO {table} ({}) VALUES (' || {} || ')'",
-            columns.join(", "),
-            values.join(" || ', ' || ")
-        );
+    let [claims, declared, (recorded, ..)] = TABLES;
+    // A record that returns needs its claims, also if only a later run has released them.
+    let with_claims = [claims, declared].map(|table| {
+        format!(
+            "INSERT INTO inverse (run, resource, statement) SELECT '{run}', resource, {} FROM {} AS held \
+             WHERE owner = OLD.owner AND resource = OLD.resource;",
+            restoring_statement(table, "held"),
+            table.0
+        )
+    });
+    let of_table = |(table, key, others): Table| {
+        let put = restoring_statement((table, key, others), "OLD");
         let matches: Vec<String> =
             key.iter().map(|column| format!("'{column} = ' || quote(NEW.{column})")).collect();
         let delete = format!("'DELETE FROM {table} WHERE ' || {}", matches.join(" || ' AND ' || "));
@@ -47,7 +63,10 @@ fn triggers(run: &RunId) -> String {
                 "INSERT INTO inverse (run, resource, statement) VALUES ('{run}', {row}.resource, {statement});"
             )
         };
-        let (put, delete) = (note("OLD", &put), note("NEW", &delete));
+        let (mut put, delete) = (note("OLD", &put), note("NEW", &delete));
+        if table == recorded {
+            put += &with_claims.concat();
+        }
         let bodies =
             [("INSERT", delete.clone()), ("UPDATE", put.clone() + &delete), ("DELETE", put)];
         let trigger = |(event, body)| {

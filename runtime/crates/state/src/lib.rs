@@ -63,6 +63,7 @@ mod tests;
 pub use admission::{Admission, OldObjects, ResourceClaims};
 pub(crate) use batch::Batch;
 pub use claims::{ClaimConflict, ClaimConflicts, MAX_CONFLICTS};
+pub use database::CheckedPages;
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};
 pub use origin::{StateOrigin, machine};

@@ -15,7 +15,7 @@ pub(super) const FILE_NAME: &str = "lock";
 
 /// Maximum wait for the lock. It outlasts a killed run by a moment: the kernel first frees the
 /// memory of the process, and each child has a copy of the lock between `fork` and `exec`.
-pub(super) const MAX_WAIT: Duration = Duration::from_secs(2);
+const MAX_WAIT: Duration = Duration::from_secs(2);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -33,23 +33,22 @@ impl RunLock {
     /// Takes the lock for a run that may change something. Creates the file if it does not exist.
     pub(super) fn exclusive(directory: &Path) -> Result<Self, StoreError> {
         let flags = OFlags::RDWR | OFlags::CREATE;
-        Self::take(directory, flags, FlockOperation::NonBlockingLockExclusive, MAX_WAIT)?
+        Self::take(directory, flags, FlockOperation::NonBlockingLockExclusive)?
             .ok_or_else(|| failed("open the lock", &directory.join(FILE_NAME), Errno::NOENT))
     }
 
     /// Takes the lock for a run that only reads. Returns `None` if no run has created the file.
-    pub(super) fn shared(directory: &Path, wait: Duration) -> Result<Option<Self>, StoreError> {
-        Self::take(directory, OFlags::RDONLY, FlockOperation::NonBlockingLockShared, wait)
+    pub(super) fn shared(directory: &Path) -> Result<Option<Self>, StoreError> {
+        Self::take(directory, OFlags::RDONLY, FlockOperation::NonBlockingLockShared)
     }
 
     fn take(
         directory: &Path,
         flags: OFlags,
         operation: FlockOperation,
-        wait: Duration,
     ) -> Result<Option<Self>, StoreError> {
         let path = directory.join(FILE_NAME);
-        let deadline = Instant::now() + wait;
+        let deadline = Instant::now() + MAX_WAIT;
         loop {
             own_file(directory, &path)?;
             let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;

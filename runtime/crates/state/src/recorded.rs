@@ -201,7 +201,8 @@ impl StateView {
         owner: &OwnerName,
     ) -> Result<Vec<(ResourceId, String)>, StoreError> {
         let failed = self.failed("read records");
-        let sql = "SELECT resource, inputs FROM recorded WHERE owner = ?1 AND json_extract(inputs, '$.command') IS NOT NULL \
+        let sql = "SELECT resource, inputs FROM recorded WHERE owner = ?1 AND instr(inputs, '\"command\"') \
+                   AND json_extract(inputs, '$.command') IS NOT NULL \
                    AND resource NOT IN (SELECT resource FROM claims WHERE owner = ?1)";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
         let rows = statement
@@ -317,16 +318,17 @@ impl Store {
     }
 }
 
+/// Reads the [`COLUMNS`].
 fn from_row(row: &Row<'_>) -> rusqlite::Result<(ResourceId, ResourceRecord)> {
     let recorded = ResourceRecord {
-        component: digest(row, "component")?,
-        schema_version: row.get("schema_version")?,
-        inputs: canonical_json(row, "inputs")?,
-        outputs: json_or_null(row, "outputs")?,
-        observed: canonical_json_or_null(row, "observed")?,
-        secrets: row.get("secrets")?,
-        removal: read_or_null(row, "removal")?.unwrap_or_default(),
-        converged: row.get("converged")?,
+        component: digest(row, 1)?,
+        schema_version: row.get(2)?,
+        inputs: canonical_json(row, 3)?,
+        outputs: json_or_null(row, 4)?,
+        observed: canonical_json_or_null(row, 5)?,
+        secrets: row.get(6)?,
+        removal: read_or_null(row, 7)?.unwrap_or_default(),
+        converged: row.get(8)?,
     };
-    Ok((parsed(row, "resource")?, recorded))
+    Ok((parsed(row, 0)?, recorded))
 }

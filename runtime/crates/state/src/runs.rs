@@ -206,28 +206,6 @@ impl Store {
         batch.commit()
     }
 
-    /// Records a converged apply that has the receipt and the claims of its owner's last one, in
-    /// one transaction. `ended_at` is the Unix time in milliseconds.
-    pub fn repeat_run(
-        &mut self,
-        start: &RunStart,
-        report: &str,
-        summary: &Summary,
-        ended_at: i64,
-    ) -> Result<(), StoreError> {
-        let mut batch = self.batch()?;
-        begin(&mut batch, start)?;
-        let sql = "UPDATE runs SET receipt = (SELECT max(receipt) FROM receipts WHERE owner = runs.owner) WHERE run = ?1";
-        batch
-            .connection()
-            .execute(sql, [start.run.as_str()])
-            .map_err(batch.failed("record a receipt"))?;
-        batch.log(&start.run, None, JournalEvent::Admitted, None)?;
-        put_report(&mut batch, &start.run, report, summary)?;
-        end(&mut batch, &start.run, RunEnding::Converged, ended_at, None)?;
-        batch.commit()
-    }
-
     /// Records the end of a run, and deletes old data. The newest [`MAX_STORED_RUNS`] runs of its
     /// owner are kept. Receipts are kept if a run refers to them, or if they are the newest of
     /// their owner.

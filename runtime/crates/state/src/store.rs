@@ -1,11 +1,11 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
 use super::batch::Batch;
+use super::database::CheckedPages;
 use super::error::StoreError;
 use super::{database, error, lock, marks, schema};
 use crate::journal::entry::JournalObserver;
@@ -55,13 +55,21 @@ impl Store {
     /// written. An existing state is then unchanged, but missing directories may have been
     /// created.
     pub fn open(location: &StateLocation) -> Result<Self, StoreError> {
+        Self::open_checked(location, None)
+    }
+
+    /// Like [`Store::open`], but does not check the pages of the file in `checked` again.
+    pub fn open_checked(
+        location: &StateLocation,
+        checked: Option<CheckedPages>,
+    ) -> Result<Self, StoreError> {
         let root = schema::RootIdentity::of(&location.root)?;
         let directory = private_directory::create_private(&location.directory)?;
         let root = root.with_state(&directory);
         let lock = lock::RunLock::exclusive(&directory)?;
         let path = directory.join(database::FILE_NAME);
         marks::check(&directory, lock.file())?;
-        let connection = database::open_exclusive(&directory, &path, &root)?;
+        let connection = database::open_exclusive(&directory, &path, &root, checked)?;
         let view = StateView { connection, path };
         if let Err(error) = marks::check_run(&directory, &view) {
             // The log stays as it is, for whoever repairs the state.
@@ -137,27 +145,27 @@ impl StateSnapshot {
     /// a private copy is made in `scratch`, opened, and unlinked at once. `scratch` must be
     /// outside the state directory and, unless the root is `/`, outside the root.
     pub fn open(location: &StateLocation, scratch: &Path) -> Result<Self, StoreError> {
-        let snapshot = Self::read(location, scratch, lock::MAX_WAIT)?;
-        schema::check_pages(&snapshot.view.connection, &snapshot.view.path)?;
+        Self::open_checked(location, scratch, None)
+    }
+
+    /// Like [`StateSnapshot::open`], but does not check the pages of the file in `checked` again.
+    pub fn open_checked(
+        location: &StateLocation,
+        scratch: &Path,
+        checked: Option<CheckedPages>,
+    ) -> Result<Self, StoreError> {
+        let snapshot = Self::read(location, scratch)?;
+        database::check_other_pages(&snapshot.view.connection, &snapshot.view.path, checked)?;
         Ok(snapshot)
     }
 
-    /// Opens the state for a caller that needs few rows. Damage is found only in the pages that it
-    /// reads. Returns `None` after a lost run, and for any error. Does not wait for the lock.
-    pub fn open_unchecked(location: &StateLocation, scratch: &Path) -> Option<Self> {
-        let log = database::wal_path(&location.directory.join(database::FILE_NAME));
-        rustix::fs::lstat(log)
-            .is_err()
-            .then(|| Self::read(location, scratch, Duration::ZERO).ok())?
-    }
-
-    fn read(location: &StateLocation, scratch: &Path, wait: Duration) -> Result<Self, StoreError> {
+    fn read(location: &StateLocation, scratch: &Path) -> Result<Self, StoreError> {
         let root = schema::RootIdentity::of(&location.root)?;
         let Some(directory) = private_directory::existing(&location.directory)? else {
             return Self::empty(&location.directory);
         };
         let root = root.with_state(&directory);
-        let Some(lock) = lock::RunLock::shared(&directory, wait)? else {
+        let Some(lock) = lock::RunLock::shared(&directory)? else {
             return database::refuse_unlocked(&directory).and_then(|()| Self::empty(&directory));
         };
         marks::check(&directory, lock.file())?;

@@ -132,6 +132,8 @@ pub(super) fn report(
             result => break result.map_err(CommandError::with_bundle(&args.subject))?,
         }
     };
+    // The process ends soon, and freeing a large catalog takes longer than that.
+    std::mem::forget(request.manifest.clone());
     if let Some(revealed) = &request.revealed {
         output.remark(&revealed.take());
     }

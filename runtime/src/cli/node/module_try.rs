@@ -230,14 +230,13 @@ impl Trial<'_> {
                 unsaved: Arc::new([(input.path.clone(), text.to_owned())].into()),
                 ..shared.clone()
             };
-            let (file, _) = runtime_controller::compile_here(
+            let (bundle, _) = runtime_controller::compile_here(
                 &request,
+                &|_| None,
                 Arc::new(DownloadBar::new(self.output.options())),
             )?;
-            Ok(file
-                .open()
-                .and_then(|bundle| bundle.catalog().map(|catalog| Declarations { bundle, catalog }))
-                .map_err(NodeError::from)?)
+            let catalog = bundle.catalog().map_err(NodeError::from)?;
+            Ok(Declarations { bundle, catalog })
         };
         let steps = self.file.steps.iter().map(|step| compile(&step.manifest));
         let steps = steps.collect::<Result<_, CommandError>>()?;

@@ -1,7 +1,5 @@
 //! Benches of many small files: compile, plan and apply in a scratch root on the local disk.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use super::Bench;
@@ -13,73 +11,54 @@ use crate::measure::{Job, TimedTask};
 use crate::output::BenchResults;
 use crate::task::Task;
 
-/// Source files of the manifests. This path and the following are relative to the bench's
-/// directory.
-const SOURCES: &str = "site/files";
-const MANAGED_FILES: &str = "root/srv";
-const NATIVE_FILES: &str = "native/files";
-const POLICY: &str = "policy.hcl";
+/// This path and the following are relative to the bench's directory.
+const MANAGED_FILES: &str = "root/srv/files";
+const NATIVE_FILES: &str = "native";
 
-const POLICY_WITHOUT_UNDO: &str = "builtins {\n  allow = [\"*\"]\n}\nundo {\n  runs = 0\n}\n";
+const PLAIN: &str = "site.hcl";
+const BUNDLE: &str = "site.wasm.tar";
+const WITH_EXTRAS: &str = "extras.hcl";
+const DELETING: &str = "deleting.hcl";
 
-const SYSTEM_FILES: [(&str, &str); 3] = [
+const SYSTEM_FILES: [(&str, &str); 4] = [
     ("root/etc/os-release", "ID=debian\nVERSION_ID=\"12\"\nPRETTY_NAME=\"A scratch root\"\n"),
     ("root/etc/passwd", "root:x:0:0:root:/root:/bin/sh\n"),
     ("root/etc/group", "root:x:0:\n"),
+    ("pages/index.html", "Hello\n"),
 ];
 
-const SECRET_AND_CRON_JOB: &str = r#"
-variable "password" {
-  type      = string
-  sensitive = true
-}
-
-resource "file" "password" {
-  path    = "/etc/password.conf"
-  content = var.password
-  mode    = "0600"
-}
-
-resource "cron" "backup" {
-  name     = "backup"
-  schedule = "30 2 * * *"
-  command  = "/usr/local/bin/backup"
+const DIRECTORY: &str = r#"
+resource "file" "directory" {
+  path   = "/srv/files"
+  ensure = "directory"
 }
 "#;
 
-/// Inputs of a run. Each variant has its own state directory, so that runs of different variants do
-/// not disturb each other.
-#[derive(Debug, Clone, Copy)]
-enum RunVariant {
-    Bundle,
-    BundleWithoutUndo,
-    Manifest,
-    ManifestWithSecret,
+/// What real manifests have besides their files.
+const EXTRAS: &str = r#"
+resource "tree" "pages" {
+  path   = "/srv/pages"
+  source = "pages"
+  meta {
+    health { command = ["/check", "--version"] }
+  }
 }
 
-impl RunVariant {
-    fn input_file(self) -> &'static str {
-        match self {
-            Self::Bundle | Self::BundleWithoutUndo => "site/site.wasm.tar",
-            Self::Manifest => "site/site.hcl",
-            Self::ManifestWithSecret => "site/secret.hcl",
-        }
-    }
+query "root" { account = "root" }
 
-    fn state_directory(self) -> &'static str {
-        match self {
-            Self::Bundle => "state",
-            Self::BundleWithoutUndo => "state-without-undo",
-            Self::Manifest => "state-manifest",
-            Self::ManifestWithSecret => "state-secret",
-        }
-    }
+resource "file" "home" {
+  path    = "/srv/home"
+  content = query.root.home
 }
+"#;
+
+/// Adds or removes a space in the first file that a manifest or a playbook declares.
+const EDIT: &str = "s/setting_0 = /setting_0 =/;t;s/setting_0 =/setting_0 = /";
 
 struct FilesBench {
     runtime: String,
     directory: PathBuf,
-    file_names: Vec<String>,
+    file_count: usize,
 }
 
 pub(super) fn run(
@@ -87,76 +66,103 @@ pub(super) fn run(
     file_count: usize,
     context: &BenchContext,
 ) -> Result<BenchResults, Failure> {
-    let files = FilesBench {
-        runtime: context.runtime.display().to_string(),
-        directory: context.scratch.join(bench.name()),
-        file_names: (0..file_count).map(|number| format!("file-{number:06}")).collect(),
-    };
+    let files = FilesBench::create(bench, file_count, context)?;
     let mut results = BenchResults::default();
-    // The last task is the native one.
-    let mut measure = |tasks: Vec<TimedTask>| -> Result<(), Failure> {
-        let job = Job { rounds: context.rounds, tasks };
-        results.figures.extend(Figure::all(
-            bench.name(),
-            &job.tasks,
-            job.tasks.len() - 1,
-            &job.measure_in_new_process()?,
-        ));
-        Ok(())
-    };
     // Each step needs what the one before it leaves: the bundle, then the files, then the states.
-    files.create_inputs()?;
-    measure(files.compile())?;
-    measure(files.first_apply())?;
-    files.warm_states()?;
-    measure(files.converged())?;
-    if bench == Bench::Files {
-        measure(files.one_change())?;
+    results.figures.extend(measure(bench, context.rounds, files.compile())?);
+    results.figures.extend(measure(bench, context.rounds, files.first_apply())?);
+    for (input, exit_code) in [(WITH_EXTRAS, 2), (PLAIN, 0), (DELETING, 0)] {
+        files.run_task("apply", input, exit_code).perform()?;
+    }
+    results.figures.extend(measure(bench, context.rounds, files.converged())?);
+    results.figures.extend(measure(bench, context.rounds, files.one_change())?);
+    Task::Empty { directory: files.directory }.perform()?;
+    Ok(results)
+}
+
+/// Compares with `ansible-playbook` on this computer, without ssh and without facts. Ansible needs
+/// hours for 10,000 files.
+pub(super) fn beside_ansible(context: &BenchContext) -> Result<BenchResults, Failure> {
+    const FILES: usize = 20;
+    const MAX_ROUNDS: usize = 3;
+    let files = FilesBench::create(Bench::Ansible, FILES, context)?;
+    let (playbook, directory) = (files.argument("site.yaml"), files.argument(NATIVE_FILES));
+    let mut text = format!(
+        "- hosts: localhost\n  gather_facts: false\n  vars: {{ ansible_pipelining: true }}\n  tasks:\n  \
+         - file: {{ path: {directory:?}, state: directory }}\n"
+    );
+    for (path, content) in files.files_in(NATIVE_FILES) {
+        text += &format!("  - copy: {{ dest: {path:?}, content: {content:?}, mode: '0644' }}\n");
+    }
+    Task::Write { files: vec![(playbook.clone().into(), text)] }.perform()?;
+    let ansible = Task::run(["ansible-playbook", &playbook]);
+    let nothing = || Task::All(Vec::new());
+    let new_node = Task::All(vec![files.empty(MANAGED_FILES), files.empty(&state_of(PLAIN))]);
+    let cases = [
+        ("all new", 2, new_node, files.empty(NATIVE_FILES)),
+        ("nothing to do", 0, nothing(), nothing()),
+        ("after one edit", 2, files.edit(PLAIN), files.edit("site.yaml")),
+        ("after one drift", 2, files.drift(MANAGED_FILES), files.drift(NATIVE_FILES)),
+    ];
+    let mut results = BenchResults::default();
+    for (name, exit_code, own_setup, other_setup) in cases {
+        let tasks = vec![
+            TimedTask::new(name, files.run_task("apply", PLAIN, exit_code)).with_setup(own_setup),
+            TimedTask::new("`ansible-playbook`", ansible.clone()).with_setup(other_setup),
+        ];
+        results.figures.extend(measure(Bench::Ansible, context.rounds.min(MAX_ROUNDS), tasks)?);
+        let [own, other] = [MANAGED_FILES, NATIVE_FILES].map(|name| files.argument(name));
+        Task::run(["diff", "--recursive", &own, &other]).perform()?;
     }
     Task::Empty { directory: files.directory }.perform()?;
     Ok(results)
 }
 
+/// Compares each task with the last one.
+fn measure(bench: Bench, rounds: usize, tasks: Vec<TimedTask>) -> Result<Vec<Figure>, Failure> {
+    let job = Job { rounds, tasks };
+    Ok(Figure::all(bench.name(), &job.tasks, job.tasks.len() - 1, &job.measure_in_new_process()?))
+}
+
+/// Each input has its own state directory, so that runs of different inputs do not disturb each
+/// other.
+fn state_of(input: &str) -> String {
+    format!("state-{input}")
+}
+
 impl FilesBench {
-    fn create_inputs(&self) -> Result<(), Failure> {
-        Task::Empty { directory: self.directory.clone() }.perform()?;
-        for directory in [SOURCES, MANAGED_FILES, NATIVE_FILES, "root/etc/cron.d"] {
-            self.empty(directory).perform()?;
+    fn create(bench: Bench, file_count: usize, context: &BenchContext) -> Result<Self, Failure> {
+        let (runtime, directory) = (context.runtime.display(), context.scratch.join(bench.name()));
+        let files = Self { runtime: runtime.to_string(), directory, file_count };
+        for directory in ["", MANAGED_FILES, NATIVE_FILES, "root/etc", "pages"] {
+            files.empty(directory).perform()?;
         }
-        let mut site = manifest("files");
-        for (number, name) in self.file_names.iter().enumerate() {
-            let (path, source) =
-                (quoted(format_args!("/srv/{name}")), quoted(format_args!("files/{name}")));
-            resource(
-                &mut site,
-                "file",
-                number,
-                &[("path", &path), ("source", &source), ("mode", &quoted("0644"))],
-            );
+        let mut site = manifest("files") + DIRECTORY;
+        for (number, (path, content)) in files.files_in(MANAGED_FILES).into_iter().enumerate() {
+            let name = path.file_name().unwrap_or_default().display();
+            let attributes = [
+                ("path", &*quoted(format_args!("/srv/files/{name}"))),
+                ("content", &format!("{content:?}")),
+                ("mode", &quoted("0644")),
+                ("meta { require", "[file.directory] }"),
+            ];
+            resource(&mut site, "file", number, &attributes);
         }
-        let with_secret = site.clone() + SECRET_AND_CRON_JOB;
-        let inputs = [
-            (RunVariant::Manifest.input_file(), site.as_str()),
-            (RunVariant::ManifestWithSecret.input_file(), with_secret.as_str()),
-            (POLICY, POLICY_WITHOUT_UNDO),
-        ];
-        let files = inputs
-            .into_iter()
-            .chain(SYSTEM_FILES)
-            .map(|(name, text)| (self.directory.join(name), text.to_owned()));
-        Task::Write { files: files.collect() }.perform()?;
-        fs::set_permissions(self.directory.join(POLICY), Permissions::from_mode(0o600))
-            .map_err(|error| format!("{POLICY}: {error}"))?;
-        self.write_files(SOURCES).perform().map(drop)
+        let deleting = site.replacen("{\n", "{\n  removed = \"delete\"\n", 1);
+        let inputs =
+            [(PLAIN, &*site), (WITH_EXTRAS, &(site.clone() + EXTRAS)), (DELETING, &deleting)];
+        let inputs = inputs.into_iter().chain(SYSTEM_FILES);
+        let inputs = inputs.map(|(name, text)| (files.directory.join(name), text.to_owned()));
+        Task::Write { files: inputs.collect() }.perform()?;
+        // The root has no libraries, so the health check needs a static program.
+        Task::run(["cp", &files.runtime, &files.argument("root/check")]).perform()?;
+        Ok(files)
     }
 
     fn compile(&self) -> Vec<TimedTask> {
-        let [site, bundle] = [RunVariant::Manifest, RunVariant::Bundle]
-            .map(|variant| self.argument(variant.input_file()));
-        let native = Task::Pack {
-            paths: self.file_paths(SOURCES),
-            into: self.directory.join("native/packed"),
-        };
+        let [site, bundle] = [PLAIN, BUNDLE].map(|input| self.argument(input));
+        let native =
+            Task::Pack { paths: vec![site.clone().into()], into: self.directory.join("packed") };
         vec![
             TimedTask::new(
                 "compile",
@@ -168,107 +174,72 @@ impl FilesBench {
 
     /// Measures an apply without existing files and state.
     fn first_apply(&self) -> Vec<TimedTask> {
-        let apply = |name: &str, variant: RunVariant| {
-            TimedTask::new(name, self.run_task("apply", variant, 2))
-                .with_setup(self.empty(MANAGED_FILES))
-                .with_setup(self.empty(variant.state_directory()))
-        };
+        let native = Task::Write { files: self.files_in(NATIVE_FILES) };
         vec![
-            apply("apply, all new", RunVariant::Bundle),
-            apply("apply, all new, without undo", RunVariant::BundleWithoutUndo),
-            TimedTask::new("write, fsync, rename each", self.write_files(NATIVE_FILES))
+            TimedTask::new("all new", self.run_task("apply", BUNDLE, 2))
+                .with_setup(self.empty(MANAGED_FILES))
+                .with_setup(self.empty(&state_of(BUNDLE))),
+            TimedTask::new("write, fsync, rename each", native)
                 .with_setup(self.empty(NATIVE_FILES)),
         ]
     }
 
-    /// Applies each variant of [`Self::converged`] once.
-    fn warm_states(&self) -> Result<(), Failure> {
-        // The only variant that changes the root comes first, so that the others record its final
-        // state.
-        for (variant, exit_code) in [
-            (RunVariant::ManifestWithSecret, 2),
-            (RunVariant::Manifest, 0),
-            (RunVariant::Bundle, 0),
-        ] {
-            self.run_task("apply", variant, exit_code).perform()?;
-        }
-        Ok(())
-    }
-
-    /// Measures plans and applies on the converged node.
     fn converged(&self) -> Vec<TimedTask> {
-        let timed = |name: &str, subcommand: &str, variant| {
-            TimedTask::new(name, self.run_task(subcommand, variant, 0))
+        let timed = |name: &str, subcommand, input| {
+            TimedTask::new(name, self.run_task(subcommand, input, 0))
         };
         vec![
-            timed("plan", "plan", RunVariant::Bundle),
-            timed("plan --full", "plan --full", RunVariant::Bundle),
-            timed("apply", "apply", RunVariant::Bundle),
-            timed("apply site.hcl", "apply", RunVariant::Manifest),
-            timed(
-                "apply site.hcl, with a secret and a cron job",
-                "apply",
-                RunVariant::ManifestWithSecret,
-            ),
-            TimedTask::new(
-                "stat, read, hash each",
-                Task::Read { paths: self.file_paths(MANAGED_FILES) },
-            ),
+            timed("nothing to do", "apply", PLAIN),
+            timed("the same, beside a `tree`, a health check and a query", "apply", WITH_EXTRAS),
+            timed("the same, with `removed = \"delete\"`", "apply", DELETING),
+            timed("the same, from a bundle", "apply", BUNDLE),
+            timed("the same, as a plan", "plan", PLAIN),
+            self.native_read(),
         ]
     }
 
-    /// Measures an apply after somebody has changed one file.
     fn one_change(&self) -> Vec<TimedTask> {
-        let paths = self.file_paths(MANAGED_FILES);
-        let change =
-            Task::Write { files: vec![(paths[paths.len() / 2].clone(), "changed".to_owned())] };
+        let apply = self.run_task("apply", WITH_EXTRAS, 2);
         vec![
-            TimedTask::new("apply, one changed", self.run_task("apply", RunVariant::Bundle, 2))
-                .with_setup(change.clone()),
-            TimedTask::new(
-                "stat, read, hash each; write one",
-                Task::All(vec![Task::Read { paths }, change]),
-            ),
+            TimedTask::new("after one edit", apply.clone()).with_setup(self.edit(WITH_EXTRAS)),
+            TimedTask::new("after one drift", apply).with_setup(self.drift(MANAGED_FILES)),
+            self.native_read(),
         ]
     }
 
-    fn run_task(&self, subcommand: &str, variant: RunVariant, exit_code: i32) -> Task {
-        let [input, root, state, policy] =
-            [variant.input_file(), "root", variant.state_directory(), POLICY]
-                .map(|name| self.argument(name));
-        let mut command = vec![self.runtime.as_str()];
-        command.extend(subcommand.split(' '));
-        command.extend([
-            input.as_str(),
-            "--root",
-            &root,
-            "--state-dir",
-            &state,
-            "--detailed-exitcode",
-        ]);
-        match variant {
-            RunVariant::BundleWithoutUndo => command.extend(["--policy", &policy]),
-            RunVariant::ManifestWithSecret => {
-                command.extend(["--var", "password=correct-horse-battery"])
-            }
-            RunVariant::Bundle | RunVariant::Manifest => {}
-        }
+    fn native_read(&self) -> TimedTask {
+        let paths = self.files_in(MANAGED_FILES).into_iter().map(|(path, _)| path);
+        TimedTask::new("stat and read each", Task::Read { paths: paths.collect() })
+    }
+
+    fn edit(&self, input: &str) -> Task {
+        Task::run(["sed", "--in-place", EDIT, &self.argument(input)])
+    }
+
+    fn drift(&self, directory: &str) -> Task {
+        let (path, _) = self.files_in(directory).swap_remove(self.file_count / 2);
+        Task::Write { files: vec![(path, "changed".to_owned())] }
+    }
+
+    fn run_task(&self, subcommand: &str, input: &str, exit_code: i32) -> Task {
+        let [state, input, root] =
+            [&state_of(input), input, "root"].map(|name| self.argument(name));
+        let options = ["--root", &root, "--state-dir", &state, "--detailed-exitcode"];
+        let command = [&[&self.runtime, subcommand, &input][..], &options].concat();
         Task::Run { command: command.into_iter().map(str::to_owned).collect(), exit_code }
     }
 
-    /// Returns a task that writes the files into `directory`, each with about 200 bytes of its own.
-    fn write_files(&self, directory: &str) -> Task {
-        let contents =
-            (0_usize..).map(|number| format!("setting_{number} = {number}\n").repeat(10));
-        Task::Write { files: self.file_paths(directory).into_iter().zip(contents).collect() }
+    /// Returns the path in `directory` and the two lines of each file.
+    fn files_in(&self, directory: &str) -> Vec<(PathBuf, String)> {
+        let file = |number| {
+            let path = self.directory.join(directory).join(format!("file-{number:06}"));
+            (path, format!("setting_{number} = {number}\nenabled = yes\n"))
+        };
+        (0..self.file_count).map(file).collect()
     }
 
     fn empty(&self, directory: &str) -> Task {
         Task::Empty { directory: self.directory.join(directory) }
-    }
-
-    fn file_paths(&self, directory: &str) -> Vec<PathBuf> {
-        self.file_names.iter().map(|name| self.directory.join(directory).join(name)).collect()
     }
 
     /// Returns an absolute path, as a command-line argument.

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use test_machine::{Machine, Setup, ssh};
+use test_machine::{Setup, ssh};
 
 use super::Bench;
 use super::declare::{manifest, quoted, resource};
@@ -41,41 +41,11 @@ fn seconds(command: &[String]) -> Result<[f64; 3], Failure> {
         .ok_or(format!("{command:?} has failed"))
 }
 
-/// Compares one host, since Ansible would take half an hour for all. `None` if it is not installed.
-fn beside_ansible(
-    machine: &Machine,
-    config: &str,
-    apply: &[String],
-) -> Option<Result<String, Failure>> {
-    Command::new("ansible-playbook").arg("--version").output().ok()?;
-    machine.shell("apt-get install -qq -y python3 > /dev/null");
-    let (playbook, files) = (format!("{config}.yaml"), Vec::from_iter(0..FILES));
-    let text = format!(
-        "- hosts: all\n  become: true\n  gather_facts: false\n  vars: {{ ansible_pipelining: true }}\n  tasks:\n  \
-         - copy: {{ dest: '/srv/file-{{{{ item }}}}', content: '{{{{ item }}}}' }}\n    loop: {files:?}\n"
-    );
-    let ansible = [
-        "ansible-playbook",
-        "--inventory=host0,",
-        &format!("--ssh-common-args=-F {config}"),
-        &playbook,
-    ]
-    .map(str::to_owned);
-    let compare = || {
-        Task::Write { files: vec![(playbook.clone().into(), text)] }.perform()?;
-        let ([own, ..], [other, ..]) = (seconds(apply)?, seconds(&ansible)?);
-        Ok(format!(
-            "`hosts`: one host with nothing to do takes {own:.2} s, and {other:.1} s with Ansible"
-        ))
-    };
-    Some(compare())
-}
-
 pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
     let directory = context.scratch.join(Bench::Hosts.name());
     Task::Empty { directory: directory.clone() }.perform()?;
     let names: Vec<String> = (0..HOSTS).map(|number| format!("host{number}")).collect();
-    let machines =
+    let _machines =
         ssh::hosts(&directory, &names.iter().map(String::as_str).collect::<Vec<_>>(), Setup::enter);
     let mut manifest_text = manifest("hosts");
     for number in 0..FILES {
@@ -104,12 +74,11 @@ pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
     )?;
     let sent =
         std::fs::metadata(format!("{counting}.sent")).map_err(|error| error.to_string())?.len();
-    let mut notes = vec![format!(
+    let notes = vec![format!(
         "`hosts`: the first contact takes {:.2} s of the controller's processor for each host; with nothing to do, each gets {} bytes",
         (user + system) / HOSTS as f64,
         sent / HOSTS as u64
     )];
-    notes.extend(beside_ansible(&machines[0], &config, &apply[..6]).transpose()?);
     let tasks = vec![
         TimedTask::new(
             "apply --on",

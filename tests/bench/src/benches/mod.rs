@@ -8,6 +8,7 @@ mod hosts;
 mod mixed;
 mod rehearsal;
 mod server;
+mod shop;
 
 use crate::Failure;
 use crate::context::BenchContext;
@@ -17,6 +18,8 @@ use crate::output::BenchResults;
 pub(crate) enum Bench {
     Files,
     Files10k,
+    Ansible,
+    Shop,
     Mixed,
     Server,
     Hosts,
@@ -27,9 +30,11 @@ pub(crate) enum Bench {
 }
 
 impl Bench {
-    pub(crate) const ALL: [Bench; 9] = [
+    pub(crate) const ALL: [Bench; 11] = [
         Bench::Files,
         Bench::Files10k,
+        Bench::Ansible,
+        Bench::Shop,
         Bench::Mixed,
         Bench::Server,
         Bench::Hosts,
@@ -43,6 +48,8 @@ impl Bench {
         match self {
             Bench::Files => "files",
             Bench::Files10k => "files-10k",
+            Bench::Ansible => "ansible",
+            Bench::Shop => "shop",
             Bench::Mixed => "mixed",
             Bench::Server => "server",
             Bench::Hosts => "hosts",
@@ -56,9 +63,11 @@ impl Bench {
     pub(crate) fn description(self) -> &'static str {
         match self {
             Bench::Files => {
-                "1,000 files: compiled, applied anew, planned and applied when converged"
+                "1,000 files: applied anew, with nothing to do, after an edit and after drift"
             }
             Bench::Files10k => "the same with 10,000 files",
+            Bench::Ansible => "the same with 20 files, against `ansible-playbook`",
+            Bench::Shop => "the shop example: with nothing to do, after an edit and after drift",
             Bench::Mixed => {
                 "1,000 resources of all types that are as declared: planned and applied"
             }
@@ -79,6 +88,8 @@ impl Bench {
         match self {
             Bench::Files => files::run(self, 1_000, context),
             Bench::Files10k => files::run(self, 10_000, context),
+            Bench::Ansible => files::beside_ansible(context),
+            Bench::Shop => shop::run(context),
             Bench::Mixed => mixed::run(context),
             Bench::Server => server::run(context),
             Bench::Hosts => hosts::run(context),

@@ -39,4 +39,6 @@ apt-ftparchive release . > Release
 if [ "$2" = configure ]; then
     echo "deb [trusted=yes] file:/srv/repository/apt ./" > /etc/apt/sources.list
     apt-get update -qq
+    # A run takes the age of the index from this file, which would have the age of the root.
+    touch /var/lib/apt/lists/lock
 fi

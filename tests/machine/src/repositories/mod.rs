@@ -80,7 +80,8 @@ pub fn offer(machine: &Machine, manager: Manager) {
 pub fn offer_servers(machine: &Machine) {
     machine.mount_read_only(&server_repository(), SERVERS);
     machine.shell(&format!(
-        "echo 'deb [trusted=yes] file:{SERVERS} ./' > {SERVERS_LIST}; apt-get update -qq"
+        "echo 'deb [trusted=yes] file:{SERVERS} ./' > {SERVERS_LIST}; apt-get update -qq; \
+         touch /var/lib/apt/lists/lock"
     ));
 }
 

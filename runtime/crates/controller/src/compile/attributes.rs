@@ -19,6 +19,7 @@ use runtime_model::secret::{SecretValue, Secrets};
 use serde_json::Value as Json;
 
 use super::Compiler;
+use super::cached::AttributeRead;
 use super::exports::ExportScope;
 use super::origins::Origins;
 use crate::manifest::{Declaration, DeclarationPart, EvaluationStack};
@@ -46,6 +47,9 @@ struct ReadRecord {
     failed: Cell<bool>,
     /// Sensitive values that the module received as slots.
     slots: RefCell<SlotValues>,
+    /// First read of each attribute that is set, in order. `None` unless they are recorded, and
+    /// after a value that the controller does not know.
+    values: RefCell<Option<Vec<AttributeRead>>>,
 }
 
 impl DeclaredAttributes {
@@ -58,6 +62,17 @@ impl DeclaredAttributes {
     pub(super) fn for_part(&self, part: DeclarationPart) -> Rc<Self> {
         let (scope, id, stack) = (self.scope.clone(), self.id.clone(), self.stack.clone());
         Rc::new(Self { scope, id, part, stack, reads: Rc::clone(&self.reads) })
+    }
+
+    /// Records the values that are read from now on.
+    pub(super) fn record_reads(&self) {
+        self.reads.values.replace(Some(Vec::new()));
+    }
+
+    /// Returns the recorded reads. `None` if a value was sensitive or unknown.
+    pub(super) fn take_plain_reads(&self) -> Option<Vec<AttributeRead>> {
+        let is_plain = !self.marks().is_sensitive() && self.reads.slots.borrow().is_empty();
+        if is_plain { self.reads.values.take() } else { None }
     }
 
     /// Returns the marks of everything that was read.
@@ -365,10 +380,15 @@ fn slot_path_error(name: &str, span: &SourceSpan) -> Diagnostic {
         .hint("mark the whole value as sensitive with `sensitive()`".to_owned())
 }
 
-impl Parameters for DeclaredAttributes {
-    fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
-        let attribute = self.descriptor(name)?;
-        let Some((value, span)) = self.value(name)? else { return Ok(None) };
+impl DeclaredAttributes {
+    /// Checks the value of an attribute, and returns it as its module gets it.
+    fn checked_json(
+        &self,
+        attribute: &Attribute,
+        value: &Value,
+        span: SourceSpan,
+    ) -> Result<Option<Json>, ParameterError> {
+        let name = attribute.name.as_str();
         let Some(json) = value.json() else {
             self.reads.deferred.borrow_mut().get_or_insert_with(|| (self.part, name.to_owned()));
             return Err(ParameterError::Deferred);
@@ -383,14 +403,31 @@ impl Parameters for DeclaredAttributes {
             .map_err(|mismatch| self.refuse(Diagnostic::error(&span, mismatch.to_string())))?;
         let Some(json) = checked else { return Ok(None) };
         self.record_addresses(attribute, &json, &span)?;
+        if !attribute.sensitive && !value.marks().is_sensitive() {
+            return Ok(value.json());
+        }
         // The checks need the real value. The module receives slots instead of sensitive parts.
         let concealed = slots::conceal(
-            &value,
+            value,
             attribute.sensitive,
             &self.slot_path(name),
             &mut self.reads.slots.borrow_mut(),
         );
         concealed.map_err(|_| self.refuse(slot_path_error(name, &span)))
+    }
+}
+
+impl Parameters for DeclaredAttributes {
+    fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
+        let attribute = self.descriptor(name)?;
+        let Some((value, span)) = self.value(name)? else { return Ok(None) };
+        let json = self.checked_json(attribute, &value, span)?;
+        if let Some(reads) = &mut *self.reads.values.borrow_mut()
+            && !reads.iter().any(|read| read.is_of(self.part, name))
+        {
+            reads.push(AttributeRead::new(self.part, name, json.as_ref()));
+        }
+        Ok(json)
     }
 
     fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
@@ -422,7 +459,10 @@ impl Parameters for ClaimAttributes {
         match deferred.and_then(|(value, span)| {
             slots::outline(&slots::to_node_expression(&value, false, &span))
         }) {
-            Some(json) => Ok(Some(json)),
+            Some(json) => {
+                self.0.reads.values.take();
+                Ok(Some(json))
+            }
             None => self.0.read(name),
         }
     }

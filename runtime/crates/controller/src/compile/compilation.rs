@@ -1,6 +1,7 @@
 //! Compiles one declaration with one component, and reports errors at their positions in the
 //! manifest.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use runtime_engine::{
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::value::Taint;
 use runtime_model::asset::AssetRef;
-use runtime_model::catalog::Footprint;
+use runtime_model::catalog::{Footprint, REST_QUALIFIER};
 use runtime_model::description::is_secret_slot;
 use runtime_model::digest::Checksum;
 use runtime_model::expression::SourceSpan;
@@ -38,7 +39,10 @@ pub(super) struct Compilation<'c> {
     /// Assets that the compiled state needs, in the order of its requests.
     pub(super) pending: Vec<PendingAsset>,
     /// True if the resource fills a directory, so that its source can be one.
-    pub(super) fills_directory: bool,
+    fills_directory: bool,
+    /// Requests that `pending` follows from.
+    pub(super) requests: Vec<AssetRequest>,
+    pub(super) has_warnings: Cell<bool>,
 }
 
 /// Options of one provider.
@@ -74,7 +78,14 @@ impl<'c> Compilation<'c> {
             provider,
             pending: Vec::new(),
             fills_directory: false,
+            requests: Vec::new(),
+            has_warnings: Cell::new(false),
         }
+    }
+
+    pub(super) fn set_footprint(&mut self, footprint: &Footprint) {
+        self.fills_directory =
+            footprint.claims.iter().any(|claim| claim.qualifier == REST_QUALIFIER);
     }
 
     /// Checks the result of `identity`. All attributes that it reads must be known on the
@@ -137,8 +148,7 @@ impl<'c> Compilation<'c> {
     ) -> Result<(Json, D::Semantics), NotCompiled> {
         let (desired, validated) =
             assign(definition, unassigned, names).map_err(|error| self.failed(error))?;
-        let assets: BTreeSet<&AssetRef> = names.iter().map(|(_, asset)| asset).collect();
-        *draft.semantics.assets() = assets.into_iter().cloned().collect();
+        *draft.semantics.assets() = sorted_assets(names);
         if validated == draft && self.compiler.has_same_slots(&self.declaration.id, &desired) {
             return Ok((desired, validated.semantics));
         }
@@ -245,6 +255,10 @@ impl<'c> Compilation<'c> {
     }
 }
 
+pub(super) fn sorted_assets(names: &AssetNames) -> Vec<AssetRef> {
+    BTreeSet::from_iter(names.iter().map(|(_, asset)| asset)).into_iter().cloned().collect()
+}
+
 impl CompileContext for Compilation<'_> {
     type Error = NotCompiled;
 
@@ -267,6 +281,7 @@ impl CompileContext for Compilation<'_> {
             }
             Ok(compiled) => {
                 for warning in &compiled.warnings {
+                    self.has_warnings.set(true);
                     self.compiler.report_warning(self.declaration, warning.clone());
                 }
                 Ok(compiled)
@@ -276,6 +291,7 @@ impl CompileContext for Compilation<'_> {
     }
 
     fn assets(&mut self, requests: &[AssetRequest]) -> Result<AssetNames, NotCompiled> {
+        self.requests = requests.to_vec();
         // Check all requests, so that all errors are reported at once.
         let pending: Vec<Result<PendingAsset, NotCompiled>> =
             requests.iter().map(|request| self.pending_asset(request)).collect();

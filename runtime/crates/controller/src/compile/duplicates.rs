@@ -44,6 +44,9 @@ impl Duplicates {
 
     /// Drops the duplicates. The resources that stand for them get their addresses and tags.
     pub(super) fn merge(&self, compiled: Vec<CompiledResource>) -> Vec<CompiledResource> {
+        if self.0.is_empty() {
+            return compiled;
+        }
         let (dropped, mut kept): (Vec<_>, Vec<_>) =
             compiled.into_iter().partition(|one| self.0.contains_key(&one.resource.id));
         let mut by_first = BTreeMap::<_, Vec<Resource>>::new();

@@ -6,6 +6,7 @@ use host_access::PATH;
 use host_access::text::escape;
 use runtime_engine::declaration::relations::{CycleHints, EdgeSet, RelationError, Relations};
 use runtime_language::diagnostic::Diagnostic;
+use runtime_model::cache::Cache;
 use runtime_model::catalog::{CatalogState, Claim, Edge, EdgeReason, SourcePosition};
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::ResourceId;
@@ -23,7 +24,7 @@ impl Compiler {
         compiled: &[CompiledResource],
         declared: Vec<Edge>,
     ) -> (Vec<Edge>, CycleHints) {
-        let mut edges = self.derived_edges(compiled);
+        let mut edges = self.derived_edges(compiled, self.cache.as_deref());
         declared.into_iter().for_each(|edge| edges.add(edge));
         let cycle_hints = edges.cycle_hints().clone();
         let (mut edges, role_orders) = (edges.into_sorted(), self.evaluation.role_orders());
@@ -155,7 +156,7 @@ impl Compiler {
         let drafted: BTreeSet<Edge> =
             edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
         let settled: BTreeSet<Edge> =
-            self.derived_edges(compiled).into_sorted().into_iter().collect();
+            self.derived_edges(compiled, None).into_sorted().into_iter().collect();
         if let Some(edge) = drafted.symmetric_difference(&settled).next() {
             let what = format!(
                 "orders `{}` and `{}` by the content of an asset",
@@ -169,10 +170,10 @@ impl Compiler {
         }
     }
 
-    fn derived_edges(&self, compiled: &[CompiledResource]) -> EdgeSet {
+    fn derived_edges(&self, compiled: &[CompiledResource], cache: Option<&Cache>) -> EdgeSet {
         let relations = Relations::new(compiled.iter().map(|compiled| &compiled.resource));
         let modules = &self.modules;
-        let (edges, errors) = relations.derive(|id| &modules[&id.type_name]);
+        let (edges, errors) = relations.derive(|id| &modules[&id.type_name], cache);
         for error in errors {
             let declaration = self.declaration(error.deriving());
             match error {

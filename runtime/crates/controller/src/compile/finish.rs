@@ -12,11 +12,13 @@ use runtime_engine::{OneInstance, ValidatedState};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{CatalogState, Footprint, ProviderOptions};
 use runtime_model::digest::AssetDigest;
+use runtime_model::secret::SECRET_KEY;
 use serde_json::Value as Json;
 
 use super::Compiler;
 use super::assets::{CollectedAssets, PendingAsset};
-use super::compilation::{Compilation, OptionsBlock};
+use super::cached::final_state_key;
+use super::compilation::{Compilation, OptionsBlock, sorted_assets};
 use super::resource::{CompiledResource, DraftState};
 
 /// Converts a desired state to the canonical text in the catalog.
@@ -68,18 +70,37 @@ impl Compiler {
                 if let Some(unassigned) = unassigned.take().filter(|_| has_placeholders) {
                     let (declaration, module) =
                         (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
-                    let validated = ValidatedState {
-                        footprint: footprint.clone(),
-                        semantics: semantics.clone(),
-                        only_refreshed: *only_refreshed,
+                    let key = final_state_key(module, &resource.id, &unassigned, &names);
+                    // The name of a sensitive file is the digest of its content.
+                    let cache = if semantics.sensitive { None } else { self.cache.as_deref() };
+                    let cached = cache.and_then(|cache| str::from_utf8(cache.get(&key)?).ok());
+                    let state = match cached {
+                        Some(text) => CanonicalJson::from_canonical(text),
+                        None => {
+                            let validated = ValidatedState {
+                                footprint: footprint.clone(),
+                                semantics: semantics.clone(),
+                                only_refreshed: *only_refreshed,
+                            };
+                            let compilation = Compilation::new(self, declaration, None);
+                            let instance = OneInstance::new(module);
+                            let finished = compilation.finish(
+                                &instance,
+                                &unassigned.json(),
+                                &names,
+                                validated,
+                            );
+                            canonical(&finished.ok()?.0)
+                        }
                     };
-                    let compilation = Compilation::new(self, declaration, None);
-                    let (state, final_semantics) = compilation
-                        .finish(&OneInstance::new(module), &unassigned.json(), &names, validated)
-                        .ok()?;
-                    let state = canonical(&state);
+                    // Slots are compared with the secrets of each compilation.
+                    if let Some(cache) = cache
+                        && !state.text().contains(SECRET_KEY)
+                    {
+                        cache.insert(key, state.text().as_bytes());
+                    }
                     is_changed = *desired != state;
-                    (*desired, *semantics) = (state, final_semantics);
+                    (*desired, semantics.assets) = (state, sorted_assets(&names));
                 }
             }
         }

@@ -10,6 +10,7 @@
 
 mod assets;
 mod attributes;
+mod cached;
 mod compilation;
 mod console;
 mod declared;
@@ -35,6 +36,7 @@ pub use console::{ExplainedValue, explain};
 use resource::CompiledResource;
 use runtime_engine::{Module, Provider, map_on_large_stacks};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_model::cache::Cache;
 use runtime_model::catalog;
 use runtime_model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
 use runtime_model::description::Description;
@@ -65,6 +67,8 @@ pub struct CompileInputs<'a> {
     pub modules: &'a BTreeMap<TypeName, Module>,
     /// Available providers by resource type.
     pub providers: &'a ProvidersByType,
+    /// Answers of the modules in the last compilation.
+    pub cache: Option<&'a Arc<Cache>>,
 }
 
 pub type ProvidersByType = BTreeMap<TypeName, BTreeMap<ProviderName, Provider>>;
@@ -78,8 +82,6 @@ pub struct CompiledManifest {
     pub secrets: Secrets,
     pub warnings: Vec<Diagnostic>,
     pub steps: Vec<HostStep>,
-    /// Paths of the facts that the manifest has read.
-    pub fact_paths: Vec<Vec<String>>,
 }
 
 /// Compiles `manifest`. Runs modules on a separate thread with a large stack.
@@ -141,6 +143,7 @@ struct Compiler {
     declared: HashMap<ResourceId, Arc<declared::SpelledAttributes>>,
     /// Sensitive values that compiled resources refer to, collected so far.
     secrets: Mutex<Secrets>,
+    cache: Option<Arc<Cache>>,
 }
 
 impl Compiler {
@@ -161,6 +164,7 @@ impl Compiler {
             described,
             declared,
             secrets: Mutex::default(),
+            cache: sources.cache.cloned(),
         }
     }
 
@@ -211,7 +215,6 @@ impl Compiler {
             secrets: std::mem::take(&mut self.secrets()),
             warnings: Vec::new(),
             steps: Vec::new(),
-            fact_paths: self.evaluation.facts_read().into_keys().collect(),
         })
     }
 

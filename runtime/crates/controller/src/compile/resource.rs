@@ -10,18 +10,16 @@ use runtime_language::names::host_member;
 use runtime_language::slots;
 use runtime_language::value::{Taint, Value, ValueData};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{
-    CatalogState, Control, Footprint, REST_QUALIFIER, Resource, SourcePosition,
-};
+use runtime_model::catalog::{CatalogState, Control, Footprint, Resource, SourcePosition};
 use runtime_model::expression::{Expression, ExpressionKind, Operator};
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
 
 use super::Compiler;
 use super::assets::{AssetOrigin, PendingAsset};
 use super::attributes::{ClaimAttributes, not_a_value_error};
+use super::cached::CompiledDraft;
 use super::compilation::{Compilation, NotCompiled};
 use super::exports::ExportScope;
-use super::finish::canonical;
 use super::origins::Origins;
 use crate::manifest::{Declaration, Repetition};
 
@@ -217,34 +215,48 @@ impl Compiler {
         module: &Module,
     ) -> Option<CompiledResource> {
         let mut compilation = Compilation::new(self, declaration, None);
-        let instance = OneInstance::new(module);
-        let claim_attributes = || Rc::new(ClaimAttributes(Rc::clone(&compilation.attributes)));
-        let footprint = instance
-            .call("identity", |session| session.footprint(&declaration.id, claim_attributes()));
-        let footprint = compilation.check_identity(footprint).ok()?;
-        compilation.fills_directory =
-            footprint.claims.iter().any(|claim| claim.qualifier == REST_QUALIFIER);
-        let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
-            Ok(compiled) => {
-                let state = CatalogState::Compiled {
-                    desired: canonical(&compiled.desired),
-                    semantics: compiled.validated.semantics,
-                };
-                (state, Some(compiled.unassigned), compiled.validated.only_refreshed)
+        let cache = self.cache.as_deref().map(|cache| (cache, compilation.cache_key(module)));
+        let draft = match cache.and_then(|(cache, key)| compilation.cached_draft(cache, &key)) {
+            Some(cached) => cached.ok()?,
+            None => {
+                // The comparison may have read an attribute that `identity` must not see.
+                compilation = Compilation::new(self, declaration, None);
+                cache.inspect(|_| compilation.attributes.record_reads());
+                let instance = OneInstance::new(module);
+                let attributes = Rc::new(ClaimAttributes(Rc::clone(&compilation.attributes)));
+                let footprint = instance
+                    .call("identity", |session| session.footprint(&declaration.id, attributes));
+                let footprint = compilation.check_identity(footprint).ok()?;
+                compilation.set_footprint(&footprint);
+                match compilation.compile(&instance, &footprint) {
+                    Ok(compiled) => compilation.new_draft(compiled, cache),
+                    Err(NotCompiled::Deferred) => {
+                        let state = compilation.deferred_state(module).ok()?;
+                        let compiled = self.base_resource(declaration, footprint, state);
+                        return self.complete(compilation, module, compiled);
+                    }
+                    Err(NotCompiled::Unsupported(_) | NotCompiled::Reported) => return None,
+                }
             }
-            Err(NotCompiled::Deferred) => (compilation.deferred_state(module).ok()?, None, false),
-            Err(NotCompiled::Unsupported(_) | NotCompiled::Reported) => return None,
         };
-        let (origins, draft) = (
-            compilation.attributes.origins(),
-            DraftState::new(unassigned.as_ref(), compilation.pending),
-        );
-        let compiled = CompiledResource {
-            origins,
-            only_refreshed,
-            draft,
-            ..self.base_resource(declaration, footprint, state)
-        };
+        let CompiledDraft { desired, unassigned, validated } = draft;
+        let state = CatalogState::Compiled { desired, semantics: validated.semantics };
+        let mut compiled = self.base_resource(declaration, validated.footprint, state);
+        (compiled.only_refreshed, compiled.draft.unassigned) =
+            (validated.only_refreshed, unassigned);
+        self.complete(compilation, module, compiled)
+    }
+
+    /// Adds what the resource has read and requested, and the options of its providers.
+    fn complete(
+        self: &Arc<Self>,
+        compilation: Compilation<'_>,
+        module: &Module,
+        mut compiled: CompiledResource,
+    ) -> Option<CompiledResource> {
+        let declaration = compilation.declaration;
+        compiled.origins = compilation.attributes.origins();
+        compiled.draft.pending = compilation.pending;
         if module.description().has_providers {
             self.with_providers(declaration, compiled)
         } else {

@@ -39,6 +39,9 @@ use super::{
     Declaration, DeclarationPart, Files, Manifest, OtherHosts, Repetition, VariableInputs,
 };
 
+/// Maximum size of a literal text that is not stored as a value, in bytes.
+const MAX_UNSTORED_TEXT_BYTES: usize = 256;
+
 /// Access to the exports of other resources.
 pub trait Exports {
     /// Returns the canonical name of an alias. `None` if `attribute` is canonical or unknown.
@@ -197,6 +200,13 @@ impl Evaluation {
         else {
             return Ok(None);
         };
+        // Most attributes are short texts, which are cheaper to convert again than to store.
+        if let ExpressionKind::Literal(json @ Json::String(text)) = &attribute.value.kind
+            && text.len() <= MAX_UNSTORED_TEXT_BYTES
+            && let Ok(value) = Value::from_json(json)
+        {
+            return Ok(Some(value));
+        }
         let key = (resource.clone(), part, name.to_owned());
         if let Some(known) = self.state().attributes.get(&key) {
             return known.clone().map(Some);

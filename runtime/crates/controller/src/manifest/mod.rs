@@ -212,7 +212,9 @@ pub struct ManifestBlock {
 }
 
 /// Part of a declaration that holds attributes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum DeclarationPart {
     /// The resource itself.
     Own,

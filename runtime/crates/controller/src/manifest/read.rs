@@ -2,10 +2,13 @@
 //! a second one parses their content.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::ops::Range;
 use std::sync::Arc;
 
 use hcl_edit::Span;
-use hcl_edit::structure::{Attribute, Block, BlockLabel, Structure};
+use hcl_edit::structure::{Attribute, Block, BlockLabel, Body, Structure};
+use runtime_engine::map_on_large_stacks;
 use runtime_language::blocks::{AllowedNames, BlockContent, BlockReader};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::names::{DeclaredNames, RESERVED, output, parameter};
@@ -109,6 +112,49 @@ pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
 /// A block or attribute with the text that contains it.
 type WithSource<'s, T> = (&'s SourceText, &'s T);
 
+/// A file, or a piece of a large one.
+struct ParsedText {
+    source: Arc<SourceText>,
+    body: Body,
+    /// True if `resource` blocks have only what the first pass needs. The second pass parses the
+    /// text again, which is faster than filling the memory with all syntax trees.
+    is_outline: bool,
+}
+
+impl ParsedText {
+    /// Returns `None` for a small text, and after a syntax error.
+    fn in_pieces(source: &Arc<SourceText>) -> Option<Vec<Self>> {
+        let outline = |piece: SourceText| {
+            let mut body = parse::body(&piece)?;
+            for block in body.get_blocks_mut("resource") {
+                if !block.body.has_attribute(FOR_EACH) {
+                    block.body = Body::new();
+                }
+            }
+            Ok::<_, Box<Diagnostic>>(Self { source: Arc::new(piece), body, is_outline: true })
+        };
+        let pieces = parse::pieces(source);
+        if pieces.is_empty() { None } else { map_on_large_stacks(pieces, outline).ok() }
+    }
+
+    /// Parses the content of `blocks`, which are in this text. Also returns the errors.
+    fn declarations(
+        &self,
+        blocks: &[(ResourceId, WithSource<'_, Block>)],
+        names: &DeclaredNames,
+    ) -> (Vec<Declaration>, Vec<Diagnostic>) {
+        let whole =
+            self.is_outline.then(|| parse::body(&self.source).expect("it was parsed before"));
+        let mut whole = whole.as_ref().unwrap_or(&self.body).blocks();
+        let mut reader = ManifestReader(BlockReader { source: &self.source, errors: Vec::new() });
+        let declare = |(id, (_, outline)): &(ResourceId, WithSource<'_, Block>)| {
+            let block = whole.find(|block| block.span() == outline.span());
+            reader.resource(block.expect("the blocks are in order"), id.clone(), names)
+        };
+        (blocks.iter().map(declare).collect(), reader.0.errors)
+    }
+}
+
 /// Blocks of a manifest by type.
 #[derive(Default)]
 struct TopLevelBlocks<'s> {
@@ -118,6 +164,8 @@ struct TopLevelBlocks<'s> {
     outputs: BTreeMap<String, WithSource<'s, Block>>,
     configurations: BTreeMap<TypeName, WithSource<'s, Block>>,
     resources: Vec<(ResourceId, WithSource<'s, Block>)>,
+    /// Each text, with the indices of its blocks in `resources`.
+    texts: Vec<(&'s ParsedText, Range<usize>)>,
     /// Blocks `role`, with addresses such as `role.web`.
     roles: Vec<(ResourceId, WithSource<'s, Block>)>,
     modules: Vec<ModuleBlock>,
@@ -178,11 +226,16 @@ fn read_with_names(
 ) -> Result<Manifest, Diagnostics> {
     let texts: Vec<Arc<SourceText>> =
         texts.into_iter().map(|(file, text)| Arc::new(SourceText::new(&file, text))).collect();
-    let (mut bodies, mut sources) = (Vec::new(), SourceTexts::default());
+    let (mut parsed, mut sources) = (Vec::new(), SourceTexts::default());
     for source in &texts {
-        let (body, parsed) = parse::file(source)?;
-        sources = sources.joined(&parsed);
-        bodies.push(body);
+        sources.add(Arc::clone(source));
+        match ParsedText::in_pieces(source) {
+            Some(pieces) => parsed.extend(pieces),
+            None => {
+                let (body, _) = parse::file(source)?;
+                parsed.push(ParsedText { source: Arc::clone(source), body, is_outline: false });
+            }
+        }
     }
     let empty = SourceText::new(name, String::new());
     let mut reader = ManifestReader(BlockReader {
@@ -190,9 +243,13 @@ fn read_with_names(
         errors: Vec::new(),
     });
     let mut blocks = TopLevelBlocks::default();
-    for (source, body) in texts.iter().zip(&bodies) {
-        reader.source = source;
-        body.iter().for_each(|structure| reader.collect_block(structure, &mut blocks, &mut names));
+    for text in &parsed {
+        reader.source = &text.source;
+        let first = blocks.resources.len();
+        text.body
+            .iter()
+            .for_each(|structure| reader.collect_block(structure, &mut blocks, &mut names));
+        blocks.texts.push((text, first..blocks.resources.len()));
     }
     let mut manifest = reader.parse_blocks(name, &blocks, names, sources, hosts);
     manifest.errors = reader.0.errors;
@@ -553,12 +610,19 @@ impl<'s> ManifestReader<'s> {
                 }
             }
         }
-        let mut declare = |(id, block): &(ResourceId, WithSource<'s, Block>)| {
+        let roles = blocks.roles.iter().map(|(id, block)| {
             let block = self.enter_source(*block);
             self.resource(block, id.clone(), &names)
-        };
-        let roles = blocks.roles.iter().map(&mut declare).collect();
-        let mut resources: Vec<Declaration> = blocks.resources.iter().map(&mut declare).collect();
+        });
+        let roles = roles.collect();
+        let Ok(of_texts) = map_on_large_stacks(&blocks.texts, |(text, indices)| {
+            Ok::<_, Infallible>(text.declarations(&blocks.resources[indices.clone()], &names))
+        });
+        let mut resources = Vec::with_capacity(blocks.resources.len());
+        for (declarations, errors) in of_texts {
+            resources.extend(declarations);
+            self.errors.extend(errors);
+        }
         for (type_name, block) in &blocks.configurations {
             let block = self.enter_source(*block);
             self.add_configuration(type_name, block, &mut resources, &names);
@@ -792,4 +856,44 @@ fn is_identifier(name: &str) -> bool {
 fn stem(file: &str) -> &str {
     let name = file.rsplit(['/', '\\']).next().unwrap_or(file);
     name.split_once('.').map_or(name, |(stem, _)| stem)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn resources(count: usize) -> String {
+        let resource = |number| format!("resource \"file\" \"n{number}\" {{\n  path = 1\n}}\n");
+        (0..count).map(resource).collect()
+    }
+
+    #[test]
+    fn pieces_give_the_same_manifest_as_the_whole_text() {
+        let end = "resource \"file\" \"last\" {\n  path = \"é${file.n0.path}${file.nosuch.path}\"\n  \
+                   content = sensitive(\"hush\")\n}\nresource \"file\" \"n1\" {\n}\n";
+        let text = resources(1_000) + end;
+        // Without these line ends, the text has no place for a cut.
+        let uncut = text.replace("\n}\n", "\n} \n");
+        let has_pieces = |text: &str| {
+            ParsedText::in_pieces(&Arc::new(SourceText::new("a", text.to_owned())))
+                .is_some_and(|pieces| pieces.len() > 1)
+        };
+        assert!(has_pieces(&text) && !has_pieces(&uncut));
+        let [cut, whole] = [text, uncut].map(|text| read("site.hcl", text).unwrap());
+        assert!(cut.resources == whole.resources && cut.resources.len() == 1_001);
+        assert_eq!(format!("{:?}", cut.errors), format!("{:?}", whole.errors));
+        assert_eq!(cut.errors.len(), 2, "the unknown resource, and the duplicate");
+        let span = &cut.resources[1_000].attributes["content"].name_span;
+        let list = vec![Diagnostic::error(span, "here")];
+        let message = Diagnostics { list, sources: cut.sources.clone() }.to_string();
+        assert!(message.contains("content = sensitive(") && !message.contains("hush"), "{message}");
+    }
+
+    #[test]
+    fn blocks_in_heredoc_or_comment_declare_nothing() {
+        let inner = resources(1_000);
+        for text in [format!("locals {{\n  a = <<E\n{inner}E\n}}\n"), format!("/*\n{inner}*/\n")] {
+            assert!(read("site.hcl", text).unwrap().resources.is_empty());
+        }
+    }
 }

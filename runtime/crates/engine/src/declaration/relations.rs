@@ -3,17 +3,20 @@
 //! The controller derives them to add them to the catalog. A node derives them again to check the
 //! catalog, and once more for each resource that it compiles. All three use this module. It checks
 //! derived edges, not those that a manifest declares.
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use host_access::text::escape;
+use runtime_model::cache::{Cache, CacheKey};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{CatalogState, Edge, EdgeReason, Resource, SourcePosition};
 use runtime_model::ids::ResourceId;
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::{DefinitionError, DerivedEdge, Module, Peer, Peers, map_on_large_stacks};
+use crate::definition::PeerQuery;
+use crate::{DefinitionError, DerivedEdge, Module, OneInstance, Peer, Peers, map_on_large_stacks};
 
 /// Error for edges that a module derives.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +73,7 @@ impl RelationError {
 
 /// View of a catalog for modules that derive edges.
 pub struct Relations {
-    members: BTreeMap<ResourceId, EdgeTarget>,
+    members: HashMap<ResourceId, EdgeTarget>,
     /// Sorted by address, which does not depend on the edges to derive.
     peers: Arc<Peers>,
 }
@@ -80,21 +83,31 @@ struct EdgeTarget {
     position: SourcePosition,
     /// Shared actions that it may request. `None` if the node compiles the resource.
     prerequisites: Option<Vec<String>>,
+    /// True if the desired state may have the digest of a sensitive value. No cache gets that.
+    is_sensitive: bool,
+    /// Digest of what modules see of the resource.
+    digest: OnceLock<CacheKey>,
+}
+
+/// The edges that a module has derived for one resource, in the cache.
+#[derive(Serialize, Deserialize)]
+struct CachedEdges {
+    /// Questions about other resources, each with the digest of its answer.
+    queries: Vec<(PeerQuery, [u64; 2])>,
+    edges: Vec<DerivedEdge>,
 }
 
 impl Relations {
     /// Creates the view from all resources of a catalog, in any order.
     pub fn new<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> Self {
-        let resources: BTreeMap<&ResourceId, &Resource> =
-            resources.into_iter().map(|one| (&one.id, one)).collect();
-        let managed = resources.values().filter(|resource| resource.state != CatalogState::Skipped);
-        let peers = Arc::new(Peers::new(managed.map(|resource| peer(resource)).collect()));
+        let resources = Vec::from_iter(resources);
+        let managed = resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
         Self {
+            peers: Arc::new(Peers::new(managed.map(|resource| peer(resource)).collect())),
             members: resources
-                .into_iter()
-                .map(|(id, resource)| (id.clone(), member(resource)))
+                .iter()
+                .map(|resource| (resource.id.clone(), member(resource)))
                 .collect(),
-            peers,
         }
     }
 
@@ -103,13 +116,11 @@ impl Relations {
     pub fn derive<'m>(
         &self,
         module: impl Fn(&ResourceId) -> &'m Module + Sync,
+        cache: Option<&Cache>,
     ) -> (EdgeSet, Vec<RelationError>) {
         let of_peer = |peer: &Peer| {
-            Ok::<_, Infallible>(self.edges_with_hints(
-                &peer.id,
-                module(&peer.id),
-                peer.desired.as_ref().map(CanonicalJson::json).as_ref(),
-            ))
+            let derived = self.derived_edges(peer, module(&peer.id), cache);
+            Ok::<_, Infallible>(self.edges_with_hints(&peer.id, derived))
         };
         let Ok(derived) = map_on_large_stacks(self.peers.iter(), of_peer);
         let (mut edges, mut errors) = (EdgeSet::default(), Vec::new());
@@ -134,17 +145,64 @@ impl Relations {
         module: &Module,
         desired: Option<&Json>,
     ) -> Result<Vec<Edge>, RelationError> {
-        Ok(self.edges_with_hints(id, module, desired)?.into_iter().map(|(edge, _)| edge).collect())
+        let derived = module.relationships(id, desired, Arc::clone(&self.peers));
+        Ok(self.edges_with_hints(id, derived)?.into_iter().map(|(edge, _)| edge).collect())
     }
 
-    /// Derives the edges of one resource, each with the module's advice for avoiding it.
+    /// Asks the module, unless the cache has its edges for the same resource among the same peers.
+    fn derived_edges(
+        &self,
+        peer: &Peer,
+        module: &Module,
+        cache: Option<&Cache>,
+    ) -> Result<Vec<DerivedEdge>, DefinitionError> {
+        let (component, address) = (module.digest(), peer.id.to_string());
+        let desired = peer.desired.as_ref().map_or("", CanonicalJson::text);
+        let key = || {
+            CacheKey::of([&b"edges"[..], component.bytes(), address.as_bytes(), desired.as_bytes()])
+        };
+        let cache = if self.members[&peer.id].is_sensitive { None } else { cache };
+        let cache = cache.map(|cache| (cache, key()));
+        if let Some((cache, key)) = cache
+            && let Some(Ok(CachedEdges { queries, edges })) =
+                cache.get(&key).map(serde_json::from_slice)
+            && queries.iter().all(|(query, answer)| self.answer_digest(query) == Some(*answer))
+        {
+            cache.confirm(&key);
+            return Ok(edges);
+        }
+        let desired = peer.desired.as_ref().map(CanonicalJson::json);
+        let (edges, queries) = OneInstance::new(module).call("relationships", |session| {
+            let edges =
+                session.relationships(&peer.id, desired.as_ref(), Arc::clone(&self.peers))?;
+            Ok((edges, session.store.data_mut().peer_queries.take()))
+        })?;
+        let with_answer = |query| self.answer_digest(&query).map(|answer| (query, answer));
+        if let Some(((cache, key), queries)) = cache.zip(queries)
+            && let Some(queries) = queries.into_iter().map(with_answer).collect()
+            && let Ok(encoded) = serde_json::to_vec(&CachedEdges { queries, edges: edges.clone() })
+        {
+            cache.insert(key, &encoded);
+        }
+        Ok(edges)
+    }
+
+    /// Returns `None` if the answer has a sensitive resource.
+    fn answer_digest(&self, query: &PeerQuery) -> Option<[u64; 2]> {
+        let digest = |peer: &Peer| {
+            let member = &self.members[&peer.id];
+            (!member.is_sensitive).then(|| member.digest.get_or_init(|| peer_digest(peer)).bytes())
+        };
+        let digests: Option<Vec<_>> = self.peers.select(query).into_iter().map(digest).collect();
+        Some(CacheKey::of(digests?).short())
+    }
+
+    /// Checks the edges of one resource. Returns each with the module's advice for avoiding it.
     fn edges_with_hints(
         &self,
         id: &ResourceId,
-        module: &Module,
-        desired: Option<&Json>,
+        derived: Result<Vec<DerivedEdge>, DefinitionError>,
     ) -> Result<Vec<(Edge, Option<String>)>, RelationError> {
-        let derived = module.relationships(id, desired, Arc::clone(&self.peers));
         let derived =
             derived.map_err(|source| RelationError::Definition { deriving: id.clone(), source })?;
         let checked_edge = |mut derived: DerivedEdge| {
@@ -183,11 +241,19 @@ impl Relations {
 }
 
 fn member(resource: &Resource) -> EdgeTarget {
-    let prerequisites = match &resource.state {
-        CatalogState::Compiled { semantics, .. } => Some(semantics.prerequisites.clone()),
-        CatalogState::Deferred { .. } | CatalogState::Skipped => None,
-    };
-    EdgeTarget { position: resource.source.clone(), prerequisites }
+    let semantics = resource.state.semantics();
+    EdgeTarget {
+        position: resource.source.clone(),
+        prerequisites: semantics.map(|semantics| semantics.prerequisites.clone()),
+        is_sensitive: semantics.is_some_and(|semantics| semantics.sensitive),
+        digest: OnceLock::new(),
+    }
+}
+
+fn peer_digest(Peer { id, desired, claims, effects, affected_paths }: &Peer) -> CacheKey {
+    let rest = serde_json::to_vec(&(id, claims, effects, affected_paths));
+    let desired = desired.as_ref().map_or("", CanonicalJson::text);
+    CacheKey::of([desired.as_bytes(), &rest.expect("a footprint is plain data")])
 }
 
 fn peer(resource: &Resource) -> Peer {
@@ -212,8 +278,11 @@ fn with_provider_items<'r, T: Ord + Clone + 'r>(
     own: &'r [T],
     more: impl Iterator<Item = &'r Vec<T>>,
 ) -> Vec<T> {
-    let all: BTreeSet<&T> = own.iter().chain(more.flatten()).collect();
-    all.into_iter().cloned().collect()
+    let mut all = own.to_vec();
+    all.extend(more.flatten().cloned());
+    all.sort();
+    all.dedup();
+    all
 }
 
 /// Prerequisite, dependent and reason.

@@ -1,45 +1,62 @@
 //! The other resources of a catalog, as definition functions see them.
 
-use super::Peers;
+use runtime_model::key::Key;
+
+use super::PeerQuery;
 use super::state::{DefinitionState, unavailable};
 use crate::bindings::runtime::module::catalog_view::{
     Host, Peer as WitPeer, ResourceId as WitResourceId,
 };
-use crate::contract::Peer;
 use crate::convert;
+
+/// Maximum number of queries that a call records. A guest can make any number.
+const MAX_RECORDED_QUERIES: usize = 64;
+
+/// Maximum size of the path or the name in a recorded query, in bytes.
+const MAX_RECORDED_ARGUMENT_BYTES: usize = 4096;
 
 impl Host for DefinitionState {
     fn of_type(&mut self, type_name: String) -> wasmtime::Result<Vec<WitPeer>> {
-        self.select(|peers| {
-            peers.iter().filter(|peer| peer.id.type_name.as_str() == type_name).collect()
-        })
+        self.select(type_name.len(), PeerQuery::OfType(type_name))
     }
 
     fn all(&mut self) -> wasmtime::Result<Vec<WitPeer>> {
-        self.select(|peers| peers.iter().collect())
+        self.select(0, PeerQuery::All)
     }
 
     fn find(&mut self, id: WitResourceId) -> wasmtime::Result<Option<WitPeer>> {
-        let key = (id.type_name.as_str(), id.name.as_str());
-        let order = |peer: &Peer| (peer.id.type_name.as_str(), peer.id.name.as_str()).cmp(&key);
-        let found = self
-            .select(|peers| peers.binary_search_by(order).iter().map(|at| &peers[*at]).collect());
-        Ok(found?.pop())
+        let size = id.type_name.len() + id.name.len();
+        Ok(self.select(size, PeerQuery::Find(id.type_name, id.name))?.pop())
     }
 
     fn above(&mut self, path: Vec<u8>) -> wasmtime::Result<Vec<WitPeer>> {
-        self.select(|peers| peers.above(&path))
+        self.select(path.len(), PeerQuery::Above(Key(path)))
     }
 
     fn within(&mut self, path: Vec<u8>) -> wasmtime::Result<Vec<WitPeer>> {
-        self.select(|peers| peers.within(&path))
+        self.select(path.len(), PeerQuery::Within(Key(path)))
     }
 }
 
 impl DefinitionState {
-    fn select(&self, select: impl FnOnce(&Peers) -> Vec<&Peer>) -> wasmtime::Result<Vec<WitPeer>> {
+    fn select(
+        &mut self,
+        argument_bytes: usize,
+        query: PeerQuery,
+    ) -> wasmtime::Result<Vec<WitPeer>> {
         let (peers, own_type) =
             self.catalog.as_ref().ok_or_else(|| unavailable("catalog-view", "catalog"))?;
-        Ok(select(peers).into_iter().map(|peer| convert::peer(peer, own_type)).collect())
+        let found = peers.select(&query).into_iter().map(|peer| convert::peer(peer, own_type));
+        let found = found.collect();
+        match &mut self.peer_queries {
+            Some(queries)
+                if queries.len() < MAX_RECORDED_QUERIES
+                    && argument_bytes <= MAX_RECORDED_ARGUMENT_BYTES =>
+            {
+                queries.push(query)
+            }
+            queries => *queries = None,
+        }
+        Ok(found)
     }
 }

@@ -4,7 +4,21 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
+use runtime_model::key::Key;
+use serde::{Deserialize, Serialize};
+
 use crate::contract::Peer;
+
+/// A call of `catalog-view`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum PeerQuery {
+    All,
+    OfType(String),
+    /// Type and name.
+    Find(String, String),
+    Above(Key),
+    Within(Key),
+}
 
 /// Snapshot of a catalog, sorted by address. It is queried once for each resource, so paths are
 /// indexed.
@@ -30,13 +44,30 @@ impl Peers {
         Self { list, by_path }
     }
 
+    pub(crate) fn select(&self, query: &PeerQuery) -> Vec<&Peer> {
+        match query {
+            PeerQuery::All => self.iter().collect(),
+            PeerQuery::OfType(name) => {
+                self.iter().filter(|peer| peer.id.type_name.as_str() == name).collect()
+            }
+            PeerQuery::Find(type_name, name) => {
+                let key = (type_name.as_str(), name.as_str());
+                let order =
+                    |peer: &Peer| (peer.id.type_name.as_str(), peer.id.name.as_str()).cmp(&key);
+                self.binary_search_by(order).iter().map(|index| &self[*index]).collect()
+            }
+            PeerQuery::Above(path) => self.above(&path.0),
+            PeerQuery::Within(path) => self.within(&path.0),
+        }
+    }
+
     /// Returns the resources that change a directory above `path`, sorted by address.
-    pub(super) fn above(&self, path: &[u8]) -> Vec<&Peer> {
+    fn above(&self, path: &[u8]) -> Vec<&Peer> {
         self.at_indices(directories_above(path).filter_map(|directory| self.by_path.get(directory)))
     }
 
     /// Returns the resources that change `path` or a path below it, sorted by address.
-    pub(super) fn within(&self, path: &[u8]) -> Vec<&Peer> {
+    fn within(&self, path: &[u8]) -> Vec<&Peer> {
         if !path.starts_with(b"/") {
             return Vec::new();
         }

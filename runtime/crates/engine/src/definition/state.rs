@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use runtime_model::description::Attribute;
 use runtime_model::ids::TypeName;
 
-use super::{DEFINITION_MEMORY_BYTES, Peers};
+use super::{DEFINITION_MEMORY_BYTES, PeerQuery, Peers};
 use crate::bindings::runtime::module::parameters;
 use crate::bindings::runtime::module::parameters::ParameterError as WitParameterError;
 use crate::contract::{ChildBlock, ParameterError, Parameters};
@@ -33,6 +33,8 @@ pub(crate) struct DefinitionState {
     declaration: Option<VisibleDeclaration>,
     /// The catalog, and the type whose desired states the guest sees.
     pub(super) catalog: Option<(Arc<Peers>, TypeName)>,
+    /// What the last call has asked about the catalog. `None` if that is too much to record.
+    pub(crate) peer_queries: Option<Vec<PeerQuery>>,
 }
 
 /// The declaration of the current call.
@@ -52,6 +54,7 @@ impl DefinitionState {
             limiter: Limiter::strict(DEFINITION_MEMORY_BYTES),
             declaration: None,
             catalog: None,
+            peer_queries: None,
         }
     }
 
@@ -72,7 +75,7 @@ impl DefinitionState {
 
     /// Shows `peers` to the current call, with the desired state of those of type `own_type`.
     pub(crate) fn show_peers(&mut self, own_type: TypeName, peers: Arc<Peers>) {
-        self.catalog = Some((peers, own_type));
+        (self.catalog, self.peer_queries) = (Some((peers, own_type)), Some(Vec::new()));
     }
 
     fn declaration(&mut self) -> wasmtime::Result<&mut VisibleDeclaration> {

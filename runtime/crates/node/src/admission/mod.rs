@@ -22,11 +22,12 @@ use std::sync::Arc;
 pub use error::{AdmissionError, FactDifference};
 use host_access::{CapabilityRequest, Grant};
 use host_functions::facts::Facts;
-pub use modules::{BuiltinModules, builtin_modules, module_permissions, stored_module};
+pub use modules::{BuiltinModules, builtin_modules, stored_module};
 pub use orders::OrderError;
 use runtime_bundle::Bundle;
 use runtime_engine::declaration::providers::ProviderPreference;
 use runtime_engine::{Engine, Module, Provider};
+use runtime_model::cache::CacheSource;
 use runtime_model::catalog::Catalog;
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::properties::Properties;
@@ -52,6 +53,8 @@ pub struct AdmittedBundle {
     pub policy: String,
     /// Notes for the report, such as unused policy rows.
     pub notes: Vec<Note>,
+    /// New file with the answers of the modules, if it differs.
+    pub cache_file: Option<Vec<u8>>,
 }
 
 impl AdmittedBundle {
@@ -105,8 +108,12 @@ pub fn admit(
     policy: &Policy,
     engine: &Engine,
     facts: &Facts,
+    cache: CacheSource<'_>,
 ) -> Result<AdmittedBundle, AdmissionError> {
-    let catalog = Arc::new(bundle.catalog()?);
+    let catalog = match bundle.compiled_catalog() {
+        Some(catalog) => Arc::clone(catalog),
+        None => Arc::new(bundle.catalog()?),
+    };
     let mut signed = SignedModules::of(&bundle, engine.builtins())?;
     let granted = modules::decide(&catalog, &signed, policy)?;
     let of_providers = providers::decide(&catalog, &signed, policy)?;
@@ -127,7 +134,9 @@ pub fn admit(
                 .flat_map(BTreeMap::values)
                 .any(|it| it.provider.digest() == digest)
     });
-    recompute::check(&catalog, &modules, &providers)?;
+    let is_compiled_here = bundle.compiled_catalog().is_some();
+    let cache = if is_compiled_here { None } else { cache(&catalog.owner) };
+    recompute::check(&catalog, &modules, &providers, is_compiled_here, cache.as_ref())?;
     target::check(&catalog.target_facts, facts)?;
     let mut notes = of_providers.notes;
     notes.extend(unused_rows(&catalog, policy));
@@ -142,6 +151,7 @@ pub fn admit(
         secret_readers,
         policy: policy_record,
         notes,
+        cache_file: cache.and_then(|cache| cache.updated_file()),
     })
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use host_access::{CapabilityRequest, Grant, Permissions};
+use host_access::{CapabilityRequest, Grant};
 use runtime_bundle::Bundle;
 use runtime_engine::{Engine, LoadedComponent, Module};
 use runtime_model::catalog::Catalog;
@@ -11,7 +11,7 @@ use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy};
-use runtime_signing::{ModuleMetadata, PublicKey};
+use runtime_signing::ModuleMetadata;
 
 use super::{AdmissionError, AdmittedModule, AdmittedProviders, SignedModules, required_access};
 
@@ -140,38 +140,6 @@ pub fn stored_module(
     };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
     admit_module(engine.load(bytes).ok().filter(|module| module.type_name() == name)?, *grant).ok()
-}
-
-/// Returns the permissions of a module that is not loaded, without effects and assets. `None` if
-/// policy refuses the module.
-pub fn module_permissions(
-    policy: &Policy,
-    name: &TypeName,
-    digest: ComponentDigest,
-    signer: Option<&PublicKey>,
-    capabilities: &[Capability],
-) -> Option<Permissions> {
-    let identity = ModuleIdentity {
-        name,
-        digest,
-        builtin: policy.builtin_version(name, digest),
-        signer,
-        required: &BTreeSet::new(),
-    };
-    let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
-    Some(Permissions {
-        resource: String::new(),
-        slot_prefix: String::new(),
-        module: host_access::ModuleLabel { name: name.to_string(), digest: digest.to_string() },
-        requested: requested_capabilities(name, capabilities).ok()?,
-        grant: grant.into(),
-        effects: Vec::new(),
-        assets: BTreeMap::new(),
-        reads_secret_files: false,
-        secret_limit: None,
-        provider: None,
-        holds_data: false,
-    })
 }
 
 fn admit_module(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionError> {

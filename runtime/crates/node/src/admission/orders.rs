@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::text::escape;
 use runtime_engine::declaration::relations::{RelationError, Relations};
+use runtime_model::cache::Cache;
 use runtime_model::catalog::{Catalog, CatalogState, Edge, EdgeReason, Resource};
 use runtime_model::expression::{Expression, ExpressionKind};
 use runtime_model::ids::{ResourceId, TypeName};
@@ -63,9 +64,13 @@ pub enum OrderError {
 type Modules = BTreeMap<TypeName, AdmittedModule>;
 
 /// Compares the edges that modules derive with those of the catalog.
-pub(super) fn check_derived(catalog: &Catalog, modules: &Modules) -> Result<(), AdmissionError> {
+pub(super) fn check_derived(
+    catalog: &Catalog,
+    modules: &Modules,
+    cache: Option<&Cache>,
+) -> Result<(), AdmissionError> {
     let (edges, errors) =
-        Relations::new(&catalog.resources).derive(|id| &modules[&id.type_name].module);
+        Relations::new(&catalog.resources).derive(|id| &modules[&id.type_name].module, cache);
     if let Some(error) = errors.into_iter().next() {
         return Err(match error {
             RelationError::Definition { deriving, source } => {

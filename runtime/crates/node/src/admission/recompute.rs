@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use runtime_engine::{ValidatedState, map_on_large_stacks};
+use runtime_model::cache::{Cache, CacheKey};
 use runtime_model::catalog::{Catalog, CatalogState, Resource, Semantics};
 use runtime_model::ids::TypeName;
 
@@ -14,7 +15,8 @@ use super::{AdmissionError, AdmittedModule, AdmittedProviders, deferred, orders,
 
 type Modules = BTreeMap<TypeName, AdmittedModule>;
 
-/// Checks that every module and provider agrees with the catalog.
+/// Checks that every module and provider agrees with the catalog. If this process has just
+/// compiled the catalog, the built-in modules have already answered.
 ///
 /// # Errors
 /// Returns a difference between a module and the catalog.
@@ -22,19 +24,37 @@ pub(super) fn check(
     catalog: &Catalog,
     modules: &Modules,
     of_types: &AdmittedProviders,
+    is_compiled_here: bool,
+    cache: Option<&Cache>,
 ) -> Result<(), AdmissionError> {
+    let has_answered = |resource: &Resource| {
+        let name = &resource.id.type_name;
+        let mut providers = of_types.get(name).into_iter().flat_map(BTreeMap::values);
+        is_compiled_here
+            && resource.state.desired().is_some()
+            && modules[name].module.is_builtin()
+            && providers.all(|admitted| admitted.provider.is_builtin())
+    };
     let check_one = |resource: &Resource| {
-        check_state(resource, modules)?;
+        deferred::check_gate(resource)?;
+        if has_answered(resource) {
+            return Ok(());
+        }
+        check_state(resource, modules, cache)?;
         providers::check(resource, of_types)
     };
     map_on_large_stacks(&catalog.resources, check_one)?;
     orders::check_subscriptions(catalog)?;
     orders::check_reads(catalog, modules)?;
-    orders::check_derived(catalog, modules)
+    // The compiler has derived and checked the edges of all modules with the same function.
+    if is_compiled_here { Ok(()) } else { orders::check_derived(catalog, modules, cache) }
 }
 
-fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionError> {
-    deferred::check_gate(resource)?;
+fn check_state(
+    resource: &Resource,
+    modules: &Modules,
+    cache: Option<&Cache>,
+) -> Result<(), AdmissionError> {
     let module = &modules[&resource.id.type_name].module;
     if resource.state != CatalogState::Skipped
         && module.description().has_providers != resource.providers.is_some()
@@ -49,13 +69,24 @@ fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionEr
         CatalogState::Deferred { .. } => return deferred::check(resource, module),
         CatalogState::Skipped => return Ok(()),
     };
-    let validated = module.validate(&desired.json());
-    let validated = validated
-        .map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
-    match first_differing_part(resource, semantics, &validated) {
-        Some(what) => Err(AdmissionError::CatalogMismatch { resource: resource.id.clone(), what }),
-        None => Ok(()),
+    // The key is all that is compared below. An entry says that the module has agreed with it.
+    let key = || {
+        let Resource { claims, effects, affected_paths, .. } = resource;
+        let stated = serde_json::to_vec(&(claims, effects, affected_paths, semantics));
+        let stated = stated.expect("a catalog is plain data");
+        CacheKey::of([&b"agrees"[..], module.digest().bytes(), desired.text().as_bytes(), &stated])
+    };
+    let cache = if semantics.sensitive { None } else { cache.map(|cache| (cache, key())) };
+    if cache.is_none_or(|(cache, key)| cache.get(&key).is_none()) {
+        let validated = module.validate(&desired.json()).map_err(|source| {
+            AdmissionError::Definition { resource: resource.id.clone(), source }
+        })?;
+        if let Some(what) = first_differing_part(resource, semantics, &validated) {
+            return Err(AdmissionError::CatalogMismatch { resource: resource.id.clone(), what });
+        }
     }
+    cache.inspect(|(cache, key)| cache.insert(*key, b""));
+    Ok(())
 }
 
 /// Returns the first part in which the module differs from the catalog. The pattern names every

@@ -12,12 +12,16 @@ use runtime_policy::RequiredAccess;
 /// Returns the access by resource type, from effects and claims on objects that the host knows.
 /// Every type of the catalog has an entry.
 pub fn by_type(catalog: &Catalog) -> BTreeMap<&TypeName, BTreeSet<RequiredAccess>> {
-    let mut required: BTreeMap<&TypeName, BTreeSet<RequiredAccess>> =
-        catalog.modules.keys().map(|name| (name, BTreeSet::new())).collect();
+    let mut required: BTreeMap<&TypeName, Vec<RequiredAccess>> =
+        catalog.modules.keys().map(|name| (name, Vec::new())).collect();
     for resource in &catalog.resources {
-        required.entry(&resource.id.type_name).or_default().extend(of_resource(resource));
+        let mut access = Vec::from_iter(of_resource(resource));
+        // A path that the resource writes is also claimed.
+        access.dedup();
+        required.entry(&resource.id.type_name).or_default().extend(access);
     }
-    required
+    // Sorting once is faster than inserting one by one.
+    required.into_iter().map(|(name, access)| (name, BTreeSet::from_iter(access))).collect()
 }
 
 /// Returns the access that a provider requires: that of all resources that it may serve, and what
@@ -78,22 +82,24 @@ pub fn of_state<'r>(
         }
         _ => false,
     };
-    resource
-        .effects
-        .iter()
-        .flat_map(RequiredAccess::of_effect)
+    of_domain(resource, Domain::Process)
         .filter(is_run)
         .chain(RequiredAccess::of_semantics(semantics))
 }
 
 /// A new user joins the group of its name, if that exists and no other is declared.
 fn own_group_access(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
-    resource.effects.iter().flat_map(RequiredAccess::of_effect).filter_map(|access| match access {
+    of_domain(resource, Domain::User).filter_map(|access| match access {
         RequiredAccess::Object { domain: Domain::User, verb: "create", name } => {
             Some(RequiredAccess::OwnGroup(name))
         }
         _ => None,
     })
+}
+
+fn of_domain(resource: &Resource, domain: Domain) -> impl Iterator<Item = RequiredAccess> {
+    let effects = resource.effects.iter().filter(move |effect| effect.domain == domain.as_str());
+    effects.flat_map(RequiredAccess::of_effect)
 }
 
 fn from_effects_and_claims<'c>(

@@ -88,7 +88,7 @@ pub struct WalkState {
     /// error is a message.
     pub await_confirmation: Box<dyn Fn(Duration) -> Result<(), String> + Send + Sync>,
     /// Checks that earlier runs made.
-    pub traces: Arc<Traces>,
+    pub traces: Traces,
     /// True if files are read even if they have not changed since the last run.
     pub full: bool,
     /// Time that recovery used of each resource's deadline.
@@ -130,6 +130,10 @@ impl WalkState {
             self.preview.forget(&report.id);
         } else if report.outcome != Outcome::WouldChange {
             self.preview.forget_maker(&report.id);
+        }
+        let module = self.modules.get(&report.id.type_name);
+        if module.is_some_and(|module| module.description().outputs.is_empty()) {
+            return report;
         }
         let recorded =
             || self.recorded.get(&report.id).and_then(|recorded| recorded.outputs.clone());

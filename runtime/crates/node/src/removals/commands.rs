@@ -6,6 +6,7 @@ use host_access::PATH;
 use runtime_model::catalog::{Catalog, Claim, CommandEffect, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_state::journal::{Removal, ResourceRecord};
+use runtime_state::{StateView, StoreError};
 
 fn effect_of(resource: &Resource) -> Option<&CommandEffect> {
     resource.state.semantics()?.command_effect.as_deref()
@@ -13,6 +14,16 @@ fn effect_of(resource: &Resource) -> Option<&CommandEffect> {
 
 pub(crate) fn has_undo(removal: &Removal) -> bool {
     removal.command_effect.as_ref().is_some_and(|effect| effect.undo_paths.is_some())
+}
+
+/// Returns true if the catalog has a command without a record.
+pub(super) fn has_new_command(view: &StateView, catalog: &Catalog) -> Result<bool, StoreError> {
+    for resource in catalog.resources.iter().filter(|resource| effect_of(resource).is_some()) {
+        if view.recorded(&catalog.owner, &resource.id)?.is_none() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the undeclared commands that a new resource declares again, each with its new address.

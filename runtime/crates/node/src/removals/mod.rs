@@ -43,7 +43,6 @@ use crate::admission::{
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
 use crate::error::NodeError;
-use crate::migration::load_records;
 use crate::resolve::{TypeModules, denial, drop_exclusions, removal};
 
 /// Objects that stay although their manifest wants them deleted.
@@ -60,6 +59,8 @@ pub(crate) struct KeptObjects {
     pub(crate) needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
     pub(crate) gated_access: Vec<GatedAccess>,
     pub(crate) old: OldObjects,
+    /// Result of [`history::outdated_claims`].
+    pub(crate) outdated: ClaimsOf,
     /// Reasons to refuse the run, unless the operator allows its removals.
     pub(crate) too_many: Option<NodeError>,
     pub(crate) last_way_in: Option<NodeError>,
@@ -96,6 +97,7 @@ struct Planner<'r> {
 pub(crate) fn add(
     admitted: &mut AdmittedBundle,
     view: &StateView,
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
     context: &RunContext,
     unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
     secrets: SecretSources<'_>,
@@ -108,12 +110,12 @@ pub(crate) fn add(
         let holders = claims_by_holder(view, owner)?.0.into_keys();
         retained.extend(holders.filter(|id| admitted.catalog.is_in_skipped_role(id)));
     }
-    if !view.deletes_removed(owner)? {
+    if !recorded.values().any(|record| record.removal.deletes) {
         return Ok(KeptObjects { noted: left_to_rules, retained, ..KeptObjects::default() });
     }
     let planner =
         Planner { admitted, view, context, unresolved, secrets, builtins: OnceCell::new() };
-    let (inventory, mut kept) = planner.inventory(left_to_rules)?;
+    let (inventory, mut kept) = planner.inventory(recorded.clone(), left_to_rules)?;
     kept.retained.extend(retained);
     let (deletions, notes) = planner.plan(&inventory, &mut kept)?;
     admitted.notes.extend(notes);
@@ -127,10 +129,10 @@ pub(crate) fn add(
 impl Planner<'_> {
     fn inventory(
         &self,
+        mut recorded: BTreeMap<ResourceId, ResourceRecord>,
         left_to_rules: BTreeSet<ResourceId>,
     ) -> Result<(Inventory, KeptObjects), NodeError> {
         let Self { admitted, view, context, unresolved, .. } = *self;
-        let mut recorded = load_records(view, admitted)?.recorded;
         let (mut own, of_other_manifests) = claims_by_holder(view, &admitted.catalog.owner)?;
         own.values_mut().for_each(drop_exclusions);
         let parts = dropped_parts(admitted, &context.node, &mut recorded, &mut own, |id| {
@@ -541,8 +543,12 @@ pub(crate) fn rename<T>(entries: &mut BTreeMap<ResourceId, T>, moved: &[(Resourc
 pub(crate) fn renamed_records(
     view: &StateView,
     admitted: &AdmittedBundle,
+    kept: &KeptObjects,
     moved: &[(ResourceId, ResourceId)],
 ) -> Result<Vec<(ResourceId, ResourceId)>, NodeError> {
+    if kept.outdated.is_empty() && !commands::has_new_command(view, &admitted.catalog)? {
+        return Ok(Vec::new());
+    }
     let recorded = view.recorded_of(&admitted.catalog.owner)?;
     let (own, _) = claims_by_holder(view, &admitted.catalog.owner)?;
     let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;

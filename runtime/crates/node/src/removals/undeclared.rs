@@ -1,17 +1,19 @@
 //! Resources that an earlier version of the manifest declared, and this version does not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use host_access::PATH;
 use runtime_model::catalog::{Catalog, CatalogState, Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Note, Outcome, ResourceReport, Severity};
 use runtime_state::journal::{CloseReason, ObligationStatus, OpenObligation, ResourceRecord};
-use runtime_state::{ClaimHolding, HeldClaim, StateView, Store};
+use runtime_state::{StateView, Store};
 
 use crate::admission::AdmittedBundle;
 use crate::apply::UnresolvedIntent;
 use crate::error::NodeError;
+use crate::removals::KeptObjects;
 use crate::removals::history::claim_rank;
 use crate::removals::old_objects::content_claims;
 
@@ -23,7 +25,7 @@ pub(crate) fn open_obligations(
     store: &mut Store,
     admitted: &AdmittedBundle,
 ) -> Result<Vec<OpenObligation>, NodeError> {
-    let declared = declared_ids(admitted);
+    let declared = LazyCell::new(|| declared_ids(admitted));
     let open = store.view().open_obligations(&admitted.catalog.owner)?;
     let (open, gone): (Vec<_>, Vec<_>) =
         open.into_iter().partition(|owed| declared.contains(&owed.subscriber));
@@ -49,7 +51,7 @@ pub(crate) fn forget(
 }
 
 /// The addresses that a manifest still has, whether or not this run applies them.
-pub(super) struct DeclaredIds<'c>(BTreeSet<&'c ResourceId>, &'c Catalog);
+pub(super) struct DeclaredIds<'c>(HashSet<&'c ResourceId>, &'c Catalog);
 
 impl DeclaredIds<'_> {
     pub(super) fn contains(&self, id: &ResourceId) -> bool {
@@ -67,7 +69,7 @@ pub(crate) fn unresolved_reports(
     admitted: &AdmittedBundle,
     unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
 ) -> Vec<ResourceReport> {
-    let declared = declared_ids(admitted);
+    let declared = LazyCell::new(|| declared_ids(admitted));
     let left = unresolved.iter().filter(|(id, _)| !declared.0.contains(id));
     left.map(|(id, why)| ResourceReport {
         outcome: Outcome::Unresolved,
@@ -87,12 +89,16 @@ pub(crate) fn notes(
     view: &StateView,
     admitted: &AdmittedBundle,
     unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
-    noted: &BTreeSet<ResourceId>,
+    KeptObjects { noted, outdated, .. }: &KeptObjects,
 ) -> Result<Vec<Note>, NodeError> {
-    let claims: BTreeSet<&Claim> =
-        admitted.catalog.resources.iter().flat_map(Resource::all_claims).collect();
-    let managed: BTreeSet<_> = claims.iter().map(|claim| (&claim.domain, &claim.key)).collect();
-    let declared = declared_ids(admitted);
+    let resources = &admitted.catalog.resources;
+    let claims = LazyCell::new(|| {
+        HashSet::<&Claim>::from_iter(resources.iter().flat_map(Resource::all_claims))
+    });
+    let managed = LazyCell::new(|| {
+        HashSet::<_>::from_iter(claims.iter().map(|claim| (&claim.domain, &claim.key)))
+    });
+    let declared = LazyCell::new(|| declared_ids(admitted));
     let (mut objects, mut same): (BTreeMap<ResourceId, Claim>, BTreeSet<ResourceId>) =
         Default::default();
     let mut parts: BTreeMap<(ResourceId, String), Claim> = BTreeMap::new();
@@ -107,11 +113,12 @@ pub(crate) fn notes(
                 .any(|other| other.covers(claim))
     };
     let mut files = Vec::new();
-    let by_id: BTreeMap<&ResourceId, &Resource> =
-        admitted.catalog.resources.iter().map(|resource| (&resource.id, resource)).collect();
-    for ClaimHolding { held: HeldClaim { resource, claim }, .. } in
-        view.holdings(Some(&admitted.catalog.owner), None)?
-    {
+    let by_id = LazyCell::new(|| {
+        BTreeMap::from_iter(resources.iter().map(|resource| (&resource.id, resource)))
+    });
+    let held =
+        outdated.iter().flat_map(|(id, held)| held.iter().map(|claim| (id.clone(), claim.clone())));
+    for (resource, claim) in held {
         // A resource that `control` skips on every node has no claims, but is still declared.
         let is_skipped = by_id.get(&resource).is_some_and(|it| it.state == CatalogState::Skipped)
             || admitted.catalog.is_in_skipped_role(&resource);
@@ -163,12 +170,13 @@ pub(crate) fn notes(
         .iter()
         .map(|((resource, part), claim)| format!("{resource} (`{part}` in {})", claim.key))
         .collect();
-    let objects = objects
+    let objects: Vec<_> = objects
         .into_iter()
         .chain(files)
         .map(|(resource, claim)| format!("{resource} ({})", claim.key))
         .collect();
-    let deletes = view.deletes_removed(&admitted.catalog.owner)?
+    let deletes = objects.is_empty()
+        || view.deletes_removed(&admitted.catalog.owner)?
         || admitted.catalog.resources.iter().any(|resource| resource.removed == Removed::Delete);
     let deletion = (!deletes)
         .then_some("`manifest { removed = \"delete\" }` lets later runs delete what they created");

@@ -18,7 +18,6 @@ use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_model::properties::{OWNERSHIP, Properties};
 use runtime_model::report::Outcome;
-use serde::{Deserialize, Serialize};
 
 use super::NodeResource;
 use crate::admission::AdmittedBundle;
@@ -27,7 +26,7 @@ use crate::admission::AdmittedBundle;
 const TREE_SUFFIX: &[u8] = b"/**";
 
 /// Directories of claims, each with its real path if symbolic links lead elsewhere.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub struct RealDirectories(BTreeMap<Vec<u8>, Option<Vec<u8>>>);
 
 impl RealDirectories {
@@ -49,11 +48,6 @@ impl RealDirectories {
             .filter(|real| !claims.contains(real))
             .collect();
         claims.extend(real);
-    }
-
-    /// Returns true if each directory still has the same real path.
-    pub fn are_current(&self, node: &Node) -> bool {
-        self.0.iter().all(|(directory, real)| real_path_if_different(node, directory) == *real)
     }
 }
 

@@ -13,6 +13,9 @@ use runtime_model::ids::{ResourceId, TypeName};
 
 use super::ResolvedResource;
 
+/// Number of resources with which a module is first asked for conflicts.
+const SAMPLE_SIZE: usize = 32;
+
 /// Managed resources of each type, and answers of modules that need not be repeated.
 #[derive(Clone, Default)]
 pub struct TypeGroups {
@@ -146,8 +149,14 @@ impl TypeGroups {
         if self.unsupported_types().1.contains(type_name) {
             return Ok(Vec::new());
         }
-        match attempt.composition_conflicts(&group.declared, group.longest_deadline(), reason).await
-        {
+        let deadline = group.longest_deadline();
+        // Most types never have conflicts, and can say so without a copy of a large group.
+        let sample = &group.declared[..group.declared.len().min(SAMPLE_SIZE)];
+        let mut answer = attempt.composition_conflicts(sample, deadline, reason).await;
+        if answer.is_ok() && sample.len() < group.declared.len() {
+            answer = attempt.composition_conflicts(&group.declared, deadline, reason).await;
+        }
+        match answer {
             Err(AttemptError::Module(LifecycleError { unsupported: true, .. })) => {
                 self.unsupported_types().1.insert(type_name.clone());
                 Ok(Vec::new())

@@ -1,7 +1,7 @@
 //! Inspects the node with the help of the modules, before the first check: dynamic claims of each
 //! resource, and conflicts within each type.
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
@@ -9,28 +9,23 @@ use host_access::is_qualifier;
 use host_access::text::escape;
 use host_functions::Node;
 use host_functions::assets::AssetSource;
-use host_functions::trace::Trace;
 use runtime_engine::{
     Attempt, AttemptError, CompositionConflict, GuestCallError, LifecycleContext, LifecycleError,
     ModuleDiagnostic, NodeFootprint,
 };
 use runtime_model::catalog::Claim;
-use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::ids::TypeName;
 use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, ResourceReport};
 use runtime_policy::Refusal;
 use tokio::runtime::Handle;
 
 use super::{NodeResource, ResolvedResource, RunAssets, TypeGroups};
 
-/// Host calls of the inspections, by resource. `None` if one of them cannot be repeated.
-pub type InspectionTraces = Option<BTreeMap<ResourceId, Vec<Trace>>>;
-
 /// Data for an inspection.
 pub(super) struct Inspection<'a> {
     node: &'a Arc<Node>,
     assets: &'a Arc<RunAssets>,
     groups: &'a TypeGroups,
-    traces: Mutex<InspectionTraces>,
 }
 
 impl<'a> Inspection<'a> {
@@ -39,7 +34,7 @@ impl<'a> Inspection<'a> {
         assets: &'a Arc<RunAssets>,
         groups: &'a TypeGroups,
     ) -> Self {
-        Self { node, assets, groups, traces: Mutex::new(Some(BTreeMap::new())) }
+        Self { node, assets, groups }
     }
 
     /// Adds the result of the safety inspection to each resource, and returns the conflicts. A
@@ -49,7 +44,7 @@ impl<'a> Inspection<'a> {
         resources: &mut [NodeResource],
         parallelism: usize,
         runtime: &Handle,
-    ) -> (Vec<CompositionConflict>, InspectionTraces) {
+    ) -> Vec<CompositionConflict> {
         let inspect = |planned: &mut NodeResource| {
             let NodeResource::Resolved(resolved) = planned else { return };
             match runtime.block_on(self.safety(resolved)) {
@@ -75,13 +70,11 @@ impl<'a> Inspection<'a> {
                 scope.spawn(|| share.iter_mut().for_each(|planned| inspect(planned)));
             }
         });
-        let conflicts = self
-            .groups
+        self.groups
             .types()
             .iter()
             .flat_map(|name| runtime.block_on(self.conflicts(name, resources)))
-            .collect();
-        (conflicts, self.traces.into_inner().unwrap_or_else(PoisonError::into_inner))
+            .collect()
     }
 
     /// Inspects a resource that was resolved during the run. It can no longer take claims, so its
@@ -120,7 +113,7 @@ impl<'a> Inspection<'a> {
         }
         let mut attempt = self.attempt(resolved).await?;
         let safety = self.groups.safety(&mut attempt, resolved, &LifecycleContext::default()).await;
-        let safety = self.finish(resolved, safety, &mut attempt)?.unwrap_or_default();
+        let safety = trusted_answer(safety, &mut attempt)?.unwrap_or_default();
         resolved.refused_claims(&safety.claims).map_or(Ok(safety), |refusal| Err(refusal.into()))
     }
 
@@ -136,10 +129,8 @@ impl<'a> Inspection<'a> {
             None => {
                 let mut attempt = self.attempt(resolved).await?;
                 let offered = attempt.capabilities().await;
-                self.groups.note_offered_capabilities(
-                    type_name,
-                    self.finish(resolved, offered, &mut attempt)?,
-                )
+                self.groups
+                    .note_offered_capabilities(type_name, trusted_answer(offered, &mut attempt)?)
             }
         };
         match resolved.capabilities().iter().find(|needed| {
@@ -188,32 +179,13 @@ impl<'a> Inspection<'a> {
             .groups
             .conflicts(&mut attempt, &resolved.id().type_name, &LifecycleContext::default())
             .await;
-        self.finish(resolved, conflicts, &mut attempt)
+        trusted_answer(conflicts, &mut attempt)
     }
 
     async fn attempt(&self, resolved: &ResolvedResource) -> Result<Attempt, InspectionFailure> {
         let assets = Arc::clone(self.assets) as Arc<dyn AssetSource>;
-        let mut host = resolved.host(self.node, &assets, Instant::now());
-        host.start_trace();
+        let host = resolved.host(self.node, &assets, Instant::now());
         Ok(Attempt::start(resolved.module(), host, resolved.limits()).await?)
-    }
-
-    /// Keeps the host calls of an attempt, and checks its answer.
-    fn finish<T>(
-        &self,
-        resolved: &ResolvedResource,
-        answer: Result<T, AttemptError>,
-        attempt: &mut Attempt,
-    ) -> Result<T, InspectionFailure> {
-        let mut traces = self.traces.lock().unwrap_or_else(PoisonError::into_inner);
-        match (attempt.host().take_trace(), traces.as_mut()) {
-            (Some(trace), _) if trace.is_empty() => {}
-            (Some(trace), Some(traces)) => {
-                traces.entry(resolved.id().clone()).or_default().push(trace)
-            }
-            _ => *traces = None,
-        }
-        trusted_answer(answer, attempt)
     }
 }
 

@@ -35,7 +35,6 @@ pub use deferred::DeferredResource;
 use deferred::Resolver;
 pub use groups::TypeGroups;
 use host_functions::Node;
-pub use inspect::InspectionTraces;
 pub use outputs::{AvailableOutputs, RunOutputs};
 pub use provider::ResolvedProvider;
 pub use removal::{
@@ -64,7 +63,6 @@ pub struct ResolvedCatalog {
     pub outputs: RunOutputs,
     /// Resources that cannot be managed together on this node. Any conflict refuses the run.
     pub conflicts: Vec<CompositionConflict>,
-    pub inspections: InspectionTraces,
 }
 
 /// A resource before its check.
@@ -139,6 +137,6 @@ pub fn resolve(
         .expect("a run saves marks only after this step");
     node.set_path_claims(Arc::new(claims::CatalogClaims::new(admitted, &resources)));
     let inspection = inspect::Inspection::new(node, &assets, &groups);
-    let (conflicts, inspections) = inspection.run(&mut resources, parallelism, runtime);
-    ResolvedCatalog { resources, groups, assets, outputs, conflicts, inspections }
+    let conflicts = inspection.run(&mut resources, parallelism, runtime);
+    ResolvedCatalog { resources, groups, assets, outputs, conflicts }
 }

@@ -26,7 +26,7 @@ use runtime_state::{FingerprintKey, RunKind, StateView, Store, StoreError, secre
 use self::policy::TodaysPolicy;
 use crate::admission::AdmittedBundle;
 use crate::apply::SettledIntents;
-use crate::context::{OpenedParts, RunContext};
+use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::request::NodeRequest;
 use crate::run::{Work, run};
@@ -49,7 +49,7 @@ pub struct UndoRequest {
 /// If the run has no log, or the state cannot be used.
 pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Report), NodeError> {
     let state = match request.mode {
-        RunMode::Noop => LockedState::open(request)?,
+        RunMode::Noop => LockedState::open(request, None)?,
         RunMode::Apply => {
             let store =
                 Store::open_existing(&request.location())?.ok_or(NodeError::NothingToUndo)?;
@@ -57,7 +57,7 @@ pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Rep
             LockedState::Exclusive(Some(store))
         }
     };
-    undo_in_session(&mut Session::new(request, state, OpenedParts::default())?, what)
+    undo_in_session(&mut Session::new(request, state)?, what)
 }
 
 /// Takes a run back within a session, which may be that of an apply.

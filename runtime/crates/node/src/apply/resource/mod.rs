@@ -236,6 +236,7 @@ impl<'a> ResourceTurn<'a> {
         if !self.run.failed.contains(self.resolved.id()) && self.repeat_check().await? {
             return self.report_open_obligations().await;
         }
+        self.run.traces.module_starts();
         loop {
             let mut attempt = match self.attempt().await {
                 Ok(attempt) => attempt,
@@ -258,6 +259,7 @@ impl<'a> ResourceTurn<'a> {
             }
         }
         self.finish_deletion(departing_user);
+        self.run.traces.module_ended();
         self.report_open_obligations().await
     }
 
@@ -346,11 +348,8 @@ impl<'a> ResourceTurn<'a> {
         }
         let result = attempt.check(&self.resolved.desired, &reason).await;
         let (calls, remaining_ms) = (attempt.host().take_trace(), attempt.last_remaining_ms());
-        // No program runs once more only for a trace.
-        let is_cheap = calls.as_ref().is_some_and(|calls| !calls.runs_programs());
         self.needs_trace = calls
-            .is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms))
-            && is_cheap;
+            .is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms));
         if let Some(verdict) = denials::refuse_write_in_check(self.module(), attempt) {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);

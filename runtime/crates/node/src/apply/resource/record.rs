@@ -91,8 +91,11 @@ impl ResourceTurn<'_> {
 
     /// Returns true if the resource still manages the object of `recorded`, and not its absence.
     pub(super) fn names_object_of(&self, recorded: &ResourceRecord) -> bool {
-        let (last, desired) =
-            (self.recorded_desired_state(recorded).json(), self.resolved.desired.json());
+        let last = self.recorded_desired_state(recorded);
+        if last == self.resolved.desired && !self.is_command() {
+            return !self.is_absent();
+        }
+        let (last, desired) = (last.json(), self.resolved.desired.json());
         let is_same = || match self.is_command() {
             true => {
                 let effects =
@@ -115,7 +118,9 @@ impl ResourceTurn<'_> {
     }
 
     pub(super) fn is_absent(&self) -> bool {
-        self.resolved.desired.json()["ensure"] == ABSENT
+        let desired = &self.resolved.desired;
+        // Every resource asks this in every run, and the search is cheaper than parsing.
+        desired.text().contains(ABSENT) && desired.json()["ensure"] == ABSENT
     }
 
     /// Records a resource that needed no change, so that the next run can detect drift.

@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-use host_access::Phase;
 use host_functions::trace::Trace;
 use runtime_engine::{
     AttemptError, CheckResult, InSyncReading, LifecycleContext, milliseconds_left,
@@ -13,7 +12,7 @@ use runtime_state::journal::{JournalError, ResourceRecord};
 use super::ResourceTurn;
 use crate::apply::WalkState;
 use crate::resolve::ResolvedResource;
-use crate::traces::{CheckTrace, arguments_digest};
+use crate::traces::CheckTrace;
 
 /// Returns the new trace if a check would find nothing to do: it has the same arguments as in an
 /// earlier run, and its host calls still give the same answers.
@@ -30,13 +29,8 @@ pub(in crate::apply) fn repeated_check(
     let trace = run
         .traces
         .of(resolved.id())
-        .filter(|trace| trace.arguments == arguments_digest(recorded, remaining))?;
-    // The check itself costs little more than its programs, which must run under the lock for
-    // commands.
-    if trace.calls.runs_programs() {
-        return None;
-    }
-    let calls = run.host(resolved, started).repeat(&trace.calls, Phase::Check, run.full)?;
+        .filter(|trace| trace.arguments == run.traces.arguments_digest(recorded, remaining))?;
+    let calls = run.traces.repeat(run.host(resolved, started), &trace.calls, run.full)?;
     Some(CheckTrace { calls, ..trace })
 }
 
@@ -85,7 +79,7 @@ impl ResourceTurn<'_> {
             validation: None,
         })?;
         if self.run.mode == RunMode::Apply {
-            self.run.traces.add(self.resolved, trace);
+            self.run.traces.add(self.resolved.id(), &trace);
         }
         Ok(true)
     }
@@ -108,11 +102,11 @@ impl ResourceTurn<'_> {
             && reading.observed == recorded.observed;
         if is_kept {
             let trace = CheckTrace {
-                arguments: arguments_digest(recorded, remaining_ms),
+                arguments: self.run.traces.arguments_digest(recorded, remaining_ms),
                 calls,
                 refreshable: reading.refreshable,
             };
-            self.run.traces.add(self.resolved, trace);
+            self.run.traces.add(self.resolved.id(), &trace);
         }
         is_kept
     }
