@@ -281,7 +281,7 @@ impl HostContext {
             .filter(|name| manager.check_name(name).is_ok())
             .map(|name| PackageName { name, ..subject.clone() })
             .collect();
-        let only = providers.first().filter(|_| providers.len() == 1);
+        let only = if providers.len() == 1 { providers.first() } else { None };
         Ok(providers.iter().find(|it| is_installed(it)).or(only).unwrap_or(subject).clone())
     }
 

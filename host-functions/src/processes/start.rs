@@ -214,7 +214,7 @@ impl HostContext {
             command.login_variables.then(|| login_variables(self.node(), user)).transpose()?;
         let is_unset =
             |(name, _): &(String, _)| command.environment.iter().all(|(own, _)| own != name);
-        let directory = command.directory.as_ref().filter(|_| command.login_variables);
+        let directory = if command.login_variables { command.directory.as_ref() } else { None };
         let directory =
             directory.map(|it| ("PWD".to_owned(), SensitiveBytes::new(it.as_bytes().to_vec())));
         let login = login.into_iter().flatten().chain(directory).filter(is_unset).map(Ok);

@@ -94,13 +94,13 @@ async fn read_parts(
     manager: &SystemdManager,
     whole: &mut Properties,
 ) -> Result<(Vec<String>, bool), SystemdError> {
-    let wanted = [whole.list("Wants")?, whole.list("Requires")?].concat();
+    let wanted_units = [whole.list("Wants")?, whole.list("Requires")?].concat();
     let started = whole.number("InactiveExitTimestampMonotonic")?;
     let (mut down, mut is_changing) = (Vec::new(), false);
     for name in whole.list("ConsistsOf")?.into_iter().filter(|name| name.ends_with(".service")) {
         let path: OwnedObjectPath = manager.call("LoadUnit", &name.as_str()).await?;
         let mut part = Properties(all_properties(manager.connection(), &path).await?);
-        let (state, is_wanted) = (part.text("ActiveState")?, wanted.contains(&name));
+        let (state, is_wanted) = (part.text("ActiveState")?, wanted_units.contains(&name));
         let is_down = match state.as_str() {
             "active" => false,
             _ if is_transition(&state, &part.text("SubState")?) => {

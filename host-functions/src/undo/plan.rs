@@ -34,7 +34,7 @@ pub struct UndoStep {
     pub earlier: Option<String>,
     /// Difference of the content, if it is a text without secrets.
     pub diff: Option<String>,
-    /// What the operator should know, such as a password that the step gives back.
+    /// Warning for the operator, such as about a password that the step gives back.
     pub warning: Option<&'static str>,
     /// Limit of today's policy for a file that holds a secret.
     pub(super) secret_limit: Option<SecretLimit>,

@@ -1,4 +1,4 @@
-//! What an apply does for systemd beyond its resources: the last reload, and a look for failed units.
+//! Reloads systemd at the end of an apply, and reports the units that have failed during the run.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

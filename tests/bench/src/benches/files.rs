@@ -34,7 +34,7 @@ resource "file" "directory" {
 }
 "#;
 
-/// What real manifests have besides their files.
+/// A tree, a health check and a query, as real manifests have them.
 const EXTRAS: &str = r#"
 resource "tree" "pages" {
   path   = "/srv/pages"

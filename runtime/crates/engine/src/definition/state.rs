@@ -33,7 +33,7 @@ pub(crate) struct DefinitionState {
     declaration: Option<VisibleDeclaration>,
     /// The catalog, and the type whose desired states the guest sees.
     pub(super) catalog: Option<(Arc<Peers>, TypeName)>,
-    /// What the last call has asked about the catalog. `None` if that is too much to record.
+    /// Queries of the catalog in the last call. `None` if they are too many or too long.
     pub(crate) peer_queries: Option<Vec<PeerQuery>>,
 }
 

@@ -15,8 +15,8 @@ use super::{AdmissionError, AdmittedModule, AdmittedProviders, deferred, orders,
 
 type Modules = BTreeMap<TypeName, AdmittedModule>;
 
-/// Checks that every module and provider agrees with the catalog. If this process has just
-/// compiled the catalog, the built-in modules have already answered.
+/// Checks that every module and provider agrees with the catalog. Built-in modules are
+/// not called again for a catalog that this process has just compiled.
 ///
 /// # Errors
 /// Returns a difference between a module and the catalog.
