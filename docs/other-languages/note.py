@@ -85,7 +85,7 @@ class Definition(exports.Definition):
             needs=definition.Facilities(0),
             access=None,
             command_effect=None,
-            confirm_within_s=None,
+            may_end_login=False,
             more=[],
         )
 
@@ -142,6 +142,7 @@ class Lifecycle(exports.Lifecycle):
                 observed=None,
                 requests=[],
                 irreversible=None,
+                needs_reboot=False,
                 incomplete_preview=None,
                 prerequisite=None,
                 handles_refresh=False,

@@ -28,6 +28,7 @@ mod archives;
 #[cfg(target_os = "linux")]
 pub mod assets;
 #[cfg(target_os = "linux")]
+pub mod container;
 pub mod context;
 #[cfg(target_os = "linux")]
 mod convert;

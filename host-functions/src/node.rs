@@ -10,6 +10,7 @@ use rustix::fs::{OFlags, Stat};
 
 use crate::Interrupt;
 use crate::accounts::Accounts;
+use crate::container::{self, WithoutSandbox};
 use crate::error::HostCallError;
 use crate::facts::{Facts, FactsError};
 use crate::known_secrets::KnownSecrets;
@@ -51,6 +52,7 @@ pub struct Node {
     audit: AuditTrail,
     files_read: Mutex<HashSet<FileIdentity>>,
     runner: Runner,
+    without_sandbox: WithoutSandbox,
 }
 
 /// Error of opening a node.
@@ -77,6 +79,21 @@ impl Node {
     /// Returns true if the run manages the running system, and false for another root.
     pub fn is_live(&self) -> bool {
         self.root().is_system()
+    }
+
+    /// Returns true for another root, and in `docker build`. Neither has a kernel or services of its own.
+    pub fn is_image(&self) -> bool {
+        !self.is_live() || container::builds_image()
+    }
+
+    /// Sets what may run in a container that [lacks namespaces](container::lacks_namespaces).
+    #[must_use]
+    pub fn allowing(self, without_sandbox: WithoutSandbox) -> Self {
+        Self { without_sandbox, ..self }
+    }
+
+    pub(crate) fn without_sandbox(&self) -> WithoutSandbox {
+        self.without_sandbox
     }
 
     /// Opens the node whose root is the directory `root`. Gathers the built-in facts that are
@@ -127,6 +144,7 @@ impl Node {
             audit: AuditTrail::default(),
             files_read: Mutex::default(),
             runner,
+            without_sandbox: WithoutSandbox::default(),
         };
         protected.iter().try_for_each(|path| node.protect(path))?;
         Ok(node)

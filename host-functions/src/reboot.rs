@@ -20,7 +20,7 @@ pub fn request() -> io::Result<()> {
 /// Returns the reason why the system needs a reboot, if it does.
 pub fn reason() -> Option<String> {
     if Path::new(OWN_MARKER).exists() {
-        return Some("a resource with `reboot = true` has changed".to_owned());
+        return Some("a change since the last boot needs it".to_owned());
     }
     let marker = SYSTEM_MARKERS.into_iter().find(|path| Path::new(path).exists());
     marker.map(|path| format!("`{path}` exists")).or_else(new_kernel)

@@ -68,7 +68,7 @@ mod tests {
 
     /// Directories under `modules/` that are not resource types.
     const NOT_TYPES: &[&str] =
-        &["build", "package_provider", "sdk", "service_provider", "sql_clients"];
+        &["build", "firewalls", "package_provider", "sdk", "service_provider", "sql_clients"];
 
     #[test]
     fn every_type_directory_is_listed() {

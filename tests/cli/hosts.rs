@@ -100,7 +100,7 @@ fn no_variable_file_is_ignored() {
         ("group_vars/web/deep/a.yaml", "", "not a file of variables"),
         ("group_vars/web.yaml", "php: 8.10", "would lose a zero"),
         ("group_vars/web.yaml", "modes: [0644]", "would lose a zero"),
-        ("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256", "vault"),
+        ("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256", "ANSIBLE_VAULT_PASSWORD_FILE"),
     ] {
         let node = layered();
         node.write(name, text);
@@ -209,4 +209,84 @@ fn steps_take_nothing_from_hosts_or_roles() {
         let output = node.run(&["validate", "site.hcl", "--on=all"]).to_string();
         assert!(output.starts_with("exit 65") && output.contains(error), "{output}");
     }
+}
+
+/// Output of `ansible-vault encrypt` and of `ansible-vault encrypt_string`, with the password `open sesame`.
+const VAULT_FILE: &str = "$ANSIBLE_VAULT;1.1;AES256
+32363633363263346266616132386335633438663633363136323065343062346662613437333837
+6138373437376664623463636330316336323436303832660a666332346439656565623632616431
+31376463303832356465313431346234306665333665346462643864353132613166323534663634
+3731356434373834610a383932386161643066636564303937366235636232663765663831633163
+30333364623933633966626564616536633364383861396633393936666536633365
+";
+const VAULT_VALUE: &str = "zone: !vault |
+          $ANSIBLE_VAULT;1.2;AES256;prod
+          31343331613566623466613565656635333637376262666535316263353638346638396165333336
+          3731393765336638623861613137646164633635313466370a316536336632666632616239333730
+          33333166633363623731353461333431336132366562353765306438396631643539313738396665
+          3231323637303431360a343430623538336539633764663065623331393930363036386363303964
+          6161
+";
+
+#[test]
+fn vault_has_sensitive_files_and_values() {
+    let node = layered();
+    node.write("group_vars/web/vault.yml", VAULT_FILE);
+    node.write(
+        "group_vars/web/vars.yml",
+        format!("token: \"{{{{ vault_token }}}}\"\n{VAULT_VALUE}"),
+    );
+    let console = |password: &str| {
+        node.write("password", password);
+        let mut command = node.command(&[
+            "console",
+            "site.hcl",
+            "--host=web1",
+            "[var.zone, var.token]",
+            r#"nonsensitive("${var.zone} ${var.token}")"#,
+        ]);
+        let output = command.env("ANSIBLE_VAULT_PASSWORD_FILE", "password").output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let shown = console("open sesame\n");
+    assert!(
+        shown.matches("(sensitive)").count() == 2 && shown.contains("\"Asia/Tokyo from-file\""),
+        "{shown}"
+    );
+    assert!(console("wrong").contains("the password is wrong"));
+    let _ = node.run(&["hosts"]).success();
+}
+
+#[test]
+fn hosts_come_from_json_file_or_command() {
+    let node = TestNode::new(env!("CARGO_BIN_EXE_runtime"));
+    node.write("site.hcl", "variable \"zone\" {}\nvariable \"workers\" {}\n");
+    node.write("group_vars/web.yaml", "zone: UTC");
+    let hosts = r#"{"web1": {"address": "admin@10.0.0.5", "labels": ["web"], "variables": {"workers": 4}}}"#;
+    node.write(
+        "outputs.json",
+        format!(r#"{{"hosts": {{"sensitive": false, "type": [], "value": {hosts}}}}}"#),
+    );
+    for source in ["outputs.json", "command:echo run >> runs; cat outputs.json"] {
+        let shown = with_tools(
+            &node,
+            &[
+                "console",
+                "site.hcl",
+                "--hosts",
+                source,
+                "--host=web1",
+                "[host.address, var.zone, var.workers]",
+            ],
+        );
+        assert!(
+            String::from_iter(shown.split_whitespace()).starts_with(r#"["10.0.0.5","UTC",4]"#),
+            "{shown}"
+        );
+    }
+    shell(&node, "test $(cat runs) = run");
+    assert!(
+        with_tools(&node, &["hosts", "--hosts", "command:echo {}; false"])
+            .contains("the command has failed")
+    );
 }

@@ -214,7 +214,7 @@ fn process_and_account_calls_follow_contract() {
 
 #[test]
 fn package_and_service_calls_follow_contract() {
-    try_interfaces(&["packages", "systemd", "openrc"]);
+    try_interfaces(&["packages", "upgrades", "systemd", "openrc"]);
 }
 
 #[test]
@@ -234,6 +234,7 @@ fn every_interface_is_tested() {
         "processes",
         "accounts",
         "packages",
+        "upgrades",
         "systemd",
         "openrc",
         "kernel",

@@ -14,3 +14,4 @@ mod interrupted;
 mod killed;
 mod reads;
 mod rogue;
+mod upgrades;

@@ -10,7 +10,11 @@ use testkit::machine::Machine;
 use testkit::machine::repositories::Manager;
 
 use crate::packages::fixture::PackageTestMachine;
-use crate::services::fixture::{APPLICATION_PACKAGES, SERVER_PACKAGES, ServiceTestMachine};
+use crate::services::acme::PEBBLE;
+use crate::services::containers::{IMAGE, REGISTRY};
+use crate::services::fixture::{
+    APPLICATION_PACKAGES, DEBIAN_13_PACKAGES, SERVER_PACKAGES, ServiceTestMachine,
+};
 
 /// One use of a built-in module. The cases of a list share a machine, and run in their order.
 struct Case {
@@ -279,12 +283,51 @@ const WITH_APPLICATIONS: &[Case] = &[
         reader: r"runuser -u postgres -- psql -Atc '\dn reports' app",
         expected: "reports|reader",
     },
+];
+
+const ON_DEBIAN_13: &[Case] = &[
     Case {
-        module: "ufw",
+        module: "acme_certificate",
+        prepare: PEBBLE,
+        manifest: r#"resource "acme_certificate" "a" {; name = "www.test"; plugin = "standalone"; server = "https://acme.test:14000/dir"; }"#,
+        reader: "cd /etc/letsencrypt/live/www.test && openssl verify -CAfile /root/root.pem -untrusted chain.pem cert.pem",
+        expected: "cert.pem: OK",
+    },
+    Case {
+        module: "registry_login",
+        prepare: REGISTRY,
+        manifest: r#"resource "registry_login" "a" {; registry = "localhost:5000"; username = "ann"; password = sensitive("s3cret-word"); }"#,
+        reader: "docker pull -q localhost:5000/web:1",
+        expected: "localhost:5000/web:1",
+    },
+    Case {
+        module: "container",
         prepare: "",
-        manifest: r#"resource "ufw" "a" { rules = ["allow 22/tcp"] }"#,
-        reader: "iptables -S INPUT | head -n 1; iptables -S ufw-user-input | tail -n +2",
-        expected: "-P INPUT DROP -A ufw-user-input -p tcp -m tcp --dport 22 -j ACCEPT",
+        manifest: r#"resource "container" "a" {; name = "web"; image = "localhost:5000/web:1"; ports = ["8080:80"]; }"#,
+        reader: "curl -s 10.0.0.2:8080",
+        expected: "hello",
+    },
+    Case {
+        module: "compose",
+        prepare: r#"echo 'services: {web: {image: "localhost:5000/web:1", ports: ["8081:80"]}}' > /srv/compose.yaml"#,
+        manifest: r#"resource "compose" "a" {; name = "app"; path = "/srv/compose.yaml"; }"#,
+        reader: "curl -s 10.0.0.2:8081",
+        expected: "hello",
+    },
+    Case {
+        module: "firewall_rule",
+        prepare: "echo open > /srv/index.html; busybox httpd -h /srv -p 81
+                  nft 'table inet filter { chain firewall_rules {}; chain input { type filter hook input priority 0; jump firewall_rules; reject; }; }'",
+        manifest: r#"resource "firewall_rule" "a" { interface = "eth0" }"#,
+        reader: "nsenter --net=/run/netns/outside curl -sm 1 10.0.0.2:81",
+        expected: "open",
+    },
+    Case {
+        module: "user_service",
+        prepare: "useradd app; printf '[Service]\\nExecStart=sleep 1d\\n' > /etc/systemd/user/web.service",
+        manifest: r#"resource "user_service" "a" {; name = "web"; user = "app"; }"#,
+        reader: "pgrep -lu app sleep | cut -d' ' -f2",
+        expected: "sleep",
     },
 ];
 
@@ -305,6 +348,13 @@ const WITH_APT: &[Case] = &[
         expected: "other installed",
     },
     installs("package_apt", "dpkg-query -Wf '${Package} ${Version} ' demo", "demo 1.0"),
+    Case {
+        module: "upgrade",
+        prepare: "dpkg-deb -R /srv/repository/apt/other_1.0.deb old; sed -i s/1.0/0.9/ old/DEBIAN/control; dpkg-deb -b old; dpkg -i old.deb",
+        manifest: r#"resource "upgrade" "a" {}"#,
+        reader: "dpkg-query -W other",
+        expected: "other 1.0",
+    },
     Case {
         module: "repository",
         prepare: "gpg --batch --quiet --passphrase '' --quick-generate-key a default default never
@@ -328,7 +378,12 @@ const fn installs(module: &'static str, reader: &'static str, expected: &'static
 
 type StartMachine = fn() -> Machine;
 
-const MACHINES: [(&[Case], StartMachine); 8] = [
+const MACHINES: [(&[Case], StartMachine); 9] = [
+    (ON_DEBIAN_13, || {
+        let machine = ServiceTestMachine::debian_13(DEBIAN_13_PACKAGES).machine;
+        machine.shell(&format!("{IMAGE}; import docker localhost:5000/web:1"));
+        machine
+    }),
     (ON_SERVER, || ServiceTestMachine::systemd_with(&format!("{SERVER_PACKAGES} cron")).machine),
     (WITH_APPLICATIONS, || ServiceTestMachine::systemd_with(APPLICATION_PACKAGES).machine),
     (WITH_OPENRC, || ServiceTestMachine::openrc().machine),

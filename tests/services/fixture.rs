@@ -9,7 +9,11 @@ pub const SERVER_PACKAGES: &str = "openssh-server sudo nftables nginx openssl";
 
 /// Packages that the types for applications need.
 pub const APPLICATION_PACKAGES: &str =
-    "postgresql mariadb-server ufw git kmod openssh-client python3-venv";
+    "postgresql mariadb-server git kmod openssh-client python3-venv";
+
+/// Packages that the types for containers and public certificates need.
+pub const DEBIAN_13_PACKAGES: &str =
+    "docker.io docker-cli docker-compose docker-registry apache2-utils pebble certbot nftables";
 
 pub struct ServiceTestMachine {
     pub machine: Machine,
@@ -38,6 +42,39 @@ impl ServiceTestMachine {
     /// Like `systemd`, with [installed packages](Setup::with_packages).
     pub fn systemd_with(packages: &str) -> Self {
         Self::with(debian_with(packages).boot())
+    }
+
+    /// Returns a booted Debian 13 with these packages, which the [`neighbour`](Self::neighbour) reaches as 10.0.0.2 and
+    /// fd00::2.
+    pub fn debian_13(packages: &str) -> Self {
+        let node = Self::with(crate::with_runtime(System::Debian13).with_packages(packages).boot());
+        repositories::offer_servers(&node.machine);
+        node.machine.shell(
+            "echo nameserver 127.0.0.53 > /etc/resolv.conf
+            ip netns add outside; ip link add eth0 type veth peer name eth0 netns outside
+            ip address add 10.0.0.2/24 dev eth0; ip address add fd00::2/64 dev eth0 nodad; ip link set eth0 up
+            for address in 10.0.0.1/24 10.0.0.9/24 'fd00::1/64 nodad'; do ip -n outside address add $address dev eth0; done
+            ip -n outside link set eth0 up; ip -n outside link set lo up",
+        );
+        node
+    }
+
+    /// Returns what `curl` gets with these arguments in another network namespace. Empty if nothing answers.
+    pub fn neighbour(&self, arguments: &str) -> String {
+        let script = format!(
+            "nsenter --net=/run/netns/outside curl -s --connect-timeout 0.7 {arguments} || true"
+        );
+        self.machine.shell(&script).trim().to_owned()
+    }
+
+    /// Checks the exit codes 2, 2, 0 and 0 of plan, apply, apply and plan. Returns the output of the first two.
+    #[track_caller]
+    pub fn settles(&self, manifest: &str) -> String {
+        self.compile(manifest);
+        let output =
+            format!("{}{}", self.site("plan").exits_with(2), self.site("apply").exits_with(2));
+        let _ = (self.site("apply").success(), self.site("plan").success());
+        output
     }
 
     /// Like `systemd`, with a repository from which the test can install servers.

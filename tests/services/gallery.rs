@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::services::fixture::ServiceTestMachine;
+use crate::services::fixture::{DEBIAN_13_PACKAGES, ServiceTestMachine};
 
 const BEFORE_MANIFEST: &str = "## Example\n\n```hcl\n";
 const BEFORE_PLAN: &str = "```\n\n```text\n";
@@ -12,12 +12,20 @@ fn examples_have_these_plans() {
     let on = ServiceTestMachine::with_repository();
     on.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     on.machine.shell("cd /root/site && mkdir -p app-1.2/bin && cp /bin/true app-1.2/bin/app && tar -czf app-1.2.tar.gz app-1.2");
-    let with_servers = ServiceTestMachine::systemd_with("postgresql mariadb-server ufw");
+    let with_servers = ServiceTestMachine::systemd_with("postgresql mariadb-server");
     with_servers.machine.shell("pg_ctlcluster 15 main start || true; systemctl start mariadb; until pg_isready -q; do sleep 0.1; done");
+    let with_docker = ServiceTestMachine::debian_13(DEBIAN_13_PACKAGES);
+    with_docker.machine.shell("nft 'table inet filter { chain firewall_rules {}; chain input { jump firewall_rules; }; }'");
+    let with_ufw = ServiceTestMachine::debian_13("nftables ufw");
     for builtin in runtime::builtins::ALL.iter() {
-        let needs_server =
-            ["mysql", "postgres", "ufw"].iter().any(|it| builtin.name.starts_with(it));
-        let on = if needs_server { &with_servers } else { &on };
+        let on = match builtin.name {
+            name if name.starts_with("mysql") || name.starts_with("postgres") => &with_servers,
+            "acme_certificate" | "compose" | "container" | "firewall_rule" | "registry_login" => {
+                &with_docker
+            }
+            "firewall" => &with_ufw,
+            _ => &on,
+        };
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../modules")
             .join(builtin.name)

@@ -11,6 +11,8 @@ use testkit::code_cache;
 use testkit::machine::{Machine, Setup, ssh};
 use testkit::markdown::blocks;
 
+use super::fixture::resource;
+
 const SITE: &str = r#"
 variable "greeting" { default = "I am" }
 
@@ -343,7 +345,7 @@ fn host_that_locks_the_controller_out_undoes_the_run() {
     let (code, output) = apply("AllowUsers admin");
     assert!(code == Some(0) && !output.contains("runtime confirm"), "{output}");
     let (code, output) = apply("AllowUsers nobody");
-    assert!(code == Some(1) && output.contains("takes it back by itself"), "{output}");
+    assert!(code == Some(1) && output.contains("has rolled it back"), "{output}");
     assert_eq!(machine.read("/etc/ssh/sshd_config.d/a.conf"), "AllowUsers admin\n");
     assert!(
         hosts.query(&["undo"], &["web1"]).status().unwrap().success()
@@ -365,13 +367,12 @@ fn firewall_that_locks_the_controller_out_is_undone() {
     let words: Vec<String> =
         std::iter::once(relay.get_program()).chain(relay.get_args()).map(ssh::quoted).collect();
     std::fs::write(hosts.path("web1"), format!("exec {}\n", words.join(" "))).unwrap();
-    let apply = |port: u16, confirm: &str, options: &[&str]| {
+    let apply = |port: u16, options: &[&str]| {
         let rules = format!(
             "chain input {{\\ntype filter hook input priority 0\\ntcp dport {port} tcp flags == syn drop\\n}}"
         );
-        let site = format!(
-            "resource \"firewall\" \"a\" {{\n  name = \"a\"\n  rules = \"{rules}\"\n  {confirm}\n}}\n"
-        );
+        let site =
+            format!("resource \"firewall\" \"a\" {{\n  name = \"a\"\n  rules = \"{rules}\"\n}}\n");
         std::fs::write(hosts.path("site.hcl"), site).unwrap();
         let output = hosts.command("apply", &["web1"]).args(options).output().unwrap();
         machine.shell("while systemctl is-active -q runtime-confirm; do sleep 0.2; done");
@@ -380,7 +381,39 @@ fn firewall_that_locks_the_controller_out_is_undone() {
         assert_eq!(in_force, "2\n", "{}", String::from_utf8_lossy(&output.stdout));
         output.status.code()
     };
-    assert_eq!(apply(23, "confirm = 60", &[]), Some(0));
-    assert_eq!(apply(22, "", &["--confirm=5s"]), Some(1));
-    assert_eq!(apply(22, "confirm = 5", &[]), Some(1));
+    assert_eq!(apply(23, &[]), Some(0));
+    assert_eq!(apply(22, &[]), Some(1));
+}
+
+#[test]
+fn confirmation_uses_login_that_run_has_set_up() {
+    let mut hosts = Hosts::with(&["web1"], Setup::boot);
+    let switch = Machine::enter(testkit::machine::System::Debian);
+    hosts.ssh = ssh::connect(&hosts.path(""), &switch, &[("web1", &hosts.machines[0].1)]);
+    let key = std::fs::read_to_string(hosts.path("key.pub")).unwrap();
+    let site = [
+        resource("user", "ann", r#"name = "ann""#),
+        resource("ssh_key", "ann", &format!(r#"user = user.ann.name; keys = ["{}"]"#, key.trim())),
+        resource(
+            "file",
+            "sudo",
+            r#"path = "/etc/sudoers.d/ann"; mode = "0440"; content = "ann ALL=(root) NOPASSWD: ALL\n""#,
+        ),
+        resource(
+            "file",
+            "sshd",
+            r#"path = "/etc/ssh/sshd_config.d/a.conf"; content = "Port 2222\nAllowUsers ann\n""#,
+        ),
+        resource("service", "ssh", r#"name = "ssh"; meta {; subscribe = [file.sshd]; }"#),
+    ];
+    // Removing the only key is rolled back, and the report says which access has returned.
+    hosts.write(
+        "site.hcl",
+        resource("file", "keys", r#"path = "/home/admin/.ssh/authorized_keys"; content = """#),
+    );
+    let (code, output) = hosts.typed("apply site.hcl --on web1 --confirm 5s");
+    assert!(code == Some(1) && output.contains("the earlier keys log in again"), "{output}");
+    hosts.write("site.hcl", site.concat());
+    let (code, output) = hosts.typed("apply site.hcl --on web1");
+    assert!(code == Some(0) && output.contains("a login as `ann` on port 2222"), "{output}");
 }

@@ -41,7 +41,7 @@ const APPLICATION_FIXTURE: &str = r"
     pg_ctlcluster 15 main start || true; systemctl start mariadb; until pg_isready -q; do sleep 0.1; done";
 
 /// Types that need servers and tools of their own.
-const APPLICATION_TYPES: [&str; 12] = [
+const APPLICATION_TYPES: [&str; 11] = [
     "alternative",
     "debconf",
     "git",
@@ -53,7 +53,17 @@ const APPLICATION_TYPES: [&str; 12] = [
     "postgres_database",
     "postgres_grant",
     "postgres_role",
-    "ufw",
+];
+
+/// Types that need an engine, an authority, a firewall or upgrades. Their own tests take them through the same steps.
+const TYPES_WITH_OWN_MACHINE: [&str; 7] = [
+    "acme_certificate",
+    "compose",
+    "container",
+    "firewall_rule",
+    "registry_login",
+    "upgrade",
+    "user_service",
 ];
 
 /// Things that happen to a file between two runs. `$1` is its path.
@@ -83,9 +93,7 @@ fn samples(builtin: &Builtin) -> Vec<String> {
     let blocks =
         builtin.samples.split("\nresource ").skip(1).map(|block| format!("resource {block}\n"));
     let is_outside = |block: &String| {
-        ["https://example.com", "always", "only_if", "confirm ", "GiB"]
-            .iter()
-            .any(|word| block.contains(word))
+        ["https://example.com", "always", "only_if", "GiB"].iter().any(|word| block.contains(word))
     };
     blocks.filter(|block| !is_outside(block)).collect()
 }
@@ -233,11 +241,6 @@ fn permits(effect: &Effect, path: &str) -> bool {
             .any(|file| path.starts_with(file)),
             "unit" => path.starts_with("/etc/systemd/") || path.starts_with("/etc/rc"),
             "package" => true,
-            "process" if key.ends_with("/ufw") => {
-                path.starts_with("/etc/ufw")
-                    || path.ends_with("/ufw.service")
-                    || path == "/etc/default/ufw"
-            }
             "process" if key.ends_with("/update-alternatives") => {
                 path.starts_with("/etc/alternatives")
             }
@@ -305,6 +308,7 @@ fn setting(for_applications: bool) -> (ServiceTestMachine, Vec<&'static Builtin>
     node.machine.shell(fixture);
     let types = builtins::ALL.iter().filter(|builtin| {
         declares(builtin.samples, builtin)
+            && !TYPES_WITH_OWN_MACHINE.contains(&builtin.name)
             && APPLICATION_TYPES.contains(&builtin.name) == for_applications
     });
     (node, types.collect())

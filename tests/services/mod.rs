@@ -6,14 +6,17 @@
     reason = "tests make files and run programs, in machines of their own"
 )]
 
+mod acme;
 mod archives;
 mod attacks;
 mod boot;
 mod builtin_types;
 mod certificates;
+mod containers;
 mod everyday;
 mod examples;
 mod export;
+mod firewalls;
 pub(crate) mod fixture;
 mod foreign_clients;
 mod gallery;

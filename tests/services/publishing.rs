@@ -267,7 +267,6 @@ fn firewall_that_cuts_the_source_off_is_taken_back() {
     let key = typed(&node, "tail -1 ops.pub").stdout;
     let firewall = r#"resource "firewall" "f" {
       name    = "t"
-      confirm = 5
       rules   = "chain out {\n type filter hook output priority filter\n tcp dport ${path_exists("/run/cut") ? 5000 : 9} reject with tcp reset\n}"
     }"#;
     node.write("/root/work/other.hcl", motd("one"));

@@ -432,39 +432,6 @@ fn key_is_never_replaced() {
 }
 
 #[test]
-fn ufw_has_exactly_its_rules() {
-    let site = ForeignSite::new("ufw", &["ufw"]);
-    site.shell("ufw allow 'WWW Full'; ufw allow out 25; ufw allow from 10.1.0.0/16 to any port 53");
-    let with = |rules: &str| site.converges(&[("ufw", &format!("rules = {rules}"))]);
-    let added = || site.shell("ufw show added | tail -n +2; ufw status | head -1");
-    let rules = r#"["allow 80,443/tcp", "allow 22/tcp from 2001:db8::/32 on eth0"]"#;
-    with(rules);
-    let expected = "ufw allow 80,443/tcp\nufw allow in on eth0 from 2001:db8::/32 to any port 22 proto tcp\nStatus: active\n";
-    assert_eq!(added(), expected);
-    for accident in [
-        "iptables -F",
-        "iptables -P INPUT ACCEPT",
-        "ufw disable",
-        "systemctl disable ufw",
-        "ufw default allow routed",
-        "iptables -R ufw-user-input 1 -j ACCEPT",
-        "ufw default allow",
-        "ufw deny 80,443/tcp",
-    ] {
-        site.shell(accident);
-        with(rules);
-        assert!(
-            added().ends_with("active\n") && site.succeeds("iptables -S | grep -e '-P INPUT DROP'"),
-            "{accident}"
-        );
-    }
-    site.converges(&[("ufw", "rules = []; enabled = false")]);
-    with(rules);
-    with(r#"["deny from 192.0.2.1", "allow 80,443/tcp"]"#);
-    assert_eq!(added(), "ufw deny from 192.0.2.1\nufw allow 80,443/tcp\nStatus: active\n");
-}
-
-#[test]
 fn declared_type_converges_under_its_row() {
     let text = include_str!("../../docs/examples/modules/postgres_schema.type.hcl");
     assert!(text.lines().count() <= 30);

@@ -83,11 +83,10 @@ resource "mount" "temporary" {
 
 # --- Network --------------------------------------------------------------------------------------
 
-# After a change, log in again and run `runtime confirm`, or the node takes the run back. `--on` does that for you.
+# With `--on`, the node rolls a change of the firewall back unless a new login works.
 resource "firewall" "filter" {
-  name    = "filter"
-  confirm = 120
-  rules   = <<-EOT
+  name  = "filter"
+  rules = <<-EOT
     chain input {
       type filter hook input priority filter; policy drop;
       ct state established,related accept

@@ -23,6 +23,7 @@ use crate::bindings::runtime::host::systemd::Host as _;
 use crate::bindings::runtime::host::{
     accounts, assets, http, packages, processes, providers, secrets, systemd, types,
 };
+use crate::bindings::runtime::unstable::upgrades;
 use crate::bindings::runtime::unstable::{
     archives,
     backups::Host as _,
@@ -247,6 +248,16 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("accounts#find-user", is_denied(context.find_user("root".into()))),
         ("accounts#find-group", is_denied(context.find_group("root".into()))),
         ("processes#query", is_denied(processes::Host::query(context, program()))),
+        ("processes#after-undo", is_denied(processes::Host::after_undo(context, program()))),
+        ("processes#capture", is_denied(processes::Host::capture(context, program()))),
+        (
+            "upgrades#pending",
+            is_denied(upgrades::Host::pending(context, "apt".into(), all_packages())),
+        ),
+        (
+            "upgrades#upgrade",
+            is_denied(upgrades::Host::upgrade(context, "apt".into(), all_packages())),
+        ),
         ("processes#on-undo", is_denied(processes::Host::on_undo(context, program()))),
         ("processes#run", is_denied(processes::Host::run(context, program()))),
         ("http#read", is_denied(http::Host::read(context, http_request()))),
@@ -445,4 +456,8 @@ fn functions_without_permissions_are_denied() {
 #[test]
 fn definition_phase_denies_every_function() {
     assert_eq!(refusals(all_permissions("file.a"), Phase::Definition), functions_of_the_wit());
+}
+
+fn all_packages() -> upgrades::Selection {
+    upgrades::Selection { security_only: false, exclude: Vec::new() }
 }

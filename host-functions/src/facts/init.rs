@@ -1,5 +1,6 @@
 //! `init.system`: the running init system, detected by files that it creates, or by the name of
-//! process 1. Null if none is found, as on a root without a running system.
+//! process 1. Null if none is found, as on a root without a running system. An image also has
+//! `init.at_boot`, the init system for which its services are enabled.
 
 use serde_json::{Value as Json, json};
 
@@ -27,7 +28,13 @@ const INIT_PROCESS_NAMES: [(&str, &str); 5] = [
 ];
 
 pub(super) fn gather(root: &Root) -> Option<Json> {
-    Some(json!({ "system": detect_init_system(root) }))
+    let system = detect_init_system(root);
+    let is_image = system.is_none() && (!root.is_system() || crate::container::builds_image());
+    // The package of systemd may come in the same run.
+    Some(match is_image && !exists(root, "/etc/alpine-release") {
+        true => json!({ "system": system, "at_boot": "systemd" }),
+        false => json!({ "system": system }),
+    })
 }
 
 /// Returns the init system that runs in the root.

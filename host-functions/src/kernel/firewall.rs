@@ -22,7 +22,10 @@ pub(super) const IPTABLES: [(&str, &[&str]); 2] = [
     ("ip6.filter", &["/usr/sbin/ip6tables", "/sbin/ip6tables"]),
 ];
 
-const NFT: &[&str] = &["/usr/sbin/nft", "/sbin/nft"];
+/// Name that stands for all tables of nftables.
+pub(super) const ALL_TABLES: &str = "all.tables";
+
+pub(super) const NFT: &[&str] = &["/usr/sbin/nft", "/sbin/nft"];
 
 /// Name of a table in the family `inet`: letters, digits, `_` and `-`, starting with a letter.
 pub(super) fn check_name(name: &str) -> Result<(), HostCallError> {
@@ -98,15 +101,15 @@ impl HostContext {
         }
     }
 
-    pub(super) fn iptables_rules(
+    pub(super) fn list_rules(
         &self,
         program: &'static [&'static str],
+        arguments: &[&str],
     ) -> Result<String, HostCallError> {
-        let finished =
-            self.nft(&ToolInvocation::new(ToolMode::Fetch, program, &["--wait", "-S"]))?;
+        let finished = self.nft(&ToolInvocation::new(ToolMode::Fetch, program, arguments))?;
         match finished.code {
             Some(0) => Ok(finished.text().to_string()),
-            _ => Err(finished.failure("iptables")),
+            _ => Err(finished.failure(program[0])),
         }
     }
 

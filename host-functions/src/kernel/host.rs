@@ -65,11 +65,16 @@ impl kernel::Host for HostContext {
 
     fn read_firewall(&mut self, table: String) -> Result<Option<String>, HostCallError> {
         let iptables = firewall::IPTABLES.iter().find(|(name, _)| *name == table);
-        iptables.map_or_else(|| firewall::check_name(&table), |_| Ok(()))?;
+        if iptables.is_none() && table != firewall::ALL_TABLES {
+            firewall::check_name(&table)?;
+        }
         self.authorize(&requests::read_firewall(&table))?;
         self.require_running_kernel()?;
         match iptables {
-            Some((_, program)) => self.iptables_rules(program).map(Some),
+            Some((_, program)) => self.list_rules(program, &["--wait", "-S"]).map(Some),
+            None if table == firewall::ALL_TABLES => self
+                .list_rules(firewall::NFT, &["--stateless", "--terse", "list", "ruleset"])
+                .map(Some),
             None => self.firewall_table(&table),
         }
     }
@@ -102,9 +107,10 @@ impl HostContext {
     fn require_running_kernel(&self) -> Result<(), HostCallError> {
         let unsupported = || {
             HostCallError::Unsupported(
-                "the kernel belongs to the running system, not to another root".to_owned(),
+                "the kernel belongs to the running system, not to another root or an image"
+                    .to_owned(),
             )
         };
-        if self.node().root().is_system() { Ok(()) } else { Err(unsupported()) }
+        if self.node().is_image() { Err(unsupported()) } else { Ok(()) }
     }
 }

@@ -136,6 +136,17 @@ impl Driver for Apk {
         run_change(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
+    /// Removes the packages from `/etc/apk/world`. They stay installed, since others need them.
+    fn mark_automatic(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
+        let invocation =
+            ToolInvocation::new(ToolMode::Change, APK, &["--no-network", "--no-progress", "del"]);
+        run_change(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
+    }
+
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
         run_change(
             tools,

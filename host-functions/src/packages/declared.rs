@@ -89,6 +89,18 @@ impl DeclaredPackageChanges {
         waiting < MAX_WAITING_RESOURCES && declared.values().any(may_join)
     }
 
+    /// Returns true if a resource of the run declares the version of this package.
+    pub(super) fn has_version(&self, name: &str) -> bool {
+        let declared = self.lock();
+        let mut effects =
+            declared.values().flat_map(|declaration| &declaration.permissions.effects);
+        effects.any(|effect| {
+            effect.domain == Domain::Package.as_str()
+                && effect.key == name.as_bytes()
+                && effect.qualifier.is_some()
+        })
+    }
+
     /// Returns true if another resource of the run declares this change. That resource must not
     /// wait for any resource except the one that `context` belongs to.
     pub(super) fn is_declared_by_other(

@@ -6,7 +6,8 @@ use super::table::PackageTable;
 use super::tools::Tools;
 use super::verify_transaction::TransactionStep;
 use super::{
-    PackageManager, PackageName, PackageOffer, Transaction, apk, apt, dnf, pacman, zypper,
+    PackageChange, PackageManager, PackageName, PackageOffer, Transaction, apk, apt, dnf, pacman,
+    zypper,
 };
 use crate::error::HostCallError;
 
@@ -39,6 +40,29 @@ pub(super) trait Driver: Sync {
         _release: &str,
     ) -> Result<Option<String>, HostCallError> {
         Ok(None)
+    }
+
+    /// Returns the upgrades of all installed packages, except for those that `must_stay`.
+    fn upgrades(
+        &self,
+        tools: &dyn Tools,
+        manager: PackageManager,
+        table: &PackageTable,
+        must_stay: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        super::upgrades::newer_candidates(tools, manager, table, must_stay)
+    }
+
+    /// Returns those of the `upgrades` that bring a security update.
+    fn security_updates(
+        &self,
+        _tools: &dyn Tools,
+        _table: &PackageTable,
+        _upgrades: Vec<PackageChange>,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        Err(HostCallError::Unsupported(
+            "only apt and dnf can tell security updates from others".to_owned(),
+        ))
     }
 
     /// Returns the packages that provide a name that no package has.
@@ -74,6 +98,15 @@ pub(super) trait Driver: Sync {
     /// needs them.
     fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName])
     -> Result<(), HostCallError>;
+
+    /// Gives packages their mark as dependencies back. Only for managers whose upgrade removes it.
+    fn mark_automatic(
+        &self,
+        _tools: &dyn Tools,
+        _subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
+        Ok(())
+    }
 
     /// Fetches the index.
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError>;

@@ -286,7 +286,7 @@ impl HostContext {
     }
 
     /// Records if the package manager continues after the deadline.
-    fn note_still_at_work<T>(
+    pub(super) fn note_still_at_work<T>(
         &mut self,
         result: Result<T, HostCallError>,
     ) -> Result<T, HostCallError> {

@@ -32,6 +32,7 @@ mod table;
 pub(crate) mod tools;
 mod transaction;
 mod undo;
+mod upgrades;
 mod verify_transaction;
 pub mod versions;
 mod zypper;

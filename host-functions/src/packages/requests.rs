@@ -60,6 +60,19 @@ pub(crate) fn refresh_index(manager: PackageManager) -> AccessRequest {
     )
 }
 
+/// Name with which effects and policy mean all packages together.
+const ALL_PACKAGES: &str = "(all)";
+
+pub(crate) fn pending_upgrades() -> AccessRequest {
+    AccessRequest::new("upgrades.pending", Operation::Content, ALL_PACKAGES)
+        .needs(package_permission("read", ALL_PACKAGES))
+}
+
+pub(crate) fn upgrade_all() -> AccessRequest {
+    AccessRequest::new("upgrades.upgrade", Operation::Change, ALL_PACKAGES)
+        .needs(package_permission(PackageVerb::Upgrade.as_str(), ALL_PACKAGES))
+}
+
 fn change_permissions(change: &PackageChange) -> impl Iterator<Item = Permission> {
     let (verb, name) = (change.verb.as_str(), change.subject.name.clone());
     let version = change.version.clone();

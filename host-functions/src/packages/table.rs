@@ -24,6 +24,11 @@ impl PackageTable {
     }
 
     /// Returns all packages, sorted by name.
+    pub(super) fn packages(&self) -> impl Iterator<Item = &Package> {
+        self.packages.values().flatten()
+    }
+
+    /// The same, by value.
     pub(super) fn into_packages(self) -> impl Iterator<Item = Package> {
         self.packages.into_values().flatten()
     }

@@ -73,6 +73,31 @@ pub(super) fn apply(
     Ok(before.changes(after, transaction))
 }
 
+/// Like [`apply`], but automatically installed packages keep that mark.
+pub(super) fn upgrade(
+    tools: &dyn Tools,
+    work: &TransactionJob<'_>,
+    permit: &mut AuthorizeExtraSteps<'_>,
+) -> Result<Vec<Changed>, HostCallError> {
+    if work.transaction.changes.is_empty() {
+        return Ok(Vec::new());
+    }
+    lock::wait(tools, work.manager.driver().lock_files())?;
+    let before = work.manager.driver().read(tools)?;
+    let after = make(tools, work, permit, &before)?;
+    let is_automatic = |table: &PackageTable, subject| {
+        table.find(work.manager, subject).is_some_and(|it| it.automatic)
+    };
+    let subjects = work.transaction.changes.iter().map(|change| &change.subject);
+    let unmarked = Vec::from_iter(
+        subjects.filter(|it| is_automatic(&before, *it) && !is_automatic(&after, *it)).cloned(),
+    );
+    if !unmarked.is_empty() {
+        work.manager.driver().mark_automatic(tools, &unmarked)?;
+    }
+    Ok(before.changes(&after, work.transaction))
+}
+
 /// Fetches the index, and returns when that began. A failed fetch leaves the age of the index as it was.
 pub(super) fn refresh(driver: &dyn Driver, tools: &dyn Tools) -> Result<SystemTime, HostCallError> {
     let index = driver.index();

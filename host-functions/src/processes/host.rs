@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use host_access::text::{escape, truncate};
-use host_access::{NodePath, ProgramInputs, TCP};
+use host_access::{AccessRequest, NodePath, ProgramInputs, TCP};
 
 use super::command::Command;
 use super::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK};
@@ -16,7 +16,7 @@ use crate::contract::supported;
 use crate::error::HostCallError;
 use crate::secrets::text::GuestText;
 use crate::tcp_server::TcpServer;
-use crate::undo::UndoAction;
+use crate::undo::{RecordedCommand, UndoAction};
 
 impl wit::Host for HostContext {
     fn query(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -26,7 +26,9 @@ impl wit::Host for HostContext {
             self.authorize(&requests::query(&command, self.inputs(&command)?))?;
             self.require_control(&command, directory)?;
         }
-        self.run_query(&command)
+        let report = self.report_of_query("processes.query", &command)?;
+        // The output of a query that succeeds is data, and no message for the operator.
+        self.guest_result(&report, &command, report.ended != ProcessStatus::Exited(0))
     }
 
     fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -41,15 +43,27 @@ impl wit::Host for HostContext {
     }
 
     fn on_undo(&mut self, command: wit::Command) -> Result<(), HostCallError> {
-        let command = self.command(command)?;
-        if command.writes.is_some() {
-            return Err(HostCallError::invalid("an undo cannot confine its program"));
-        }
-        let request = requests::on_undo(&command, self.inputs_of_run(&command)?);
-        self.authorize(&request)?;
-        self.check_files_run(&request, &command)?;
-        self.has_undo_command = true;
-        self.record_action(UndoAction::Undo(self.recorded_command(&command)?))
+        self.record_undo_command("processes.on-undo", command, UndoAction::Undo)
+    }
+
+    fn after_undo(&mut self, command: wit::Command) -> Result<(), HostCallError> {
+        self.record_undo_command("processes.after-undo", command, UndoAction::Repeat)
+    }
+
+    fn capture(&mut self, command: wit::Command) -> Result<String, HostCallError> {
+        let command = Command { writes: None, ..self.command(command)? };
+        let report = self.report_of_query("processes.capture", &command)?;
+        self.refuse_moved_secret(&report, &command)?;
+        // The guest may use the new slot in any form, so it must hold nothing that policy restricts.
+        let problem = match report.ended {
+            _ if reads_secret(&report, &command) => "has read a secret",
+            _ if report.cut => "has too much output",
+            ProcessStatus::Exited(0) => {
+                return self.derive_slot(false, |_| Ok(report.stdout.to_vec().into()));
+            }
+            _ => "has failed",
+        };
+        Err(HostCallError::Other(format!("`{}` {problem}", command.program)))
     }
 
     fn pause(&mut self, milliseconds: u64) -> Result<(), HostCallError> {
@@ -126,18 +140,33 @@ impl HostContext {
         Ok(ProgramInputs { unconfined, ..self.inputs(command)? })
     }
 
-    /// Implements `query`. No [trace](crate::trace) repeats this call: the check itself costs
+    fn record_undo_command(
+        &mut self,
+        function: &'static str,
+        command: wit::Command,
+        action: fn(RecordedCommand) -> UndoAction,
+    ) -> Result<(), HostCallError> {
+        let command = self.command(command)?;
+        if command.writes.is_some() {
+            return Err(HostCallError::invalid("an undo cannot confine its program"));
+        }
+        let request = requests::for_undo(function, &command, self.inputs_of_run(&command)?);
+        self.authorize(&request)?;
+        self.check_files_run(&request, &command)?;
+        self.has_undo_command = true;
+        self.record_action(action(self.recorded_command(&command)?))
+    }
+
+    /// Runs a query. No [trace](crate::trace) repeats this call: the check itself costs
     /// little more than the program.
-    fn run_query(&mut self, command: &Command) -> Result<wit::Finished, HostCallError> {
-        let request = requests::query(command, self.inputs(command)?);
+    fn report_of_query(&mut self, function: &'static str, command: &Command) -> Result<ProcessReport, HostCallError> {
+        let request = AccessRequest { function, ..requests::query(command, self.inputs(command)?) };
         self.authorize(&request)?;
         self.spoil_trace();
         self.check_files_run(&request, command)?;
         // The exit code of a query is an answer, so a connection that it misses must not go unnoticed.
         let view = PrivateCopy { needs_listener: true, ..self.private_copy(command)? };
-        let report = self.query_program(command, view)?;
-        // The output of a query that succeeds is data, and no message for the operator.
-        self.guest_result(&report, command, report.ended != ProcessStatus::Exited(0))
+        self.query_program(command, view)
     }
 
     /// Fails if the program of a module that is not built in has opened a moved secret. Its exit
@@ -165,9 +194,7 @@ impl HostContext {
         reveals: bool,
     ) -> Result<wit::Finished, HostCallError> {
         self.refuse_moved_secret(report, command)?;
-        let withheld = command.withholds_output()
-            || report.touched_watched
-            || report.opened_moved_secret == Some(true)
+        let withheld = reads_secret(report, command)
             || self.has_known_secret(&report.stdout)
             || self.has_known_secret(&report.stderr);
         if withheld && reveals {
@@ -188,6 +215,11 @@ impl HostContext {
             blocked: report.blocked.iter().map(|name| unreachable(name)).collect(),
         })
     }
+}
+
+/// Returns true if the program has got a sensitive value, or has opened a secret file.
+fn reads_secret(report: &ProcessReport, command: &Command) -> bool {
+    command.withholds_output() || report.touched_watched || report.opened_moved_secret == Some(true)
 }
 
 /// Converts an entry of the report's `blocked`.

@@ -14,8 +14,12 @@ pub(crate) fn run(command: &Command, inputs: ProgramInputs) -> AccessRequest {
     command_request("processes.run", Operation::Change, "run", command, inputs)
 }
 
-pub(crate) fn on_undo(command: &Command, inputs: ProgramInputs) -> AccessRequest {
-    command_request("processes.on-undo", Operation::Change, "run", command, inputs)
+pub(crate) fn for_undo(
+    function: &'static str,
+    command: &Command,
+    inputs: ProgramInputs,
+) -> AccessRequest {
+    command_request(function, Operation::Change, "run", command, inputs)
 }
 
 /// A confined program can do anything to the files in a directory that it writes.

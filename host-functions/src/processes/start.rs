@@ -14,6 +14,7 @@ use super::native::{
 };
 use super::own::own_spec;
 use crate::accounts::AccountKind;
+use crate::container::{self, WithoutSandbox};
 use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::node::Node;
@@ -32,6 +33,13 @@ impl HostContext {
         // can be read.
         let has_secrets = view.watched.iter().any(|path| !is_password_file(path));
         let has_planned = !view.objects.is_empty();
+        if self.runs_without_sandbox()? {
+            let spec = self.spec(command, ProcessIsolation::NoNewRights)?;
+            let report =
+                self.node().runner().run(&spec).map_err(|error| call_error(error, command))?;
+            // Nothing watches which files it opens. Its output is still searched for the secrets of the run.
+            return Ok(ProcessReport { opened_moved_secret: Some(false), ..report });
+        }
         let confined = self.spec(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
             Ok(report) => return Ok(report),
@@ -62,6 +70,23 @@ impl HostContext {
         let free = ProcessSpec { isolation: ProcessIsolation::NoNewRights, ..confined };
         let report = self.node().runner().run(&free).map_err(|error| call_error(error, command))?;
         Ok(ProcessReport { touched_watched: has_secrets, ..report })
+    }
+
+    /// Returns true in a container that cannot make a sandbox. Fails there, unless this module may do without one.
+    fn runs_without_sandbox(&self) -> Result<bool, HostCallError> {
+        let grant = &self.permissions().grant;
+        let reason = match self.node().without_sandbox() {
+            _ if !container::lacks_namespaces() => return Ok(false),
+            _ if !grant.builtin => "only the programs of built-in types run without it",
+            WithoutSandbox::Never => "a plan runs no program without it; an apply does",
+            WithoutSandbox::IfGranted if !grant.objects.unconfined_queries => {
+                "to run this program without it, add `processes { unconfined_queries = true }` to the module's row in the policy"
+            }
+            WithoutSandbox::IfGranted | WithoutSandbox::Always => return Ok(true),
+        };
+        Err(HostCallError::Unsupported(format!(
+            "this container lacks CAP_SYS_ADMIN for the sandbox, and {reason}"
+        )))
     }
 
     /// Returns the inputs of a command that need a grant.
@@ -99,6 +124,10 @@ impl HostContext {
         command: &Command,
     ) -> Result<ProcessReport, HostCallError> {
         let isolation = match command.writes {
+            Some(_) if self.runs_without_sandbox()? => {
+                // This checks the directories that the program writes.
+                self.private_copy(command).map(|_| ProcessIsolation::NoNewRights)?
+            }
             Some(_) => ProcessIsolation::Confined(self.private_copy(command)?),
             None => ProcessIsolation::Free,
         };

@@ -74,7 +74,7 @@ impl HostContext {
 
     /// Stores the result of `derive` in a new slot. With `is_asset`, the guest can write it to a
     /// file.
-    fn derive_slot(
+    pub(crate) fn derive_slot(
         &mut self,
         is_asset: bool,
         derive: impl FnOnce(&Self) -> Result<Zeroizing<Vec<u8>>, HostCallError>,

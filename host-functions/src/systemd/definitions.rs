@@ -14,7 +14,7 @@ use super::name::UnitName;
 use super::unit::Unit;
 
 /// Unit directories that users, packages and programs write to, see systemd.unit(5).
-const UNIT_DIRECTORIES: [&str; 4] = [
+pub(super) const UNIT_DIRECTORIES: [&str; 4] = [
     "etc/systemd/system",
     "run/systemd/system",
     "usr/local/lib/systemd/system",
@@ -29,7 +29,7 @@ const RUNLEVEL_DIRECTORIES: [&str; 5] =
 const MAX_DIRECTORY_ENTRIES: usize = 1_024;
 
 /// Maximum size read from a unit file, in bytes.
-const MAX_UNIT_FILE_BYTES: u64 = 1024 * 1024;
+pub(super) const MAX_UNIT_FILE_BYTES: u64 = 1024 * 1024;
 
 /// Returns true for the path of a file that systemd reads only at boot and at a reload.
 pub fn is_read_at_reload(path: &[u8]) -> bool {
@@ -71,7 +71,7 @@ pub(super) fn has_unread_drop_in(base: &Path, unit: &Unit) -> bool {
 }
 
 /// Returns the template of an instance: `getty@.service` for `getty@tty1.service`.
-fn template(name: &str) -> Option<String> {
+pub(super) fn template(name: &str) -> Option<String> {
     let (stem, rest) = name.split_once('@')?;
     Some(format!("{stem}@{}", &rest[rest.rfind('.')?..]))
 }
@@ -119,7 +119,7 @@ pub(super) fn script_is_enabled(base: &Path, script: &str) -> bool {
         .any(|directory| entry_names(&base.join(directory)).iter().any(starts))
 }
 
-/// Effect of enabling a unit, from the `[InstallSection]` sections of its files.
+/// Effect of enabling a unit, from the `[Install]` sections of its files.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct InstallSection {
     /// True if enabling creates links to the unit itself.
@@ -128,6 +128,8 @@ pub(super) struct InstallSection {
     pub(super) also: Vec<UnitName>,
     /// Targets that `WantedBy` names.
     pub(super) wanted_by: Vec<String>,
+    pub(super) required_by: Vec<String>,
+    pub(super) aliases: Vec<String>,
 }
 
 /// Reads the effect of enabling `unit`.
@@ -157,7 +159,7 @@ pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
 }
 
 impl InstallSection {
-    fn add(&mut self, definition: &str) {
+    pub(super) fn add(&mut self, definition: &str) {
         let mut in_section = false;
         for line in definition.replace("\\\n", " ").lines().map(str::trim) {
             if line.starts_with('[') {
@@ -173,7 +175,15 @@ impl InstallSection {
                 "Also" => self
                     .also
                     .extend(value.split_whitespace().filter_map(|name| UnitName::parse(name).ok())),
-                "RequiredBy" | "UpheldBy" | "Alias" => self.has_links |= !value.trim().is_empty(),
+                key @ ("RequiredBy" | "UpheldBy" | "Alias") => {
+                    self.has_links |= !value.trim().is_empty();
+                    let names = value.split_whitespace().map(str::to_owned);
+                    match key {
+                        "RequiredBy" => self.required_by.extend(names),
+                        "Alias" => self.aliases.extend(names),
+                        _ => {}
+                    }
+                }
                 _ => {}
             }
         }

@@ -20,6 +20,10 @@ impl wit::Host for HostContext {
     fn identity(&mut self, name: String) -> Result<Option<Vec<String>>, HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::identity(&name))?;
+        if self.node().is_image() {
+            self.spoil_trace();
+            return Ok(None);
+        }
         let found = self
             .node()
             .systemd()
@@ -135,6 +139,10 @@ impl HostContext {
     ) -> Result<wit::Unit, HostCallError> {
         let unit = self.unit_name(name)?;
         self.authorize(&requests::settled(&unit))?;
+        if self.node().is_image() {
+            self.spoil_trace();
+            return self.offline_unit(&unit).map(convert::unit);
+        }
         let wait = Wait {
             timeout: Duration::from_millis(patience_ms.into()),
             steady: Duration::from_millis(steady_ms.into()),
@@ -203,6 +211,10 @@ impl HostContext {
         name: &str,
     ) -> Result<bool, HostCallError> {
         let name = self.unit_name(name)?;
+        if self.node().is_image() {
+            self.authorize(&request(&name))?;
+            return self.change_offline(change, &name);
+        }
         self.begin_unit_change(&request(&name), &name)?;
         self.change_links(change, &name)
     }

@@ -1,8 +1,8 @@
 //! systemd units, over D-Bus.
 //!
 //! A unit is changed by a job, which is awaited, or through the links of its unit file. D-Bus
-//! returns all states, so no program output is parsed. With another root than that of the running
-//! system, every function fails as unsupported.
+//! returns all states, so no program output is parsed. An image has only the links of its units, see
+//! `offline`.
 
 mod bus;
 mod convert;
@@ -11,6 +11,7 @@ mod error;
 mod host;
 mod manager;
 mod name;
+mod offline;
 pub(crate) mod requests;
 mod tools;
 pub(crate) mod undo;

@@ -19,7 +19,7 @@ const SERVICE_INTERFACE: &str = "org.freedesktop.systemd1.Service";
 const STARTED_BY_PROPERTIES: [&str; 4] = ["WantedBy", "RequiredBy", "UpheldBy", "TriggeredBy"];
 
 /// State of a unit at one moment. States are text, because new versions of systemd may add values.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Unit {
     /// Canonical name.
     pub id: String,

@@ -52,7 +52,7 @@ pub(super) enum UndoEntry {
 pub(crate) enum UndoAction {
     /// The run has reloaded or restarted a service, which must read the restored files too.
     Refresh { service: ObjectName, is_reload: bool },
-    /// The run has refreshed a resource with this command.
+    /// The run has refreshed a resource with this command, or the module has named it for the end of an undo.
     Repeat(RecordedCommand),
     /// The module has named this command to take its change back.
     Undo(RecordedCommand),

@@ -397,6 +397,11 @@ fn warning(
         {
             Some("the earlier keys log in again")
         }
+        (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state), _)
+            if path.starts_with(b"/etc/sudoers") && state.kind != PathKind::Directory =>
+        {
+            Some("the earlier rules of sudo are valid again")
+        }
         _ => None,
     }
 }

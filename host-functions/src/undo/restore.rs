@@ -120,7 +120,8 @@ impl Undo {
         let mut of_causes =
             self.steps.iter().filter(|step| command.causes.contains(&step.resource));
         matches!(self.context.node().path_exists(command.spec.program.as_bytes()), Ok(false))
-            || of_causes.all(|step| step.effect == StepEffect::Delete)
+            || (!command.causes.is_empty()
+                && of_causes.all(|step| step.effect == StepEffect::Delete))
     }
 
     /// Such a unit may have been started by its socket, or by hand.

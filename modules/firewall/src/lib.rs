@@ -1,19 +1,25 @@
-//! Resource type `firewall`: a table of nftables, now and after a reboot.
+//! Resource type `firewall`: ufw, firewalld or a table of nftables, now and after a reboot.
 //!
 //! The host tries the declared rules in a network of its own, and returns them as the kernel lists
 //! them. So they can be compared with the rules that are in force.
 
 mod desired;
+mod frontend;
 
-use desired::{Desired, TABLE_DIRECTORY};
+use desired::Desired;
+use firewalls::Provider;
+use firewalls::nftables::{self, DIRECTORY, TABLE};
+use frontend::Frontend;
 use runtime_sdk::node::unchanged;
+use runtime_sdk::simple::Error;
 use runtime_sdk::systemd::{self, FileState};
 use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
-    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
-    Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome,
-    Parameters, Progress, Semantics, StateType, Value, owned_files,
+    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Edge, Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation,
+    NodeResult, Outcome, Parameters, Progress, ResourceId, Semantics, StateType, Value,
+    owned_files,
 };
 use serde::Serialize;
 
@@ -24,14 +30,14 @@ runtime_sdk::export_resource_type!(Firewall);
 impl Definition for Firewall {
     const TYPE: &'static str = "firewall";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A table of firewall rules, now and after a reboot.";
+    const SUMMARY: &'static str = "The firewall as a whole, with nftables, ufw or firewalld.";
 
     type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
         let mut capabilities: Vec<_> =
-            ["/etc/nftables.d", "/etc/nftables.d/*", "/etc/systemd/system/*"]
+            ["/etc/nftables.d", "/etc/nftables.d/**", "/etc/systemd/system/*"]
                 .into_iter()
                 .flat_map(|scope| {
                     [
@@ -53,20 +59,47 @@ impl Definition for Firewall {
             ),
             Capability::new("systemd", "stop", "*", "to remove the table"),
             Capability::new("systemd", "disable", "*", "to remove the table"),
+            Capability::new("files", "read", "/etc/ufw/**", "to see if ufw is on"),
+            Capability::new("files", "read", "/etc/default/ufw", "to compare the policy of ufw"),
         ]);
+        capabilities.extend(frontend::UFW_TOOLS.iter().flat_map(|tool| tool.capabilities()));
         capabilities
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(desired::footprint(&Desired::name(parameters)?))
+        Ok(desired::footprint(&Desired::name(parameters)?, Desired::provider(parameters)?))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        Compiled::from_attributes::<Self>(parameters)
+        let compiled = Compiled::from_attributes::<Self>(parameters)?;
+        let warning = compiled.desired.warning();
+        Ok(warning.into_iter().fold(compiled, Compiled::warning))
+    }
+
+    fn absent_state(recorded: Desired, _: &[String]) -> DefinitionResult<Desired> {
+        Ok(Desired {
+            ensure: runtime_sdk::Presence::Absent,
+            incoming: None,
+            rules: None,
+            ..recorded
+        })
+    }
+
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
+        let name = desired.map_or(Provider::Nftables, |desired| desired.provider).name();
+        let packages = catalog
+            .of_type("package")
+            .into_iter()
+            .filter(|peer| peer.claims.iter().any(|claim| claim.key == name.as_bytes()));
+        Ok(packages.map(|peer| Edge::after(id, &peer.id, "it needs this package")).collect())
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-        Ok(Semantics { confirm_within_s: desired.confirm, ..desired.semantics()? })
+        desired.semantics()
     }
 }
 
@@ -79,6 +112,30 @@ pub struct State {
     /// False if another resource must install `nft` first.
     #[serde(skip)]
     has_nft: bool,
+    /// `None` for nftables.
+    frontend: Option<Frontend>,
+    /// Another firewall that is active.
+    #[serde(skip)]
+    rival: Option<Provider>,
+}
+
+/// Returns the table as it must be in force, with the rules of each `firewall_rule`.
+fn wanted_table(desired: &Desired) -> NodeResult<Option<String>> {
+    let chain = if desired.name.0 == TABLE { nftables::stored_rules()? } else { String::new() };
+    Ok(desired.table(&chain))
+}
+
+/// Returns a table without the rules of each `firewall_rule`, which report their own changes.
+fn without_declared_rules(table: &str) -> String {
+    let Some((before, rules, after)) = nftables::split_at_chain(table) else {
+        return table.to_owned();
+    };
+    let is_foreign = |line: &&str| {
+        !["allow", "deny", "reject"]
+            .iter()
+            .any(|action| line.contains(&format!(" comment \"{action}-")))
+    };
+    format!("{before}{}{after}", Vec::from_iter(rules.split('\n').filter(is_foreign)).join("\n"))
 }
 
 /// Rules in force.
@@ -96,9 +153,9 @@ pub struct LiveTable {
 impl LiveTable {
     fn read(desired: &Desired, rules: Option<String>) -> NodeResult<Self> {
         let name = &desired.name.0;
-        let declared = match desired.wanted_rules() {
+        let declared = match desired.table("") {
             None => None,
-            Some(rules) => Some(match kernel::try_firewall(name, rules) {
+            Some(rules) => Some(match kernel::try_firewall(name, &rules) {
                 Err(HostError::InvalidArgument(message)) => {
                     let needs_interface = message.contains("Interface does not exist");
                     let error = Diagnostic::at("rules", message);
@@ -115,7 +172,7 @@ impl LiveTable {
                     == Some(FileState::Enabled),
             ),
         };
-        Ok(Self { rules, declared, is_enabled })
+        Ok(Self { rules: rules.as_deref().map(without_declared_rules), declared, is_enabled })
     }
 
     /// Returns the first line that only one of the two has: the one in force, and the declared one.
@@ -137,32 +194,49 @@ impl LiveTable {
 impl StateType for Firewall {
     type State = State;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let files = owned_files::read(&desired.files())?;
+        let is_main = desired.name.0 == TABLE && desired.is_present() && context.live;
+        let filters = desired
+            .table("")
+            .is_none_or(|table| nftables::takes_rules(&table) || nftables::drops_incoming(&table));
+        let active = if is_main && filters { Provider::active()? } else { Vec::new() };
+        let rival = active.into_iter().find(|provider| *provider != desired.provider);
+        let state = State { files, live: None, has_nft: true, frontend: None, rival };
+        if desired.provider != Provider::Nftables {
+            return Ok(State { frontend: Some(Frontend::read(desired.provider)?), ..state });
+        }
         Ok(match kernel::read_firewall(&desired.name.0) {
             Err(HostError::Unsupported(message)) => {
                 // The host cannot try the rules, but still checks that they stay within their
                 // table.
                 if let Some(Err(HostError::InvalidArgument(why))) =
-                    desired.wanted_rules().map(|rules| kernel::try_firewall(&desired.name.0, rules))
+                    desired.table("").map(|rules| kernel::try_firewall(&desired.name.0, &rules))
                 {
                     return Err(unchanged(Diagnostic::at("rules", why)));
                 }
-                State { files, live: None, has_nft: !message.contains("nft") }
+                State { has_nft: !message.contains("nft"), ..state }
             }
-            rules => State {
-                files,
-                live: Some(LiveTable::read(
-                    desired,
-                    rules.before_change("read the rules in force")?,
-                )?),
-                has_nft: true,
-            },
+            rules => {
+                let rules = rules.before_change("read the rules in force")?;
+                State { live: Some(LiveTable::read(desired, rules)?), ..state }
+            }
         })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
+        if let Some(rival) = state.rival {
+            return Err(unchanged(desired.provider.conflict(rival)));
+        }
+        if let Some(frontend) = &state.frontend {
+            return frontend.changes(desired);
+        }
         let mut changes = owned_files::changes(&desired.files(), &state.files)?;
+        // The text of the unit is the same for all tables, so the plan leaves it out.
+        changes
+            .iter_mut()
+            .filter(|change| change.attribute == "ensure")
+            .for_each(|change| change.content = None);
         let Some(live) = state.live.as_ref().filter(|_| changes.is_empty()) else {
             return Ok(changes);
         };
@@ -175,14 +249,28 @@ impl StateType for Firewall {
                 "other rules are in force",
             )?);
         }
-        if live.is_enabled.is_some_and(|is_enabled| is_enabled != desired.wanted_rules().is_some())
-        {
+        if live.is_enabled.is_some_and(|is_enabled| is_enabled != desired.is_present()) {
             changes.push(Change::new("ensure", None, None, "the table is not loaded at boot")?);
         }
         Ok(changes)
     }
 
+    fn obstacle(desired: &Desired, state: &State) -> Option<String> {
+        let is_installed =
+            state.has_nft && state.frontend.as_ref().is_none_or(|frontend| frontend.is_installed);
+        (desired.is_present() && !is_installed).then(|| {
+            format!("{0} is not installed; declare the package `{0}`", desired.provider.name())
+        })
+    }
+
     fn action(desired: &Desired, state: &State) -> Action {
+        if let Some(frontend) = &state.frontend {
+            return match (desired.is_present(), frontend.is_on) {
+                (false, _) => Action::Delete,
+                (true, false) => Action::Create,
+                (true, true) => Action::Update,
+            };
+        }
         match owned_files::action(desired.ensure, &state.files) {
             // A table that somebody has loaded is not one that a later run may delete.
             Action::Create if state.live.as_ref().is_some_and(|live| live.rules.is_some()) => {
@@ -194,27 +282,27 @@ impl StateType for Firewall {
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (name, mut progress) = (&desired.name, Progress::new());
-        if !state.has_nft && desired.wanted_rules().is_some() {
-            let hint = "declare the package `nftables`";
-            return Err(unchanged(
-                Diagnostic::new("`nft` is not installed on this node").hint(hint),
-            ));
+        if let Some(frontend) = &state.frontend {
+            return frontend
+                .apply(desired)
+                .map(|()| Outcome::changed())
+                .map_err(Error::during_change);
         }
         let live = state.live.as_ref();
         let is_enabled = live.and_then(|live| live.is_enabled);
-        if desired.wanted_rules().is_none() && is_enabled == Some(true) {
+        if !desired.is_present() && is_enabled == Some(true) {
             progress.stepwise("stop the unit of the table", systemd::stop(&desired::unit(name)))?;
             progress.stepwise("disable the table", systemd::disable(&desired::unit(name)))?;
         }
-        owned_files::make_directory(TABLE_DIRECTORY, UNCHANGED, &mut progress)?;
+        owned_files::make_directory(DIRECTORY, UNCHANGED, &mut progress)?;
         owned_files::apply(&desired.files(), &state.files, &mut progress)?;
         if live.is_some_and(|live| live.rules != live.declared) {
             progress.whole(
                 "replace the table",
-                kernel::set_firewall(&name.0, desired.wanted_rules()),
+                kernel::set_firewall(&name.0, wanted_table(desired)?.as_deref()),
             )?;
         }
-        if desired.wanted_rules().is_some() && is_enabled.is_some() {
+        if desired.is_present() && is_enabled.is_some() {
             progress.stepwise("load the table at boot", systemd::enable(&desired::unit(name)))?;
             progress
                 .stepwise("start the unit of the table", systemd::start(&desired::unit(name)))?;
@@ -247,15 +335,17 @@ mod tests {
     fn definition_functions_agree() {
         testing::check_description::<Firewall>();
         let absent = Declaration::new().set("name", "filter").set("ensure", "absent");
-        for declaration in [filter(), filter().set("confirm", 60), absent] {
+        for declaration in
+            [filter(), Declaration::new(), Declaration::new().set("provider", "ufw"), absent]
+        {
             testing::agree::<Firewall>(&declaration);
         }
-        let unnamed = Declaration::new().set("name", "filter");
+        let empty = Declaration::new().set("name", "other");
         for invalid in [
             filter().set("name", "1a"),
-            filter().set("confirm", 1),
+            filter().set("provider", "ufw"),
             filter().set("rules", "\0"),
-            unnamed,
+            empty,
         ] {
             assert!(testing::compile::<Firewall>(&invalid, testing::any_digest).is_err());
         }

@@ -3,11 +3,11 @@
 use runtime_sdk::Output;
 use runtime_sdk::simple::*;
 
-/// `ssh-keygen` writes only to files, and reads only closed ones. Those of a query are discarded.
+/// `ssh-keygen` writes only to files, and reads only closed ones.
 const GENERATE: Tool = Tool::new(&[
     "/bin/sh",
     "-c",
-    r#"d=$(mktemp -d) && ssh-keygen -q -t "$0" -N '' -C '' -f "$d/key" && cat "$d/key""#,
+    r#"d=$(mktemp -d) && trap 'rm -r "$d"' EXIT && ssh-keygen -q -t "$0" -N '' -C '' -f "$d/key" && cat "$d/key""#,
     "*",
 ])
 .environment(SEARCH_PATH)
@@ -15,7 +15,7 @@ const GENERATE: Tool = Tool::new(&[
 const PUBLIC_KEY: Tool = Tool::new(&[
     "/bin/sh",
     "-c",
-    r#"d=$(mktemp -d) && install -m600 "$0" "$d/key" && ssh-keygen -y -P '' -f "$d/key""#,
+    r#"d=$(mktemp -d) && trap 'rm -r "$d"' EXIT && install -m600 "$0" "$d/key" && ssh-keygen -y -P '' -f "$d/key""#,
     "*",
 ])
 .environment(SEARCH_PATH)

@@ -1,7 +1,7 @@
 //! Recognises the files with SSH keys and with rules of sudo, so that a type can state the access that
 //! it gives.
 
-use crate::{Access, AccessKind, DefinitionError, DefinitionResult, Diagnostic};
+use crate::{Access, AccessKind, DefinitionError, DefinitionResult, Diagnostic, Effect, Footprint};
 
 const SUDOERS: &str = "/etc/sudoers";
 
@@ -26,6 +26,20 @@ fn is_added_rule(line: &str) -> bool {
             || word.ends_with("_Alias")
             || SYSTEM_SUBJECTS.contains(&word))
     })
+}
+
+/// Returns true if a change within `footprint` can keep a person from logging in as root over SSH.
+pub(crate) fn may_end_login(footprint: &Footprint) -> bool {
+    let is_of_login = |path: &Vec<u8>| {
+        let path = String::from_utf8_lossy(path);
+        kind_of(&path).is_some()
+            || ["/etc/ssh/sshd_config", "/etc/pam.d/"].iter().any(|it| path.starts_with(it))
+    };
+    let is_of_sshd = |effect: &Effect| {
+        effect.domain == "unit"
+            && [&b"ssh."[..], b"sshd."].iter().any(|it| effect.key.starts_with(it))
+    };
+    footprint.affected_paths.iter().any(is_of_login) || footprint.effects.iter().any(is_of_sshd)
 }
 
 impl Access {

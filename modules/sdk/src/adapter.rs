@@ -130,6 +130,7 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     observed,
                     requests,
                     irreversible,
+                    needs_reboot,
                 } = needed;
                 let held = HeldWork::<T> {
                     desired,
@@ -150,6 +151,7 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     observed: encode_optional(observed.as_ref())?,
                     requests,
                     irreversible,
+                    needs_reboot,
                     more: Vec::new(),
                 })
             }

@@ -392,8 +392,9 @@ impl Effect {
 impl Semantics {
     /// Creates the properties of a state with this footprint. The state must be reached within
     /// `timeout` (1 ms to 24 hours). It has no assets and no capabilities, is not sensitive and
-    /// does not accept refreshes.
+    /// does not accept refreshes. It may end a login if it changes sshd, keys or rules of sudo.
     pub fn new(footprint: Footprint, timeout: Duration) -> Self {
+        let may_end_login = crate::access::may_end_login(&footprint);
         Self {
             capabilities: Vec::new(),
             assets: Vec::new(),
@@ -408,7 +409,7 @@ impl Semantics {
             needs: crate::Facilities::empty(),
             access: None,
             command_effect: None,
-            confirm_within_s: None,
+            may_end_login,
             more: Vec::new(),
         }
     }

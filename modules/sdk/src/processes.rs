@@ -1,7 +1,7 @@
 //! Runs programs of the node: `Command::new("/usr/sbin/nginx").argument("-t")`.
 
 pub use crate::bindings::runtime::host::processes::{
-    Command, Finished, Status, Text, Unreachable, on_undo, pause, query, run,
+    Command, Finished, Status, Text, Unreachable, after_undo, capture, on_undo, pause, query, run,
 };
 use crate::path::AbsolutePath;
 use crate::{AttributeType, Diagnostic, NodeResult, Progress, Type, Value};

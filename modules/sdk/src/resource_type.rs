@@ -149,6 +149,8 @@ pub struct Needed<W> {
     pub requests: Vec<Capability>,
     /// Reason why an undo could not take the change back, if the host cannot know it.
     pub irreversible: Option<String>,
+    /// True if the node needs a reboot after the change.
+    pub needs_reboot: bool,
 }
 
 impl<W> Needed<W> {
@@ -167,6 +169,7 @@ impl<W> Needed<W> {
             observed: None,
             requests: Vec::new(),
             irreversible: None,
+            needs_reboot: false,
         }
     }
 }

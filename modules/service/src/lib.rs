@@ -86,10 +86,11 @@ impl ResourceType for Service {
     }
 
     fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Observation>> {
+        let desired = &attainable(desired, context);
         let mut found: Observation = selected_provider::read(desired)?;
         // A generator may make the service from any file, but only at a reload.
         let is_reloaded = context.performed.iter().any(|action| action == DAEMON_RELOAD);
-        found.definition_changed |= found.may_be_generated && !is_reloaded;
+        found.definition_changed |= found.may_be_generated && !is_reloaded && context.live;
         if desired.enabled == Some(false) && found.boot == service_provider::Boot::ByOthers {
             runtime_sdk::log::warning(
                 "`enabled = false` has no effect, because another unit starts the service; set `masked = true`",
@@ -101,17 +102,18 @@ impl ResourceType for Service {
     fn apply(
         desired: &Desired,
         found: &Observation,
-        _context: &Context,
+        context: &Context,
     ) -> NodeResult<(Outcome, ())> {
-        Ok((selected_provider::apply(desired, found)?, ()))
+        Ok((selected_provider::apply(&attainable(desired, context), found)?, ()))
     }
 
     fn verify(
         desired: &Desired,
         _work: &Observation,
         _applied: &(),
-        _context: &Context,
+        context: &Context,
     ) -> NodeResult<Verification> {
+        let desired = &attainable(desired, context);
         let found: Observation = selected_provider::read(desired)?;
         let differences = compare::differences(desired, &found)?;
         if !differences.changes.is_empty() {
@@ -144,6 +146,14 @@ impl ResourceType for Service {
         _context: &Context,
     ) -> NodeResult<()> {
         selected_provider::recover(desired, operation)
+    }
+}
+
+/// Returns the desired state without what only a running init system can do, if the node is an image.
+fn attainable(desired: &Desired, context: &Context) -> Desired {
+    match context.live {
+        true => desired.clone(),
+        false => Desired { ensure: None, daemon_reload: false, ..desired.clone() },
     }
 }
 

@@ -171,7 +171,7 @@ pub(in crate::cli) fn inputs_request(
         output: manifest.with_extension("wasm.tar"),
         variables: inputs.variables.clone(),
         variable_files: inputs.variable_files.clone(),
-        age_identity: environment.age_identity(),
+        keys: environment.decryption_keys(),
         hosts: inputs.hosts.clone(),
         host: inputs.host.clone(),
         facts: TargetFacts::Unknown,

@@ -109,7 +109,7 @@ impl Setup {
     /// # Panics
     /// If the machine cannot be started.
     pub fn enter(self) -> Machine {
-        self.finish(Machine::start(&self.spec()))
+        self.finish(Machine::start(self.system, &self.spec()))
     }
 
     /// Starts the machine with systemd as process 1, and waits until the boot has finished.
@@ -117,11 +117,11 @@ impl Setup {
     /// # Panics
     /// If the machine cannot be started, or if the boot fails.
     pub fn boot(self) -> Machine {
-        assert_eq!(self.system, System::Debian, "only the Debian root has systemd");
+        assert!(matches!(self.system, System::Debian | System::Debian13), "it has no systemd");
         let init = ["/lib/systemd/systemd", "--system"].map(str::to_owned).into();
         // A rehearsal must cope with all of Debian's units, so its node keeps them.
         let files = if self.has_overlay { debian::masks() } else { Vec::new() };
-        let machine = Machine::start(&MachineSpec { init, files, ..self.spec() });
+        let machine = Machine::start(self.system, &MachineSpec { init, files, ..self.spec() });
         machine.wait_for_systemd();
         self.finish(machine)
     }
@@ -175,7 +175,7 @@ impl Setup {
 
 /// A machine that runs until the value is dropped.
 #[derive(Debug)]
-pub struct Machine(runtime_machine::Machine);
+pub struct Machine(runtime_machine::Machine, System);
 
 impl Machine {
     /// Starts a machine with this system, without an init system.
@@ -195,9 +195,16 @@ impl Machine {
     }
 
     #[track_caller]
-    fn start(spec: &MachineSpec) -> Self {
+    fn start(system: System, spec: &MachineSpec) -> Self {
         let started = runtime_machine::Machine::start(spec);
-        Self(started.unwrap_or_else(|error| panic!("these tests need root and overlays: {error}")))
+        Self(
+            started.unwrap_or_else(|error| panic!("these tests need root and overlays: {error}")),
+            system,
+        )
+    }
+
+    pub(crate) fn system(&self) -> System {
+        self.1
     }
 
     fn wait_for_systemd(&self) {

@@ -13,6 +13,8 @@ pub enum System {
     ///
     /// No package source is configured: [`crate::repositories::offer_servers`] adds one.
     Debian,
+    /// Debian 13 with systemd, sshd and curl. Its repository has Docker, podman, certbot and firewalls.
+    Debian13,
     /// Alpine with apk, OpenRC and busybox. It also has the GNU C library, so that programs of
     /// this computer run.
     Alpine,
@@ -34,6 +36,7 @@ impl System {
     pub(crate) fn name(self) -> &'static str {
         match self {
             System::Debian => "debian-12-11",
+            System::Debian13 => "debian-13-2",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",
         }
@@ -41,7 +44,7 @@ impl System {
 
     fn make(self, directory: &Path) {
         match self {
-            System::Debian => debian::make(directory),
+            System::Debian | System::Debian13 => debian::make(self, directory),
             System::Alpine => alpine::make(directory),
             System::Emulator => emulator::make(directory),
         }

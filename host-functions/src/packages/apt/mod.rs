@@ -13,7 +13,8 @@ use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::transaction::changes_versions;
 use super::verify_transaction::TransactionStep;
 use super::{
-    ConfigurationFiles, PackageChange, PackageName, PackageOffer, PackageVerb, Transaction,
+    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageOffer, PackageVerb,
+    Transaction,
 };
 use crate::error::HostCallError;
 
@@ -125,6 +126,61 @@ impl Driver for Apt {
         Ok(parse::policy(&finished.text()).remove(&name).and_then(|offer| offer.candidate))
     }
 
+    /// apt itself keeps back what needs a removal or a package that must stay, and follows Ubuntu's phased updates.
+    fn upgrades(
+        &self,
+        tools: &dyn Tools,
+        _manager: PackageManager,
+        table: &PackageTable,
+        must_stay: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        let staying = table.packages().filter(|it| {
+            it.state == super::PackageState::Installed && !it.held && must_stay(&it.name)
+        });
+        let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s", "--with-new-pkgs"])
+            .and(APT_GET_OPTIONS)
+            .and(["upgrade", "--"])
+            .and(staying.map(|it| format!("{}:{}={}", it.name, it.architecture, it.version)));
+        let upgrade = |step: TransactionStep| PackageChange {
+            subject: PackageName {
+                name: step.name,
+                architecture: step.architecture.filter(|it| it != "all"),
+            },
+            verb: PackageVerb::Upgrade,
+            version: step.after,
+        };
+        let steps = run_simulation(tools, invocation)?.into_iter();
+        Ok(steps
+            .filter(|step| step.before.is_some() && step.before != step.after)
+            .map(upgrade)
+            .collect())
+    }
+
+    /// A later version in another repository may have superseded the one in the security repository.
+    fn security_updates(
+        &self,
+        tools: &dyn Tools,
+        table: &PackageTable,
+        mut upgrades: Vec<PackageChange>,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["madison", "--"])
+            .and(upgrades.iter().map(|change| package_argument(&change.subject)));
+        let listed = tools.run(&invocation)?.text().into_owned();
+        let rows = listed.lines().map(|line| Vec::from_iter(line.split('|').map(str::trim)));
+        let rows = Vec::from_iter(
+            rows.filter(|row| row.get(2).is_some_and(|source| source.contains("-security"))),
+        );
+        upgrades.retain(|change| {
+            let installed = table.find(PackageManager::Apt, &change.subject);
+            rows.iter().any(|row| {
+                row[0].split(':').next() == Some(&change.subject.name)
+                    && installed
+                        .is_some_and(|it| PackageManager::Apt.compare(row[1], &it.version).is_gt())
+            })
+        });
+        Ok(upgrades)
+    }
+
     fn providers(&self, tools: &dyn Tools, name: &str) -> Result<Vec<String>, HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["showpkg", "--", name]);
         Ok(parse::providers(&tools.run(&invocation)?.text(), name))
@@ -184,6 +240,14 @@ impl Driver for Apt {
         subjects: &[PackageName],
     ) -> Result<(), HostCallError> {
         mark(tools, "manual", subjects.iter().map(package_argument).collect())
+    }
+
+    fn mark_automatic(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
+        mark(tools, "auto", subjects.iter().map(package_argument).collect())
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {

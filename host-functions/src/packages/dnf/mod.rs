@@ -68,6 +68,27 @@ impl Driver for Dnf {
         names(tools, &[])
     }
 
+    fn security_updates(
+        &self,
+        tools: &dyn Tools,
+        _table: &PackageTable,
+        mut upgrades: Vec<PackageChange>,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        let invocation =
+            ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "check-update", "--security"]);
+        let finished = tools.run(&invocation.scratch(SCRATCH_DIRECTORIES))?;
+        // 100 means that there are updates.
+        if !matches!(finished.code, Some(0 | 100)) && !has_no_index(&finished) {
+            return Err(finished.failure("dnf"));
+        }
+        let text = finished.text();
+        let names = Vec::from_iter(
+            text.lines().filter_map(|line| Some(line.split(' ').next()?.rsplit_once('.')?.0)),
+        );
+        upgrades.retain(|change| names.contains(&change.subject.name.as_str()));
+        Ok(upgrades)
+    }
+
     fn offers(
         &self,
         tools: &dyn Tools,

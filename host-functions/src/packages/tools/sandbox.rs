@@ -19,6 +19,8 @@ pub(super) struct ToolSandbox {
     identity: FileIdentity,
     is_system: bool,
     mode: ToolMode,
+    /// False for a program that may write, and in a container without namespaces.
+    is_read_only: bool,
     scratch: Vec<ScratchOverlay>,
 }
 
@@ -36,6 +38,8 @@ impl ToolSandbox {
             identity: root.identity(),
             is_system: root.is_system(),
             mode: invocation.mode,
+            is_read_only: invocation.mode == ToolMode::Read
+                && !crate::container::lacks_namespaces(),
             scratch,
         })
     }
@@ -47,10 +51,10 @@ impl ToolSandbox {
         if self.mode != ToolMode::Change {
             rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
         }
-        if self.mode == ToolMode::Read {
+        if self.is_read_only {
             remount_read_only()?;
         }
-        if !self.is_system || self.mode == ToolMode::Read {
+        if !self.is_system || self.is_read_only {
             // `ENOENT` would look like a missing program.
             rustix::process::chdir(self.root_path.as_c_str()).map_err(|_| Errno::STALE)?;
             if FileIdentity::of(&rustix::fs::stat(c".")?) != self.identity {
@@ -60,7 +64,7 @@ impl ToolSandbox {
         if !self.is_system {
             own_root::enter()?;
         }
-        if self.mode == ToolMode::Read {
+        if self.is_read_only {
             mount_temporary_directories();
             self.scratch.iter().try_for_each(ScratchOverlay::mount)?;
         }

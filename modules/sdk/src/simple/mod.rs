@@ -55,7 +55,7 @@ pub use self::order::Order;
 pub use self::request::{Request, url_encoded};
 pub use self::secret::{IfMatches, Scheme, Secret};
 pub use self::simple_type::{SimpleType, is_live};
-pub use self::tool::{Call, Tool};
+pub use self::tool::{Call, Tool, shell_quoted};
 use crate::bindings::exports::runtime::module::definition::Description;
 pub use crate::{AttributeType, Diagnostic, Encoding, Text, Value};
 use crate::{Attributes, DefinitionResult, HostError, Output};
@@ -75,6 +75,8 @@ pub enum Error {
     /// Something that another resource may provide is missing, such as the program or its server.
     /// The host tries again after the other resources, and a plan says that it cannot know yet.
     NotReady(String),
+    /// The resource does not apply to this node, for this reason. Only for [`Simple::get`].
+    Skipped(String),
 }
 
 impl From<Diagnostic> for Error {
@@ -136,6 +138,15 @@ pub trait Simple: Resource {
 
     /// True if the type implements [`refresh`](Self::refresh).
     const ACCEPTS_REFRESH: bool = false;
+
+    /// Identity attributes that do not name the object. They are compared like other attributes.
+    const UNNAMING: &[&str] = &[];
+
+    /// Attributes for whose change [`set`](Self::set) replaces the object. The plan then says so.
+    const REPLACING: &[&str] = &[];
+
+    /// True if a wrong change can lock the operator out. `--on` then confirms the run with a new login.
+    const MAY_END_LOGIN: bool = false;
 
     /// Returns what this declaration needs of a real machine, such as `Facilities::NETWORK`. A rehearsal then
     /// reports it as not rehearsed, and not as failed.

@@ -3,8 +3,6 @@
 use super::{Scheme, Tool, require};
 use crate::{Capability, DefinitionError, DefinitionResult, Effect, Footprint, Value};
 
-const IPTABLES: [&str; 2] = ["ip.filter", "ip6.filter"];
-
 /// Something that a [`Simple`](super::Simple) type uses. [`Tool::need`] returns that of a program.
 #[derive(Debug, Clone, Copy)]
 pub struct Need {
@@ -22,7 +20,10 @@ pub(super) enum NeedKind {
     Read { path: &'static str },
     Owners,
     SecretFiles { scope: &'static str },
-    Iptables,
+    Undo,
+    Input { attribute: &'static str },
+    Unit { name: &'static str },
+    Firewall { table: &'static str, actions: &'static [&'static str] },
     Http { action: &'static str, pattern: &'static str },
     Secret { form: &'static str },
     Header { origin: &'static str, name: &'static str },
@@ -35,8 +36,25 @@ impl Need {
     /// Looks up users, and gives files to them.
     pub const OWNERS: Self = Self::new(NeedKind::Owners);
 
-    /// Reads the rules of iptables, with [`read_firewall`](crate::unstable::kernel::read_firewall).
-    pub const IPTABLES: Self = Self::new(NeedKind::Iptables);
+    /// Says that the type names a program for each of its changes, with [`Call::on_undo`](super::Call::on_undo).
+    pub const UNDO: Self = Self::new(NeedKind::Undo);
+
+    /// Reads the directory of the file in the identity attribute `attribute`. If a resource that comes first would change
+    /// something there, a plan says that this one may change too.
+    pub const fn input(attribute: &'static str) -> Self {
+        Self::new(NeedKind::Input { attribute })
+    }
+
+    /// Reads the state of a unit of systemd, with [`status`](crate::systemd::status).
+    pub const fn unit(name: &'static str) -> Self {
+        Self::new(NeedKind::Unit { name })
+    }
+
+    /// Uses a table with the functions of [`kernel`](crate::unstable::kernel). The actions are `read` and `write`. A
+    /// resource that writes owns one rule of the table.
+    pub const fn firewall(table: &'static str, actions: &'static [&'static str]) -> Self {
+        Self::new(NeedKind::Firewall { table, actions })
+    }
 
     pub(super) const fn new(kind: NeedKind) -> Self {
         Self { kind, attribute: None }
@@ -130,9 +148,24 @@ impl Need {
             NeedKind::SecretFiles { scope } => {
                 vec![Capability::new("files", "secrets", scope, "to use keys and credentials")]
             }
-            NeedKind::Iptables => IPTABLES
-                .map(|it| Capability::new("kernel", "read", it, "to read the rules in force"))
-                .into(),
+            NeedKind::Undo => Vec::new(),
+            NeedKind::Input { .. } => {
+                vec![Capability::new("files", "read", "/**", "to read the object")]
+            }
+            NeedKind::Unit { name } => {
+                vec![Capability::new("systemd", "read", name, "to see if it runs")]
+            }
+            NeedKind::Firewall { table, actions } => {
+                let request = |action: &&str| {
+                    Capability::new(
+                        "kernel",
+                        action,
+                        table,
+                        &format!("to {action} the rules in force"),
+                    )
+                };
+                actions.iter().map(request).collect()
+            }
             NeedKind::Http { action, pattern } => {
                 vec![Capability::new("http", action, pattern, &format!("to {action} the object"))]
             }
@@ -141,9 +174,10 @@ impl Need {
         }
     }
 
-    /// Returns the rights on files that each resource declares, beside its effects.
-    pub(super) fn file_flags(&self) -> &'static [&'static str] {
+    /// Returns the capabilities that each resource declares, beside its effects.
+    pub(super) fn flags(&self) -> &'static [&'static str] {
         match self.kind {
+            NeedKind::Undo => &["processes.undo"],
             NeedKind::Owners => &["files.chown"],
             NeedKind::SecretFiles { .. } => &["files.secrets"],
             _ => &[],
@@ -215,10 +249,22 @@ impl Need {
                 ]
             }
             NeedKind::Read { path } => vec![Effect::read_path(path)],
-            NeedKind::Owners | NeedKind::SecretFiles { .. } => Vec::new(),
-            NeedKind::Iptables => IPTABLES
-                .map(|it| Effect { actions: vec!["read".into()], ..Effect::firewall(it) })
-                .into(),
+            NeedKind::Owners | NeedKind::SecretFiles { .. } | NeedKind::Undo => Vec::new(),
+            NeedKind::Input { attribute } => {
+                let path = text(attribute)?;
+                crate::path::check(path).map_err(|error| error.at(attribute))?;
+                vec![Effect::read_path(format!(
+                    "{}/**",
+                    path.rsplit_once('/').unwrap_or_default().0
+                ))]
+            }
+            NeedKind::Unit { name } => vec![Effect::unit(name, &["read"])],
+            NeedKind::Firewall { table, actions } => {
+                let qualifier =
+                    actions.contains(&"write").then(|| crate::Qualifier::Part(key.into()));
+                let actions = actions.iter().map(|action| (*action).to_owned()).collect();
+                vec![Effect { actions, qualifier, ..Effect::firewall(table) }]
+            }
             NeedKind::Http { action, pattern } => vec![Effect::http(&origin(pattern), &[action])],
             NeedKind::Secret { form } => secret(form),
             NeedKind::Header { origin, name } => secret(&header_form(origin, name)),

@@ -54,7 +54,7 @@ impl Scheme {
 /// [`Text::secret`](crate::Text::secret). Each form in which it does so is a [`Need`](super::Need).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Secret {
-    slot: String,
+    pub(super) slot: String,
 }
 
 impl Secret {

@@ -88,7 +88,8 @@ impl<T: Simple> Definition for SimpleType<T> {
         };
         let identity = T::attributes().into_iter().filter(Attribute::is_identity).map(read);
         let identity = identity.collect::<DefinitionResult<Vec<_>>>()?;
-        let key = claim_key(&identity.iter().map(|(_, value)| value.clone()).collect::<Vec<_>>());
+        let naming = identity.iter().filter(|(name, _)| !T::UNNAMING.contains(&name.as_str()));
+        let key = claim_key(&naming.map(|(_, value)| value.clone()).collect::<Vec<_>>());
         require(
             key.len() <= MAX_KEY_BYTES,
             &identity[0].0,
@@ -115,8 +116,9 @@ impl<T: Simple> Definition for SimpleType<T> {
             return Err(Diagnostic::new("no declaration has this desired state").into());
         }
         let mut semantics = Semantics::new(with_parameters(desired, Self::footprint)?, T::TIMEOUT);
-        let flags: BTreeSet<&str> = T::needs().iter().flat_map(Need::file_flags).copied().collect();
+        let flags: BTreeSet<&str> = T::needs().iter().flat_map(Need::flags).copied().collect();
         semantics.accepts_refresh = T::ACCEPTS_REFRESH;
+        semantics.may_end_login |= T::MAY_END_LOGIN;
         semantics.needs = with_parameters(desired, T::read)?.facilities();
         Ok(flags.into_iter().fold(semantics, Semantics::capability))
     }
@@ -200,23 +202,47 @@ fn compare<T: Simple>(desired: &Values) -> Result<Comparison<T>> {
     let differs =
         |left: &Value, right: &Value| json::canonical(left).ok() != json::canonical(right).ok();
     let attributes = T::attributes();
-    let declared = attributes.iter().filter(|attribute| !attribute.is_identity());
+    let declared =
+        attributes.iter().filter(|it| !it.is_identity() || T::UNNAMING.contains(&it.name()));
     let declared = declared.filter_map(|it| Some((it.name(), desired.get(it.name())?)));
     let (present, absent) = (Presence::Present.as_str().into(), Presence::Absent.as_str().into());
     let changes = match (&values, is_absent(desired)) {
         (None, true) => Vec::new(),
         (Some(_), true) => vec![change("ensure", Some(&present), &absent, "the object exists")],
         (None, false) => declared
+            .filter(|(_, value)| !is_empty(value))
             .map(|(name, value)| change(name, None, value, "the object is missing"))
             .chain([change("ensure", Some(&absent), &present, "the object is missing")])
             .collect(),
         (Some(values), false) => declared
             .filter(|(name, value)| values.get(*name).is_none_or(|found| differs(found, value)))
-            .map(|(name, value)| change(name, values.get(name), value, "the value differs"))
+            .map(|(name, value)| {
+                let replaces = T::REPLACING.contains(&name);
+                change(
+                    name,
+                    values.get(name),
+                    value,
+                    if replaces { "forces replacement" } else { "the value differs" },
+                )
+            })
             .collect(),
     };
     let observed = masked(json::value(&values).map_err(|_| invalid())?);
     Ok(Comparison { found, observed, changes: changes.into_iter().collect::<Result<_>>()? })
+}
+
+/// Returns true for an empty text, list or map, which the plan of a new object leaves out.
+fn is_empty(value: &Value) -> bool {
+    value == ""
+        || value.as_array().is_some_and(Vec::is_empty)
+        || value.as_object().is_some_and(|it| it.is_empty())
+}
+
+impl From<Error> for LifecycleError {
+    /// Converts an error from before any change.
+    fn from(error: Error) -> Self {
+        before_change(error)
+    }
 }
 
 /// Returns the outputs of an object, if the type has any.
@@ -229,7 +255,9 @@ fn lifecycle_error(error: Error, effect_class: EffectClass) -> LifecycleError {
     match error {
         Error::Failed(diagnostic) => LifecycleError::Failed(failure(diagnostic)),
         Error::Denied(diagnostic) => LifecycleError::Denied(failure(diagnostic)),
-        Error::NotReady(reason) => LifecycleError::Failed(failure(Diagnostic::new(reason))),
+        Error::NotReady(reason) | Error::Skipped(reason) => {
+            LifecycleError::Failed(failure(Diagnostic::new(reason)))
+        }
     }
 }
 
@@ -237,20 +265,29 @@ fn before_change(error: Error) -> LifecycleError {
     lifecycle_error(error, EffectClass::BeforeChange)
 }
 
-/// The SDK does not know how far `set` has got.
-fn during_change(error: Error) -> LifecycleError {
-    lifecycle_error(error, EffectClass::UnknownOutcome)
+impl Error {
+    /// Converts the error of a change, of which nobody knows how far it has got.
+    pub fn during_change(self) -> LifecycleError {
+        lifecycle_error(self, EffectClass::UnknownOutcome)
+    }
+}
+
+/// What the check of a [`Simple`] type passes to its change.
+pub struct SimpleWork<T> {
+    found: Option<T>,
+    /// True if the change makes a new object, which needs no refresh.
+    is_new: bool,
 }
 
 impl<T: Simple> ResourceType for SimpleType<T> {
-    /// The object that the check has found.
-    type Work = Option<T>;
+    type Work = SimpleWork<T>;
     type Applied = ();
 
-    fn check(desired: &Values, context: &Context) -> NodeResult<CheckResult<Option<T>>> {
+    fn check(desired: &Values, context: &Context) -> NodeResult<CheckResult<SimpleWork<T>>> {
         IS_LIVE.set(context.live);
         let Comparison { found, observed, changes } = match compare::<T>(desired) {
             Err(Error::NotReady(reason)) => return Ok(CheckResult::CannotPlan(reason)),
+            Err(Error::Skipped(reason)) => return Ok(CheckResult::Skipped(reason)),
             compared => compared.map_err(before_change)?,
         };
         if changes.is_empty() {
@@ -264,30 +301,48 @@ impl<T: Simple> ResourceType for SimpleType<T> {
         let action = match found {
             None => Action::Create,
             Some(_) if is_absent(desired) => Action::Delete,
+            Some(_) if changes.iter().any(|it| T::REPLACING.contains(&it.attribute.as_str())) => {
+                Action::Replace
+            }
             Some(_) => Action::Update,
         };
+        let is_new = T::ACCEPTS_REFRESH && matches!(action, Action::Create | Action::Replace);
         let mut requests = Vec::from_iter(T::needs_of(action).iter().flat_map(Need::capabilities));
         requests.retain(|request| matches!(request.action.as_str(), "run" | "change"));
-        Ok(CheckResult::NeedsApply(Needed { requests, ..Needed::new(action, changes, found) }))
+        Ok(CheckResult::NeedsApply(Needed {
+            requests,
+            handles_refresh: is_new,
+            ..Needed::new(action, changes, SimpleWork { found, is_new })
+        }))
     }
 
-    fn apply(desired: &Values, found: &Option<T>, _: &Context) -> NodeResult<(Outcome, ())> {
+    fn apply(desired: &Values, work: &SimpleWork<T>, _: &Context) -> NodeResult<(Outcome, ())> {
         let declared = declaration::<T>(desired).map_err(before_change)?;
         if is_absent(desired) {
-            return declared.delete().map(|()| (Outcome::changed(), ())).map_err(during_change);
+            return declared
+                .delete()
+                .map(|()| (Outcome::changed(), ()))
+                .map_err(Error::during_change);
         }
         let set = || {
-            declared.set(found.as_ref())?;
+            declared.set(work.found.as_ref())?;
             let has_outputs = !T::describe_outputs().is_empty();
             let outputs =
                 outputs(has_outputs.then(|| declared.get()).transpose()?.flatten().as_ref())?;
-            Ok(Outcome { outputs: outputs.as_ref().map(Value::to_string), ..Outcome::changed() })
+            let outputs = outputs.as_ref().map(Value::to_string);
+            Ok(Outcome { outputs, handled_refresh: work.is_new, ..Outcome::changed() })
         };
-        Ok((set().map_err(during_change)?, ()))
+        Ok((set().map_err(Error::during_change)?, ()))
     }
 
-    fn verify(desired: &Values, _: &Option<T>, (): &(), _: &Context) -> NodeResult<Verification> {
-        let Comparison { observed, changes, .. } = compare::<T>(desired).map_err(during_change)?;
+    fn verify(
+        desired: &Values,
+        _: &SimpleWork<T>,
+        (): &(),
+        _: &Context,
+    ) -> NodeResult<Verification> {
+        let Comparison { observed, changes, .. } =
+            compare::<T>(desired).map_err(Error::during_change)?;
         Ok(match changes.is_empty() {
             true => Verification::Converged(Some(observed)),
             false => Verification::NotConverged(changes),
@@ -295,7 +350,10 @@ impl<T: Simple> ResourceType for SimpleType<T> {
     }
 
     fn refresh(desired: &Values, _: &Context) -> NodeResult<Outcome> {
-        declaration::<T>(desired).map_err(before_change)?.refresh().map_err(during_change)?;
+        declaration::<T>(desired)
+            .map_err(before_change)?
+            .refresh()
+            .map_err(Error::during_change)?;
         Ok(Outcome { executed: true, ..Outcome::changed() })
     }
 
@@ -309,6 +367,6 @@ impl<T: Simple> ResourceType for SimpleType<T> {
             }
             declared.recover()
         };
-        recover().map_err(during_change)
+        recover().map_err(Error::during_change)
     }
 }

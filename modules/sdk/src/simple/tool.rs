@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 
 use super::need::NeedKind;
-use super::{Error, Need, Result, host};
+use super::{Error, Need, Result, Secret, host};
 use crate::processes::{Command, Finished, Status, Unreachable};
 use crate::{Capability, Effect, HostError, Text};
 
@@ -29,6 +29,7 @@ pub struct Tool {
     writes: Option<&'static str>,
     has_stdin: bool,
     is_unconfined: bool,
+    is_exclusive: bool,
     actions: &'static [&'static str],
 }
 
@@ -46,6 +47,7 @@ impl Tool {
             writes: None,
             has_stdin: false,
             is_unconfined: false,
+            is_exclusive: false,
             actions: &["query", "run"],
         }
     }
@@ -100,6 +102,12 @@ impl Tool {
     #[must_use]
     pub const fn unconfined(self) -> Self {
         Self { is_unconfined: true, ..self }
+    }
+
+    /// Keeps all other resources waiting while this one is applied. For a program that edits their files.
+    #[must_use]
+    pub const fn exclusive(self) -> Self {
+        Self { is_exclusive: true, ..self }
     }
 
     /// Requests it only for [`Call::query`] and its relatives.
@@ -160,7 +168,8 @@ impl Tool {
         }
     }
 
-    pub(super) fn capabilities(&self) -> Vec<Capability> {
+    /// Returns its requests, for a type that does not implement [`Simple`](super::Simple).
+    pub fn capabilities(&self) -> Vec<Capability> {
         let variable = |pattern: &&str| {
             let (name, value) = pattern.split_once('=').unwrap_or((pattern, "*"));
             (name.to_owned(), Text::from(value))
@@ -186,11 +195,19 @@ impl Tool {
         self.actions.iter().map(request).chain(self.server.map(connect)).collect()
     }
 
-    pub(super) fn effects(&self) -> Vec<Effect> {
+    /// Returns its effects, for such a type.
+    pub fn effects(&self) -> Vec<Effect> {
         let server = self.server.map(|server| if server.contains('*') { "*" } else { server });
         let server = server.map(|server| Effect::program(server, &["connect"]));
-        server.into_iter().chain([Effect::program(self.line[0], self.actions)]).collect()
+        let qualifier = self.is_exclusive.then_some(crate::Qualifier::Exclusive);
+        let program = Effect { qualifier, ..Effect::program(self.line[0], self.actions) };
+        server.into_iter().chain([program]).collect()
     }
+}
+
+/// Returns `word` in single quotes, for a script of `sh`.
+pub fn shell_quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// One use of a [`Tool`].
@@ -237,6 +254,12 @@ impl Call {
     /// has tried to use the network.
     pub fn offline(self) -> Self {
         Self { is_offline: true, ..self }
+    }
+
+    /// Makes the host withhold the output, which may have secrets. The operator gets it with `--reveal`.
+    pub fn withhold(mut self) -> Self {
+        self.command.withhold = true;
+        self
     }
 
     /// Adds a server that matches [`Tool::connect`].
@@ -323,7 +346,7 @@ impl Call {
         (!stdout.trim().is_empty()).then(parse).transpose()
     }
 
-    /// Runs the program so that it changes the node. No undo takes that back.
+    /// Runs the program so that it changes the node. Only [`on_undo`](Self::on_undo) takes that back.
     ///
     /// # Errors
     /// If it does not exit with 0. The message ends with its last output.
@@ -331,7 +354,29 @@ impl Call {
         self.require_success(self.start(host::processes::run)?).map(drop)
     }
 
-    fn start(&self, start: fn(&Command) -> host::HostResult<Finished>) -> Result<Finished> {
+    /// Like [`run`](Self::run), but returns the result with any exit code.
+    pub fn try_run(&self) -> Result<Finished> {
+        self.start(host::processes::run)
+    }
+
+    /// Names this call as the one with which an undo takes the change back. Call it before [`run`](Self::run). An
+    /// undo makes such calls newest first. Needs [`Need::UNDO`], and an [unconfined](Tool::unconfined) tool.
+    pub fn on_undo(&self) -> Result<()> {
+        self.start(host::processes::on_undo)
+    }
+
+    /// Like [`on_undo`](Self::on_undo), but the undo makes the call after it has restored the files.
+    pub fn after_undo(&self) -> Result<()> {
+        self.start(host::processes::after_undo)
+    }
+
+    /// Runs a query, and returns its output as a secret that the module cannot read. Pass it to a call for
+    /// [`on_undo`](Self::on_undo).
+    pub fn capture(&self) -> Result<Secret> {
+        self.start(host::processes::capture).map(|slot| Secret { slot })
+    }
+
+    fn start<T>(&self, start: fn(&Command) -> host::HostResult<T>) -> Result<T> {
         let program = &self.command.program;
         if let Some(mistake) = self.mistake {
             return Err(Error::new(format!("cannot run `{program}`: {mistake}")));

@@ -149,6 +149,16 @@ pub(crate) mod processes {
         start(command, true)
     }
 
+    pub(crate) fn on_undo(_command: &Command) -> HostResult<()> {
+        Ok(())
+    }
+
+    pub(crate) use on_undo as after_undo;
+
+    pub(crate) fn capture(command: &Command) -> HostResult<String> {
+        query(command).map(|_| "captured".to_owned())
+    }
+
     fn start(command: &Command, changes: bool) -> HostResult<Finished> {
         let line = command
             .arguments

@@ -12,6 +12,7 @@ use runtime_command::progress::RunProgress;
 use runtime_controller::{HostsFile, manifest_directory};
 use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::author::{Commit, RunAuthor};
+use runtime_model::confirm::ConfirmMode;
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
@@ -396,8 +397,13 @@ impl Pass<'_> {
         authorize(revision, &self.policy)?;
         let PassRequest { again, allow_older, allow_removals, .. } = *self.args;
         let path = self.directory.path_of(revision);
-        let mut request =
-            NodeRequest { again, allow_older, allow_removals, ..self.request.clone() };
+        let mut request = NodeRequest {
+            again,
+            allow_older,
+            allow_removals,
+            confirm: ConfirmMode::Auto,
+            ..self.request.clone()
+        };
         let mut author = RunAuthor { user: "agent".to_owned(), commit: None };
         match revision {
             Revision::Bundle { pushed_as, .. } => {
@@ -437,12 +443,7 @@ fn has_failed(report: &Report) -> bool {
 }
 
 fn check_host(hosts: &Path, name: &str) -> Result<(), CommandError> {
-    if HostsFile::find(Some(hosts), None)
-        .read(&[], None)?
-        .hosts
-        .iter()
-        .any(|host| host.name == name)
-    {
+    if HostsFile::find(Some(hosts), None).read()?.hosts.iter().any(|host| host.name == name) {
         return Ok(());
     }
     let reason = format!(

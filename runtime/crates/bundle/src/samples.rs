@@ -47,7 +47,7 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
     let semantics = Semantics {
         access: None,
         command_effect: None,
-        confirm_within_s: None,
+        may_end_login: false,
         capabilities: vec!["files.read".into(), "files.write".into()],
         assets,
         sensitive: false,

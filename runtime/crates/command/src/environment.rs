@@ -106,12 +106,15 @@ impl Environment {
         command.split_whitespace().map(str::to_owned).collect()
     }
 
-    /// Returns the file with the user's keys for `age`: that of `sops`, if it exists.
-    pub fn age_identity(&self) -> Option<PathBuf> {
+    /// Returns the files with the keys for `age`, which is that of `sops`, and for Ansible's vault.
+    pub fn decryption_keys(&self) -> runtime_controller::DecryptionKeys {
         let configuration = || {
             Some(self.home.as_ref()?.join(".config/sops/age/keys.txt")).filter(|path| path.exists())
         };
-        self.variable(&["sops_age_key_file"]).map(PathBuf::from).or_else(configuration)
+        runtime_controller::DecryptionKeys {
+            age: self.variable(&["sops_age_key_file"]).map(PathBuf::from).or_else(configuration),
+            vault: self.variable(&["ansible_vault_password_file"]).map(PathBuf::from),
+        }
     }
 
     /// Returns the settings for registries and web servers.

@@ -1,23 +1,116 @@
 //! Variable files that are kept encrypted, for example in git. The user's own `sops` or `age`
-//! decrypts them.
+//! decrypts them. Files and values of Ansible's vault need only their password.
 
 use std::ffi::OsStr;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use runtime_language::notation::decode_yaml;
+use runtime_language::value::{Marks, Value, ValueData};
+use zeroize::Zeroizing;
 
 use crate::error::ControllerError;
 use crate::input_files::read_text;
 use crate::manifest::{HiddenNames, VariableFile, read_variables};
+use crate::vault;
+
+/// Files with the keys of the user.
+#[derive(Debug, Clone, Default)]
+pub struct DecryptionKeys {
+    /// Keys for `age`.
+    pub age: Option<PathBuf>,
+    /// Password of Ansible's vault, or a program that prints it.
+    pub vault: Option<PathBuf>,
+}
+
+impl DecryptionKeys {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "reads the user's password, or runs the program that has it"
+    )]
+    fn vault_password(&self) -> Result<Zeroizing<Vec<u8>>, String> {
+        let path = self.vault.as_ref().ok_or("no password is given")?;
+        let failed = |error: io::Error| {
+            format!("cannot read the password from `{}`: {error}", path.display())
+        };
+        let mut password = Zeroizing::new(std::fs::read(path).map_err(failed)?);
+        if password.starts_with(b"#!") || password.starts_with(b"\x7fELF") {
+            let program = std::path::absolute(path).map_err(failed)?;
+            let output = Command::new(program)
+                .stdin(Stdio::inherit())
+                .stderr(Stdio::inherit())
+                .output()
+                .map_err(failed)?;
+            password = Zeroizing::new(output.stdout);
+        }
+        Ok(Zeroizing::new(password.trim_ascii().to_vec()))
+    }
+}
+
+/// Returns `value` with the plain text of each value of the vault, which is then sensitive.
+fn with_plain_texts(
+    value: &Value,
+    decrypt: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<Value, String> {
+    let plain = match value.data() {
+        _ if !has_vault(value) => return Ok(value.clone()),
+        ValueData::Text(text) => {
+            Value::text(decrypt(text)?).map(|text| text.marked(&Marks::sensitive()))
+        }
+        ValueData::List(items) => Value::list(
+            items.iter().map(|item| with_plain_texts(item, decrypt)).collect::<Result<_, _>>()?,
+        ),
+        ValueData::Object(members) => {
+            let member = |(name, member): (&String, _)| {
+                Ok((name.clone(), with_plain_texts(member, decrypt)?))
+            };
+            Value::object(members.iter().map(member).collect::<Result<_, String>>()?)
+        }
+        _ => Ok(value.clone()),
+    };
+    plain.map_err(|error| error.to_string())
+}
+
+fn has_vault(value: &Value) -> bool {
+    match value.data() {
+        ValueData::Text(text) => text.starts_with(vault::HEADER),
+        ValueData::List(items) => items.iter().any(has_vault),
+        ValueData::Object(members) => members.values().any(has_vault),
+        _ => false,
+    }
+}
+
+/// Reads a file that is a vault as a whole, or that has values of one.
+fn read_with_vault(
+    path: &Path,
+    text: String,
+    keys: &DecryptionKeys,
+) -> Result<VariableFile, ControllerError> {
+    let failed = |reason: String| ControllerError::Vault { path: path.to_owned(), reason };
+    let read = |text| {
+        read_variables(&path.to_string_lossy(), extension(path).unwrap_or("yaml"), text)
+            .map_err(ControllerError::Manifest)
+    };
+    let password = std::cell::LazyCell::new(|| keys.vault_password());
+    let decrypt = |text: &str| Ok(vault::decrypt(text, password.as_ref().map_err(String::clone)?)?);
+    if text.starts_with(vault::HEADER) {
+        return Ok(read(decrypt(&text).map_err(failed)?)?.into_sensitive());
+    }
+    let mut file = read(text)?;
+    for (_, value, _) in &mut file.values {
+        *value = with_plain_texts(value, &decrypt).map_err(failed)?;
+    }
+    Ok(file)
+}
 
 fn extension(path: &Path) -> Option<&str> {
     path.extension()?.to_str().filter(|it| ["age", "yaml", "yml", "json", "hcl"].contains(it))
 }
 
 pub(super) fn is_encrypted(path: &Path) -> Result<bool, ControllerError> {
-    Ok(extension(path) == Some("age") || is_of_sops(&read_text(path)?))
+    Ok(extension(path) == Some("age")
+        || read_text(path).map(|text| is_of_sops(&text) || text.contains(vault::HEADER))?)
 }
 
 fn is_of_sops(text: &str) -> bool {
@@ -27,10 +120,20 @@ fn is_of_sops(text: &str) -> bool {
 
 /// Returns an encrypted file without its values. `sops` leaves their names readable.
 pub(super) fn read_without_keys(path: &Path) -> Result<VariableFile, ControllerError> {
-    let hidden = match extension(path) {
-        Some("age") => HiddenNames::Any,
-        _ => {
-            let document = decode_yaml(&read_text(path)?).ok();
+    let text = if extension(path) == Some("age") { None } else { Some(read_text(path)?) };
+    let hidden = match text {
+        None => HiddenNames::Any,
+        Some(text) if text.starts_with(vault::HEADER) => HiddenNames::Any,
+        Some(text) if text.contains(vault::HEADER) => {
+            let file =
+                read_variables(&path.to_string_lossy(), extension(path).unwrap_or("yaml"), text);
+            let mut file = file.map_err(ControllerError::Manifest)?;
+            let encrypted = file.values.extract_if(.., |(_, value, _)| has_vault(value));
+            file.hidden = Some(HiddenNames::Only(encrypted.map(|(name, ..)| name).collect()));
+            return Ok(file);
+        }
+        Some(text) => {
+            let document = decode_yaml(&text).ok();
             HiddenNames::Only(
                 document
                     .iter()
@@ -47,12 +150,13 @@ pub(super) fn read_without_keys(path: &Path) -> Result<VariableFile, ControllerE
 }
 
 /// Reads a file of variables, and decrypts it if necessary. `default_format` is the extension for a
-/// file without a known one. `identity` is the file with the keys for `age`.
+/// file without a known one.
 pub(super) fn read_variable_file(
     path: &Path,
     default_format: &str,
-    identity: Option<&Path>,
+    keys: &DecryptionKeys,
 ) -> Result<VariableFile, ControllerError> {
+    let identity = keys.age.as_deref();
     let read = |format: Option<&str>, text| {
         read_variables(&path.to_string_lossy(), format.unwrap_or(default_format), text)
             .map_err(ControllerError::Manifest)
@@ -65,6 +169,7 @@ pub(super) fn read_variable_file(
         text if is_of_sops(&text) => {
             Ok(read(Some("json"), decrypt("sops", path, identity)?)?.into_sensitive())
         }
+        text if text.contains(vault::HEADER) => read_with_vault(path, text, keys),
         text => read(extension(path), text),
     }
 }

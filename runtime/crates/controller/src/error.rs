@@ -24,6 +24,11 @@ pub enum ControllerError {
     /// The user's program cannot decrypt a file of variables.
     #[error("cannot decrypt `{}` with `{program}`: {reason}", path.display())]
     Decrypt { path: std::path::PathBuf, program: &'static str, reason: String },
+    #[error("cannot decrypt the vault in `{}`: {reason}", path.display())]
+    Vault { path: std::path::PathBuf, reason: String },
+    /// Hosts in JSON, from a file or a command, cannot be used.
+    #[error("cannot read the hosts from `{}`: {reason}", path.display())]
+    JsonHosts { path: std::path::PathBuf, reason: String },
     /// The repository of a role cannot be copied.
     #[error("cannot fetch `{repository}`: {reason}")]
     Fetch { repository: String, reason: String },
@@ -108,6 +113,8 @@ impl ControllerError {
             Self::Input { .. } | Self::Sources(_) | Self::Fetch { .. } => ErrorKind::Io,
             Self::Manifest(_)
             | Self::Decrypt { .. }
+            | Self::Vault { .. }
+            | Self::JsonHosts { .. }
             | Self::Inventory { .. }
             | Self::InputTooLarge { .. }
             | Self::InputNotText { .. }
@@ -138,8 +145,10 @@ impl ControllerError {
                 "use a bundle with `runtime inspect`, `runtime plan` or `runtime apply`".into(),
             ),
             Self::Inventory { .. } => {
-                Some("name a file that ends in `.hcl`, or an inventory of Ansible".into())
+                Some("name a file that ends in `.hcl` or `.json`, or an inventory of Ansible".into())
             }
+            Self::Vault { .. } => Some("set $ANSIBLE_VAULT_PASSWORD_FILE to the file with its password".into()),
+            Self::JsonHosts { .. } => Some(r#"expected {"web1": "10.0.0.5"} or {"web1": {"address": "10.0.0.5", "labels": ["web"]}}"#.into()),
             Self::Decrypt { .. } => {
                 Some("set $SOPS_AGE_KEY_FILE to the file with your keys for `age`".into())
             }

@@ -4,19 +4,24 @@
     reason = "reads the user's files, and runs `ansible-inventory`"
 )]
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 
 use runtime_language::diagnostic::Diagnostic;
 
-use crate::encrypted::{self, spawn_error_message};
+use crate::encrypted::{self, DecryptionKeys, spawn_error_message};
 use crate::error::{ControllerError, single_diagnostic};
 use crate::input_files::{manifest_directory, read_text};
 use crate::manifest::{self, Host, Inventory, VariableLayer};
 
 /// Name of the file of hosts.
 pub(crate) const HOSTS_FILE: &str = "hosts.hcl";
+
+/// Start of a value of `--hosts` that is a command.
+const COMMAND_PREFIX: &str = "command:";
 
 /// Extensions of files of variables. As in Ansible, a file without one is YAML.
 const EXTENSIONS: [&str; 4] = ["yaml", "yml", "json", "hcl"];
@@ -53,27 +58,84 @@ impl HostsFile {
     }
 
     pub fn is_of_ansible(&self) -> bool {
-        self.path.extension().is_none_or(|extension| extension != "hcl")
+        !self.is_hcl() && !self.is_json()
+    }
+
+    fn is_hcl(&self) -> bool {
+        self.command().is_none()
+            && self.path.extension().is_some_and(|extension| extension == "hcl")
+    }
+
+    /// Returns true for a file `*.json`, a command, or a pipe.
+    fn is_json(&self) -> bool {
+        self.is_stream() || self.path.extension().is_some_and(|extension| extension == "json")
+    }
+
+    /// Only `--hosts` can name a command, so no file of a repository makes an editor or an agent run one.
+    fn command(&self) -> Option<&str> {
+        self.path.to_str()?.strip_prefix(COMMAND_PREFIX)
+    }
+
+    /// Returns true if the hosts come from a command or a pipe.
+    pub fn is_stream(&self) -> bool {
+        self.command().is_some()
+            || self.path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir())
+    }
+
+    /// Returns the path of a directory of variables.
+    fn beside(&self, name: &str) -> PathBuf {
+        match self.is_stream() {
+            true => self.manifest_directory.clone().unwrap_or_default().join(name),
+            false => self.path.with_file_name(name),
+        }
+    }
+
+    /// Returns the JSON. A command runs once for all steps of this program, and a pipe can be read only once.
+    fn json_text(&self) -> Result<String, ControllerError> {
+        static STREAMS: Mutex<BTreeMap<PathBuf, String>> = Mutex::new(BTreeMap::new());
+        if !self.is_stream() {
+            return read_text(&self.path);
+        }
+        let mut streams = STREAMS.lock().unwrap_or_else(PoisonError::into_inner);
+        if !streams.contains_key(&self.path) {
+            let text =
+                self.command().map_or_else(|| std::fs::read_to_string(&self.path), output_of);
+            let failed = |error: io::Error| ControllerError::JsonHosts {
+                path: self.path.clone(),
+                reason: error.to_string(),
+            };
+            streams.insert(self.path.clone(), text.map_err(failed)?);
+        }
+        Ok(streams[&self.path].clone())
     }
 
     /// Returns all files that [`Self::read`] may read. `None` if they are not known.
     pub(crate) fn inputs(&self) -> Option<Vec<PathBuf>> {
-        let variables = self.variable_files().ok().filter(|_| !self.is_of_ansible())?;
+        let variables =
+            self.variable_files().ok().filter(|_| !self.is_of_ansible() && !self.is_stream())?;
         let own = Some(self.path.clone()).filter(|path| path.symlink_metadata().is_ok());
         Some(own.into_iter().chain(variables.into_iter().map(|(_, path)| path)).collect())
     }
 
+    /// Reads the hosts, without their encrypted variables.
+    pub fn read(&self) -> Result<Inventory, ControllerError> {
+        self.read_decrypted(&[], &DecryptionKeys::default())
+    }
+
     /// Reads the hosts. Decrypts only the files that hold for a host in `decrypt_for`, so that nobody
-    /// needs the keys of other hosts. `age_identity` is the file with the keys for `age`.
-    pub fn read(
+    /// needs the keys of other hosts.
+    pub fn read_decrypted(
         &self,
         decrypt_for: &[Host],
-        age_identity: Option<&Path>,
+        keys: &DecryptionKeys,
     ) -> Result<Inventory, ControllerError> {
-        if self.is_of_ansible() {
-            return self.read_with_ansible().map(Inventory::from);
-        }
-        let text = match read_text(&self.path) {
+        let failed = |reason| ControllerError::JsonHosts { path: self.path.clone(), reason };
+        let listed = match self.is_json() {
+            true => manifest::hosts_of_json(&self.json_text()?).map_err(failed)?,
+            false => self.is_hcl().then(Vec::new),
+        };
+        let Some(listed) = listed else { return self.read_with_ansible().map(Inventory::from) };
+        let text = match if self.is_json() { Ok(String::new()) } else { read_text(&self.path) } {
             Err(ControllerError::Input { source, .. })
                 if !self.is_explicit && source.kind() == io::ErrorKind::NotFound =>
             {
@@ -85,13 +147,13 @@ impl HostsFile {
         for (layer, path) in self.variable_files()? {
             let is_needed = decrypt_for.iter().any(|host| host.is_in(&layer));
             let file = if is_needed || !encrypted::is_encrypted(&path)? {
-                encrypted::read_variable_file(&path, "yaml", age_identity)?
+                encrypted::read_variable_file(&path, "yaml", keys)?
             } else {
                 encrypted::read_without_keys(&path)?
             };
             files.push((layer, file));
         }
-        manifest::read_inventory(&self.path.to_string_lossy(), text, &files)
+        manifest::read_inventory(&self.path.to_string_lossy(), text, listed, &files)
             .map_err(ControllerError::Manifest)
     }
 
@@ -121,7 +183,7 @@ impl HostsFile {
         let Some(beside) = self.manifest_directory.as_ref().map(|it| it.join(name)) else {
             return Ok(());
         };
-        let expected = self.path.with_file_name(name);
+        let expected = self.beside(name);
         if beside.canonicalize().is_ok_and(|real| expected.canonicalize().ok() != Some(real)) {
             let error = format!(
                 "`{}` is not beside the file of hosts, `{}`",
@@ -143,7 +205,7 @@ impl HostsFile {
         let mut files = Vec::new();
         for (directory, layer) in directories {
             self.refuse_unread(directory)?;
-            for entry in entries(&self.path.with_file_name(directory))? {
+            for entry in entries(&self.beside(directory))? {
                 let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
                 if !entry.is_dir() {
                     files.push((layer(without_extensions(&name).to_owned()), entry));
@@ -163,6 +225,16 @@ impl HostsFile {
         }
         Ok(files)
     }
+}
+
+/// Runs a command with the shell of this computer. Its errors go to the terminal.
+fn output_of(command: &str) -> io::Result<String> {
+    let (shell, option) = if cfg!(windows) { ("cmd", "/C") } else { ("sh", "-c") };
+    let output = Command::new(shell).args([option, command]).stderr(Stdio::inherit()).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(format!("the command has failed with {}", output.status)));
+    }
+    String::from_utf8(output.stdout).map_err(io::Error::other)
 }
 
 /// Returns `web` for `web.yaml`, `web.sops.yaml` and `web.yaml.age`.

@@ -29,11 +29,13 @@ pub mod remote;
 mod request;
 pub mod sources;
 mod test_runs;
+mod vault;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use drafts::DraftChecker;
+pub use encrypted::DecryptionKeys;
 pub use error::ControllerError;
 pub use fetch::{FetchedRepository, PinnedDownload, export_commit, fetch, git_command, pin};
 pub use host_bundle::HostBundle;

@@ -99,7 +99,7 @@ impl ParsedManifest {
             has_roles || has("host_facts") || texts.iter().any(|(_, text)| mentions(text));
         let inventory = match request.hosts.is_some() || request.host.is_some() {
             false if !reads_hosts || name == HOSTS_FILE => Inventory::from(Vec::new()),
-            _ => request.hosts_file().read(&[], None)?,
+            _ => request.hosts_file().read()?,
         };
         let mut manifest = manifest::read_texts(&name, texts, &inventory.hosts)
             .map_err(ControllerError::Manifest)?;
@@ -155,7 +155,7 @@ impl Preparation {
             .with_builtins(engine, &manifest.types())?;
         let mut inputs = VariableInputs::default();
         for path in &request.variable_files {
-            inputs.file(read_variable_file(path, "hcl", request.age_identity.as_deref())?);
+            inputs.file(read_variable_file(path, "hcl", &request.keys)?);
         }
         if let Some(name) = &request.host {
             let known = &inventory.hosts;
@@ -168,8 +168,8 @@ impl Preparation {
                     Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint),
                 ))
             })?;
-            let identity = request.age_identity.as_deref();
-            let decrypted = request.hosts_file().read(std::slice::from_ref(host), identity)?;
+            let decrypted =
+                request.hosts_file().read_decrypted(std::slice::from_ref(host), &request.keys)?;
             inputs.host(
                 decrypted.hosts.iter().find(|it| it.name == *name).unwrap_or(host),
                 &manifest,

@@ -26,8 +26,7 @@ pub struct CompileRequest {
     pub variables: Vec<(String, String)>,
     /// Files of variables, in the given order. `sops` or `age` may have encrypted them.
     pub variable_files: Vec<PathBuf>,
-    /// Keys of the user, for variable files that `age` has encrypted.
-    pub age_identity: Option<PathBuf>,
+    pub keys: crate::DecryptionKeys,
     /// File of hosts. Default: `hosts.hcl` beside the manifest, if it exists.
     pub hosts: Option<PathBuf>,
     /// Entry of the file of hosts that the manifest reads as `host`.
@@ -54,7 +53,8 @@ impl CompileRequest {
             .iter()
             .chain(&self.hosts)
             .chain(&of_hosts)
-            .chain(&self.age_identity)
+            .chain(&self.keys.age)
+            .chain(&self.keys.vault)
             .cloned()
             .collect()
     }

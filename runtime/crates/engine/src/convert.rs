@@ -10,8 +10,8 @@ use runtime_model::canonical;
 use runtime_model::canonical::{CanonicalJson, CanonicalJsonError};
 use runtime_model::catalog::{
     ALL_PARTS_QUALIFIER, Access, AccessKind, Claim, CommandEffect, DIRECTORY_QUALIFIER,
-    DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, PARALLEL_QUALIFIER,
-    PERMISSIONS_QUALIFIER, REST_QUALIFIER, Semantics, VALUE_QUALIFIER_PREFIX,
+    DeclaredProgram, EXCLUSIVE_QUALIFIER, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS,
+    PARALLEL_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER, Semantics, VALUE_QUALIFIER_PREFIX,
 };
 use runtime_model::description::{
     Attribute, AttributeType, Block, BlockKind, Capability, Description, Ensure, Output,
@@ -176,6 +176,8 @@ fn effect(from: wit_types::Effect) -> Result<Effect, String> {
         (None, _) => None,
         (Some(Qualifier::Attribute(name)), None) if from.domain == SECRET => Some(name),
         (Some(Qualifier::Part(part)), None) if from.domain == PATH => Some(qualifier(part)),
+        (Some(Qualifier::Part(part)), Some(Domain::Firewall)) => Some(qualifier(part)),
+        (Some(Qualifier::Exclusive), Some(Domain::Process)) => Some(EXCLUSIVE_QUALIFIER.to_owned()),
         (Some(Qualifier::Version(version)), Some(Domain::Package)) => Some(version),
         (Some(Qualifier::Home), Some(Domain::User)) => Some(HOME_QUALIFIER.to_owned()),
         (Some(Qualifier::Parallel), Some(Domain::Process)) => Some(PARALLEL_QUALIFIER.to_owned()),
@@ -211,6 +213,7 @@ fn wit_effect(effect: &Effect) -> wit_types::Effect {
         effect.qualifier.as_ref().and_then(|text| match Domain::parse(&effect.domain) {
             Some(Domain::Package) => Some(Qualifier::Version(text.clone())),
             Some(Domain::User) => Some(Qualifier::Home),
+            Some(Domain::Process) if text == EXCLUSIVE_QUALIFIER => Some(Qualifier::Exclusive),
             Some(Domain::Process) => Some(Qualifier::Parallel),
             _ if effect.domain == SECRET => Some(Qualifier::Attribute(text.clone())),
             _ => wit_part(text).map(Qualifier::Part),
@@ -310,7 +313,7 @@ pub(super) fn validated(
             needs: facilities(from.needs),
             access: from.access.map(access).transpose()?.map(Box::new),
             command_effect: from.command_effect.map(command_effect).transpose()?.map(Box::new),
-            confirm_within_s: from.confirm_within_s,
+            may_end_login: from.may_end_login,
         },
         only_refreshed: from.only_refreshed,
     })

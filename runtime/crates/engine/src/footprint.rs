@@ -45,7 +45,8 @@ fn needs_claim(effect: &Effect) -> bool {
 }
 
 fn claim_of(effect: &Effect) -> Claim {
-    let part = effect.qualifier.as_ref().filter(|_| effect.domain == PATH);
+    let has_parts = [PATH, Domain::Firewall.as_str()].contains(&effect.domain.as_str());
+    let part = if has_parts { effect.qualifier.as_ref() } else { None };
     Claim {
         domain: effect.domain.clone(),
         key: effect.key.clone(),

@@ -289,6 +289,7 @@ impl Attempt {
                         .filter(|_| self.module.description().selectors.stable_id.is_some()),
                     observed,
                     requests,
+                    needs_reboot: needed.needs_reboot,
                     irreversible: needed.irreversible.map(|text| convert::message(&text)),
                 }))
             }
@@ -436,7 +437,7 @@ impl Attempt {
             ));
         }
         self.last_remaining_ms = milliseconds_left(self.remaining());
-        let live = self.host().node().is_live();
+        let live = !self.host().node().is_image();
         let context = translate::context(self.last_remaining_ms, live, reason)
             .map_err(|message| self.contract_violation(function, message))?;
         self.store.data_mut().host_mut().set_phase(phase);

@@ -496,9 +496,9 @@ pub struct Semantics {
     pub access: Option<Box<Access>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command_effect: Option<Box<CommandEffect>>,
-    /// Seconds within which a person must confirm a change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub confirm_within_s: Option<u32>,
+    /// True if a wrong change can lock the operator out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_end_login: bool,
 }
 
 /// SSH keys, rules of sudo or other access that an object gives.
@@ -634,6 +634,9 @@ pub const ALL_PARTS_QUALIFIER: &str = "*";
 
 /// Qualifier of an effect on any program, which may then run beside that of another resource.
 pub const PARALLEL_QUALIFIER: &str = "parallel";
+
+/// Qualifier of an effect on a program, beside whose resource no other is applied.
+pub const EXCLUSIVE_QUALIFIER: &str = "exclusive";
 
 /// Start of the qualifier of a claim on a named value in a file.
 pub const VALUE_QUALIFIER_PREFIX: &str = "setting ";
@@ -868,7 +871,7 @@ mod tests {
         let semantics = Semantics {
             access: None,
             command_effect: None,
-            confirm_within_s: None,
+            may_end_login: false,
             capabilities: vec![],
             assets: vec![],
             sensitive: false,

@@ -10,6 +10,7 @@ pub mod builtins;
 pub mod cache;
 pub mod canonical;
 pub mod catalog;
+pub mod confirm;
 pub mod description;
 pub mod desired_state;
 pub mod digest;

@@ -16,6 +16,9 @@ use runtime_state::{StateLocation, secret_files};
 
 use crate::admission::AdmittedBundle;
 use crate::cache_files::CacheFile;
+use host_functions::container::WithoutSandbox;
+use runtime_model::report::RunMode;
+
 use crate::error::NodeError;
 use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
@@ -95,8 +98,13 @@ impl RunContext {
             ..EngineOptions::default()
         };
         let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
-        let node =
-            Node::open_with(&request.root, &protected, runner)?.revealing(request.revealed.clone());
+        let without_sandbox = match (request.mode, &request.policy) {
+            (RunMode::Noop, _) => WithoutSandbox::Never,
+            (RunMode::Apply, Some(_)) => WithoutSandbox::IfGranted,
+            (RunMode::Apply, None) => WithoutSandbox::Always,
+        };
+        let node = Node::open_with(&request.root, &protected, runner)?;
+        let node = node.revealing(request.revealed.clone()).allowing(without_sandbox);
         // Programs of manifests may run this program, but read none of its files.
         let readable = request.program.as_deref();
         let hidden = protected.iter().filter(|path| Some(**path) != readable);

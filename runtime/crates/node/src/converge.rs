@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -10,6 +11,7 @@ use host_functions::assets::AssetSource;
 use runtime_bundle::Bundle;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed};
+use runtime_model::confirm::ConfirmMode;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::parallel::join;
 use runtime_model::report::{
@@ -43,7 +45,7 @@ use crate::time::{now, now_unix_ms};
 use crate::traces::Traces;
 use crate::undo::confirm;
 use crate::undo::confirm::Confirmation;
-use crate::{last_run, migration, removals, saved_plans, secrets, undo, units};
+use crate::{known_health, last_run, migration, removals, saved_plans, secrets, undo, units};
 
 /// An admitted bundle, with what the steps of its run pass on.
 pub(crate) struct Convergence<'r> {
@@ -58,6 +60,8 @@ pub(crate) struct Convergence<'r> {
     needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
+    /// True once a module has said that a change needs a reboot.
+    plans_reboot: Arc<AtomicBool>,
     has_changes: bool,
 }
 
@@ -215,9 +219,9 @@ impl Work for Convergence<'_> {
                 let earlier = self.take_claims(store, &context.node, &admission, &kept, records)?;
                 context.foreign_modules.add(&self.admitted)?;
                 stored_modules::store(&self.admitted, request.builtins, &request.state_dir)?;
-                request
-                    .confirm_within
-                    .map_or(Ok(()), |within| self.confirmation.request(within))?;
+                if let ConfirmMode::Within(time) = request.confirm {
+                    self.confirmation.request(time)?;
+                }
                 earlier
             }
             _ => self.preview_claims(session, claims, kept, records)?,
@@ -234,7 +238,13 @@ impl Work for Convergence<'_> {
     ) -> Result<Report, NodeError> {
         let Session { request, context, state } = session;
         let Some((store, id)) = state.take_store().zip(id) else {
-            let (resources, premises) = self.walk(context, prepared, None)?;
+            let (mut resources, premises) = self.walk(context, prepared, None)?;
+            if request.checks_other_manifests {
+                let failures =
+                    known_health::failures_of_others(request, context, state.view(), self.owner())?;
+                failures.iter().for_each(|report| self.observer.resource_finished(report));
+                resources.extend(failures);
+            }
             let report = self.report(context, None, resources);
             saved_plans::write(request, state.view(), &report, take(&mut self.release), premises)?;
             return Ok(report);
@@ -248,6 +258,7 @@ impl Work for Convergence<'_> {
         let ((mut resources, _), mut store) = (walked?, finished?);
         let leftovers = removals::forget(&mut store, &self.admitted, context, &resources)?;
         units::reload(&context.node, &mut resources);
+        known_health::store(request, &self.admitted.catalog, &resources)?;
         self.admitted.notes.extend(units::failure_notes(
             &context.node,
             &self.admitted.catalog,
@@ -282,6 +293,7 @@ impl Work for Convergence<'_> {
         if !has_failed {
             self.admitted.signed.record_versions(self.request)?;
         }
+        report.notes.extend(self.confirmation.warning());
         match self.confirmation.time_limit() {
             Some(within) if self.has_changes && !is_undone => {
                 report.await_confirmation(within.as_secs())
@@ -329,6 +341,7 @@ impl<'r> Convergence<'r> {
             needed_by_stuck: BTreeMap::new(),
             gated_access: Vec::new(),
             confirmation: Arc::default(),
+            plans_reboot: Arc::default(),
             has_changes: false,
             admitted,
         })
@@ -545,7 +558,6 @@ impl<'r> Convergence<'r> {
         PreparedWalk { mut resolved, earlier, settled, claims_of_others, fingerprints }: PreparedWalk,
         journal: Option<JournalHandle>,
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
-        let confirmation = Arc::clone(&self.confirmation);
         let (request, catalog, runtime) =
             (self.request, &self.admitted.catalog, context.runtime.handle());
         leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
@@ -592,9 +604,9 @@ impl<'r> Convergence<'r> {
                 .map(|plan| PlanApproval::new(plan, catalog, &context.node)),
             premises: request.save_plan.as_ref().map(|_| Mutex::default()),
             claims_of_others,
-            await_confirmation: Box::new(move |within| {
-                confirmation.request(within).map_err(|error| error.to_string())
-            }),
+            confirmation: Arc::clone(&self.confirmation),
+            postponed_validations: Mutex::default(),
+            plans_reboot: Arc::clone(&self.plans_reboot),
             shared_actions: SharedActions::default(),
             traces,
             // A saved plan may come from `plan --full`.
@@ -613,6 +625,7 @@ impl<'r> Convergence<'r> {
             WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
+        runtime.block_on(crate::apply::validate_postponed(&run, &mut resources));
         if request.mode == RunMode::Apply
             && let Some(file) = run.traces.updated_file(&resources)
         {
@@ -643,10 +656,11 @@ impl<'r> Convergence<'r> {
             rehearsal: None,
             awaits_confirmation: false,
             needs_reboot: self.request.is_for_system()
-                && catalog.resources.iter().zip(&resources).any(|(resource, report)| {
-                    resource.needs_reboot
-                        && matches!(report.outcome, Outcome::Changed | Outcome::WouldChange)
-                }),
+                && (self.plans_reboot.load(Ordering::Relaxed)
+                    || catalog.resources.iter().zip(&resources).any(|(resource, report)| {
+                        resource.needs_reboot
+                            && matches!(report.outcome, Outcome::Changed | Outcome::WouldChange)
+                    })),
             selection: self.request.selection.clone(),
             owner: catalog.owner.clone(),
             serial: catalog.serial,

@@ -18,6 +18,7 @@ mod context;
 mod converge;
 mod error;
 mod foreign_modules;
+mod known_health;
 mod last_run;
 mod migration;
 mod queries;

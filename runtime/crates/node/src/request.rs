@@ -11,6 +11,7 @@ use runtime_bundle::{Bundle, BundleFile};
 use runtime_model::author::RunAuthor;
 use runtime_model::builtins::Builtins;
 use runtime_model::cache::CacheSource;
+use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{OwnerName, TypeName};
 use runtime_model::report::RunMode;
@@ -65,6 +66,8 @@ pub struct NodeRequest {
     pub fail_fast: bool,
     /// True to run health checks only. Allowed only with [`RunMode::Noop`].
     pub health_only: bool,
+    /// Also runs the health checks that other manifests have left.
+    pub checks_other_manifests: bool,
     /// True to accept an older release than the newest one that the node has accepted.
     pub allow_older: bool,
     /// True to read all files, also those that have not changed since the last run.
@@ -81,8 +84,7 @@ pub struct NodeRequest {
     pub keeps_undo_logs: bool,
     /// True to take the run back if a resource or a health check fails.
     pub undo_on_failure: bool,
-    /// Time after the run in which somebody must confirm it, or the node takes it back.
-    pub confirm_within: Option<std::time::Duration>,
+    pub confirm: ConfirmMode,
     /// Part of the catalog that the run processes.
     pub selection: Selection,
     pub author: Option<RunAuthor>,
@@ -111,7 +113,7 @@ impl NodeRequest {
 
     /// Returns true if the run manages the running system, and not an image.
     pub(crate) fn is_for_system(&self) -> bool {
-        self.root == Path::new("/")
+        self.root == Path::new("/") && !host_functions::container::builds_image()
     }
 
     /// Fails if the policy file of earlier runs is missing.

@@ -37,6 +37,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     // This step makes the run's own changes. From here on, a failure is an outcome in the report.
     let mut report = work.execute(session, id.as_ref(), prepared)?;
     note_reboot(session.request, &mut report);
+    note_container(&mut report);
 
     // The run ends on disk before an undo may take it back.
     record_end(session, id.as_ref(), &report)?;
@@ -88,10 +89,33 @@ pub(crate) trait Work {
     }
 }
 
+/// Says what differs in a container without a sandbox.
+fn note_container(report: &mut Report) {
+    use host_functions::container::{builds_image, lacks_namespaces};
+    let notes = [
+        (
+            lacks_namespaces(),
+            "this container cannot make a sandbox, so guards, validators and queries of built-in types run without one",
+        ),
+        (
+            builds_image(),
+            "no init system runs here: services are enabled, but not started, and health checks are skipped",
+        ),
+    ];
+    let is_apply = report.mode == runtime_model::report::RunMode::Apply;
+    let notes = notes.into_iter().filter(|(holds, _)| *holds && is_apply);
+    report.notes.extend(notes.map(|(_, message)| Note {
+        kind: None,
+        severity: Severity::Info,
+        message: message.to_owned(),
+        hint: None,
+    }));
+}
+
 /// Adds a note if the system needs a reboot, or would need one after this plan.
 fn note_reboot(request: &NodeRequest, report: &mut Report) {
     let of_system = request.is_for_system().then(host_functions::reboot::reason).flatten();
-    let of_run = || "a resource with `reboot = true` changes".to_owned();
+    let of_run = || "a change of this run needs it".to_owned();
     if let Some(reason) = of_system.or_else(|| report.needs_reboot.then(of_run)) {
         report.needs_reboot = true;
         report.notes.push(Note {

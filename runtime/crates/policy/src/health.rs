@@ -19,7 +19,8 @@ impl Policy {
         checks.filter_map(|(id, health)| self.health_check_refusal(id, health)).collect()
     }
 
-    fn health_check_refusal(&self, id: &ResourceId, health: &Health) -> Option<Refusal> {
+    /// Returns the refusal of one check of the resource `id`, if it may not run.
+    pub fn health_check_refusal(&self, id: &ResourceId, health: &Health) -> Option<Refusal> {
         let program = health.command.first().map(String::as_str).unwrap_or_default();
         let denied = self
             .deny

@@ -187,7 +187,9 @@ fn copy_firewall(copy: &NodeCopy, table: &str) -> Result<(), CommandError> {
     let (load, rules) = match table.split_once('.') {
         Some(("ip", _)) => ("iptables-restore", ask_node(&["iptables-save"])),
         Some(("ip6", _)) => ("ip6tables-restore", ask_node(&["ip6tables-save"])),
-        _ => {
+        // A rule reads the other tables only to warn about them.
+        Some(_) => return Ok(()),
+        None => {
             let rules = ask_node(&["nft", "list", "table", "inet", table]).unwrap_or_default();
             ("nft -f -", Some(format!("table inet {table}\ndelete table inet {table}\n{rules}")))
         }

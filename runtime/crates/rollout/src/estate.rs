@@ -1,6 +1,6 @@
 //! The selected hosts, and the means to reach them.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -39,14 +39,14 @@ const INTERRUPT_NOTICE: &str = "\ninterrupted: no further host starts, and the o
 pub fn select_decrypted(
     file: &HostsFile,
     selectors: &[String],
-    identity: Option<&Path>,
+    keys: &runtime_controller::DecryptionKeys,
 ) -> Result<(Inventory, Vec<Host>), CommandError> {
-    let inventory = file.read(&[], None)?;
+    let inventory = file.read()?;
     let hosts = inventory.select(selectors)?;
     let hosts = if file.is_of_ansible() {
         hosts
     } else {
-        file.read(&hosts, identity)?.select(selectors)?
+        file.read_decrypted(&hosts, keys)?.select(selectors)?
     };
     Ok((inventory, hosts))
 }
@@ -100,7 +100,7 @@ impl Estate {
         self.interrupts.count() > 0
     }
 
-    pub fn connect(&self, host: &Host, login: Login) -> Result<Session, RemoteError> {
+    pub fn connect(&self, host: &Host, login: Login<'_>) -> Result<Session, RemoteError> {
         if let Some(variable) = &host.foreign_route {
             return Err(RemoteError::Connection(format!(
                 "only Ansible can follow `{variable}`; describe the way to this host in `~/.ssh/config` instead"

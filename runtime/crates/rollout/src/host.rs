@@ -31,10 +31,7 @@ const PLAN_TIMEOUT: Duration = Duration::from_secs(3600);
 const REBOOT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Time between two logins to a host that restarts, itself or its `sshd`.
-const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Time for the confirmation that a resource has asked for. The node refuses one that is late.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Settings that all hosts of a run share.
 pub(crate) struct RunSettings<'a> {
@@ -86,7 +83,7 @@ pub(crate) struct HostRun<'a> {
 }
 
 impl HostRun<'_> {
-    fn show(&self, status: &str) {
+    pub(crate) fn show(&self, status: &str) {
         self.settings.estate.progress.update(&self.host.name, status);
     }
 
@@ -118,7 +115,7 @@ impl HostRun<'_> {
         result
     }
 
-    fn status(&mut self) -> Result<HostStatus, RemoteError> {
+    pub(crate) fn status(&mut self) -> Result<HostStatus, RemoteError> {
         self.with_session(Session::status)
     }
 
@@ -220,8 +217,13 @@ impl HostRun<'_> {
 
     /// Runs all health checks, also in a partial run: each can show that the host does not serve.
     pub(crate) fn check_health(&mut self) -> HostResult {
+        self.check_whole_health(&["--health-only"])
+    }
+
+    fn check_whole_health(&mut self, options: &[&str]) -> HostResult {
         let selection = std::mem::take(&mut self.selection);
-        let result = self.check_selected_health();
+        let options = options.iter().map(|option| (*option).to_owned()).collect();
+        let (result, _) = self.converge("apply", options, Invocation::default());
         self.selection = selection;
         result
     }
@@ -315,20 +317,15 @@ impl HostRun<'_> {
         }
     }
 
-    /// Refuses a reboot without the steps or the health checks that another manifest has for this host.
+    /// Refuses a reboot without the steps that another manifest has for this host.
     fn check_safeguards(&mut self) -> Result<(), CommandError> {
         let (own, others) = (self.bundle.safeguards(), self.status()?.safeguards);
-        let lacking = others.iter().filter(|(owner, _)| **owner != self.bundle.catalog.owner);
-        let mut lacking = lacking.filter_map(|(owner, other)| {
-            let kinds = [
-                ("steps", other.has_steps && !own.has_steps),
-                ("health checks", other.has_health_checks && !own.has_health_checks),
-            ];
-            Some((owner, set_flags(kinds).next()?))
+        let lacking = others.iter().find(|(owner, other)| {
+            **owner != self.bundle.catalog.owner && other.has_steps && !own.has_steps
         });
-        lacking.next().map_or(Ok(()), |(owner, kind)| {
+        lacking.map_or(Ok(()), |(owner, _)| {
             Err(CommandError::Refused(format!(
-                "`{owner}` has the {kind} of this host: pass `--reboot` to an apply of that manifest instead"
+                "`{owner}` has the steps of this host: pass `--reboot` to an apply of that manifest instead"
             )))
         })
     }
@@ -515,8 +512,7 @@ impl HostRun<'_> {
             ("--fail-fast", apply.fail_fast),
             ("--undo-on-failure", apply.undo_on_failure),
         ]);
-        let options =
-            flags.chain(apply.confirm.map(|time| format!("--confirm={}ms", time.as_millis())));
+        let options = flags.chain([format!("--confirm={}", apply.confirm)]);
         // A host that an earlier apply of the saved plan has finished may change nothing more.
         let approved_plan =
             self.approved.and_then(|it| it.plan.as_ref()).map(|plan| json!(plan).to_string());
@@ -528,10 +524,11 @@ impl HostRun<'_> {
                 Invocation { approved_plan, ..Invocation::default() },
             ),
         };
-        let finished = self.confirm(&mut result, apply.confirm).and_then(|()| match before {
-            Some(before) if result.has_succeeded() => self.reboot(before, &mut result),
-            _ => Ok(()),
-        });
+        let finished =
+            self.confirm(&mut result, apply.confirm, before).and_then(|()| match before {
+                Some(before) if result.has_succeeded() => self.reboot(before, &mut result),
+                _ => Ok(()),
+            });
         if let Err(error) = finished {
             let error = CommandError::from(error);
             result.fail(error.exit(), message(&error));
@@ -545,49 +542,15 @@ impl HostRun<'_> {
         result
     }
 
-    /// Logs in again to confirm an apply that awaits that.
-    fn confirm(
-        &self,
-        result: &mut HostResult,
-        within: Option<Duration>,
-    ) -> Result<(), RemoteError> {
-        let unconfirmed = |error| RemoteError::Unconfirmed(Box::new(error));
-        let report = match (&mut result.report, within) {
-            (Some(report), _) if report.awaits_confirmation => report,
-            (None, Some(_)) if self.session.is_none() => {
-                return Err(unconfirmed(RemoteError::Failed(
-                    result.error.clone().unwrap_or_default(),
-                )));
-            }
-            _ => return Ok(()),
-        };
-        let run = report.run.as_ref().ok_or(RemoteError::Invalid)?.to_string();
-        let deadline = Instant::now() + within.unwrap_or(CONFIRM_TIMEOUT);
-        let confirm =
-            |mut session: Session| session.output(invocation(["confirm", &run]), QUERY_TIMEOUT);
-        self.show("confirms");
-        match self
-            .log_in_again(deadline, |session| confirm(session).map(Some))
-            .map_err(unconfirmed)?
-        {
-            (end, _) if end.code == Some(0) => {}
-            (end, _) => {
-                return Err(unconfirmed(RemoteError::Failed(last_error(&end.stderr).to_owned())));
-            }
-        }
-        report.mark_confirmed();
-        Ok(())
-    }
-
     /// Repeats new logins until `check` returns something for one of them.
-    fn log_in_again<T>(
+    pub(crate) fn log_in_again<T>(
         &self,
         deadline: Instant,
         check: impl Fn(Session) -> Result<Option<T>, RemoteError>,
     ) -> Result<T, RemoteError> {
         let estate = self.settings.estate;
         while estate.interrupts.sleep(LOGIN_INTERVAL) {
-            match estate.connect(self.host, Login::Fresh).and_then(&check) {
+            match estate.connect(self.host, Login::FRESH).and_then(&check) {
                 Ok(Some(found)) => return Ok(found),
                 Err(RemoteError::Interrupted) => break,
                 _ if Instant::now() < deadline => {}
@@ -652,7 +615,7 @@ impl HostRun<'_> {
                 )),
             })?;
         self.attach(session)?;
-        let health = self.check_health();
+        let health = self.check_whole_health(&["--health-only", "--after-reboot"]);
         if let Some(report) = &mut result.report {
             report.needs_reboot = health.report.as_ref().is_some_and(|it| it.needs_reboot);
             report.notes.retain(|note| report.needs_reboot || note.kind != Some(NoteKind::Reboot));
@@ -665,7 +628,8 @@ impl HostRun<'_> {
         result.exit = result
             .exit
             .map(|it| if self.settings.options.detailed_exitcode { Exit::Changed } else { it });
-        let is_checked = self.bundle.safeguards().has_health_checks;
+        let is_checked = self.bundle.safeguards().has_health_checks
+            || before.safeguards.values().any(|it| it.has_health_checks);
         let step = if is_checked { "rebooted, and healthy" } else { "rebooted; no health check" };
         result.steps.push(step.to_owned());
         Ok(())

@@ -3,6 +3,7 @@
 //! A run has three phases. All hosts are connected and asked for their facts. Then each gets its
 //! bundle and plans. Only then do they apply, in turns.
 
+mod confirm;
 pub mod estate;
 mod host;
 pub mod overview;
@@ -96,7 +97,7 @@ pub struct ApplyOptions {
     pub approved: Option<HostPlans>,
     pub fail_fast: bool,
     pub undo_on_failure: bool,
-    pub confirm: Option<Duration>,
+    pub confirm: runtime_model::confirm::ConfirmMode,
     pub yes: bool,
     /// Options of `rehearse`, if each host rehearses first.
     pub rehearsal: Option<Vec<String>>,
@@ -548,7 +549,8 @@ impl<'a> EstateRun<'a> {
                             let result = estate
                                 .progress
                                 .track(&host.name, "starts", || catch_panic(host, || run.apply()));
-                            let result = HostResult { notes, ..result.unwrap_or_else(|it| *it) };
+                            let mut result = result.unwrap_or_else(|it| *it);
+                            result.notes.splice(..0, notes);
                             sender.send((index, result)).expect("the receiver outlives the scope");
                         });
                     }

@@ -54,7 +54,8 @@ pub struct InputOptions {
     /// File of hosts, for `--on` and for `hosts` in the manifest [default: hosts.hcl beside the
     /// manifest, or else in the working directory]
     ///
-    /// Can be an inventory of Ansible, if `ansible-inventory` is installed.
+    /// Can also be a file `*.json`, or `command:` and a command that prints JSON, such as
+    /// `command:terraform output -json`. Can be an inventory of Ansible, if `ansible-inventory` is installed.
     #[arg(long, value_name = "FILE")]
     pub hosts: Option<PathBuf>,
     /// Compile for this entry of the file of hosts, without connecting to it

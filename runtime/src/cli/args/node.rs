@@ -75,6 +75,9 @@ pub struct ApplyArgs {
     /// or gives no result.
     #[arg(long, help_heading = "Run", conflicts_with = "noop")]
     pub health_only: bool,
+    /// Also run the health checks of other manifests, as after a reboot
+    #[arg(long, hide = true, requires = "health_only")]
+    pub after_reboot: bool,
     /// Start no further resources after the first failure
     #[arg(long, help_heading = "Run")]
     pub fail_fast: bool,
@@ -84,14 +87,13 @@ pub struct ApplyArgs {
     /// itself.
     #[arg(long, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
     pub undo_on_failure: bool,
-    /// Let the node take the run back, unless it is confirmed in this time after its end, such as
-    /// `60s`
+    /// Roll the run back unless it is confirmed: `auto`, `off`, or a time such as `60s`
     ///
-    /// With `--on`, this program logs in again with a new connection, and confirms the run.
-    /// Otherwise, run `runtime confirm`. A node that restarts before that takes the run back at
-    /// once. Needs systemd.
-    #[arg(long, value_name = "TIME", value_parser = parse::confirmation_time, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
-    pub confirm: Option<Duration>,
+    /// With `--on`, this program confirms the run by logging in again, and the default is `auto`: only a run that
+    /// changes the firewall, sshd, keys or sudo needs a confirmation, within 30 seconds. With a time, every run with
+    /// a change needs one. Without `--on`, log in again yourself, and run `runtime confirm`. Needs systemd.
+    #[arg(long, value_name = "WHEN", value_parser = parse::confirm_mode, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
+    pub confirm: Option<runtime_model::confirm::ConfirmMode>,
     /// Do not ask before deleting or replacing something
     ///
     /// A run without a terminal never asks, nor does one with `--plan`.

@@ -8,6 +8,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use runtime_language::suggest;
 use runtime_model::author::RunAuthor;
 use runtime_model::catalog::ClaimedObject;
+use runtime_model::confirm::ConfirmMode;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_model::units;
@@ -149,15 +150,17 @@ pub(super) fn selectors(list: &str) -> Vec<String> {
     list.split(is_separator).map(|selector| selector.trim().to_owned()).collect()
 }
 
-/// Parses the time in which a run must be confirmed.
+/// Parses the value of `--confirm`.
 ///
 /// # Errors
-/// If it is no duration from 5 seconds to an hour.
-pub fn confirmation_time(text: &str) -> Result<Duration, String> {
-    let milliseconds = units::milliseconds(text).filter(|time| (5_000..=3_600_000).contains(time));
-    milliseconds
-        .map(Duration::from_millis)
-        .ok_or_else(|| "expected a time from `5s` to `1h`, such as `60s`".to_owned())
+/// If it is neither `auto`, nor `off`, nor a duration from 5 seconds to an hour.
+pub fn confirm_mode(text: &str) -> Result<ConfirmMode, String> {
+    match (text, units::milliseconds(text)) {
+        ("auto", _) => Ok(ConfirmMode::Auto),
+        ("off", _) => Ok(ConfirmMode::Off),
+        (_, Some(time @ 5_000..=3_600_000)) => Ok(ConfirmMode::Within(Duration::from_millis(time))),
+        _ => Err("expected `auto`, `off`, or a time from `5s` to `1h`, such as `60s`".to_owned()),
+    }
 }
 
 #[cfg(test)]

@@ -29,14 +29,24 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let mode = if args.noop || args.health_only { RunMode::Noop } else { RunMode::Apply };
+    let scratch = image_scratch(args, environment)?;
+    let environment = &Environment {
+        cache_dir: scratch
+            .as_ref()
+            .map(|it| it.path().join("cache"))
+            .or_else(|| environment.cache_dir.clone()),
+        ..environment.clone()
+    };
     let mut request = request(&args.run, mode, environment, output)?;
+    request.state_dir = scratch.as_ref().map_or(request.state_dir, |it| it.path().join("state"));
     request.fail_fast = args.fail_fast;
-    request.health_only = args.health_only;
+    (request.health_only, request.checks_other_manifests) = (args.health_only, args.after_reboot);
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     if let Some(plan) = &request.approved {
         request.selection = plan.report.selection.clone();
     }
-    (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
+    request.undo_on_failure = args.undo_on_failure;
+    request.confirm = args.confirm.unwrap_or(request.confirm);
     if args.rehearse {
         let failed = rehearse::before_apply(&request, &args.rehearsal, environment, output);
         if let Some(answer) = failed.map_err(CommandError::with_bundle(&args.run.subject))? {
@@ -72,6 +82,31 @@ pub(super) fn run(
         }
         result
     })
+}
+
+/// Returns a directory for state and cache while an image is built. They have old contents, secrets and a key, which must
+/// not stay in the image.
+#[expect(clippy::disallowed_methods, reason = "the program's own state and cache")]
+fn image_scratch(
+    args: &ApplyArgs,
+    environment: &Environment,
+) -> Result<Option<tempfile::TempDir>, CommandError> {
+    // Under `--on`, the container is a host like any other.
+    if !host_functions::container::builds_image()
+        || args.run.node.state.state_dir.is_some()
+        || args.run.author.is_some()
+    {
+        return Ok(None);
+    }
+    let directory =
+        tempfile::tempdir_in(&environment.scratch).map_err(|error| CommandError::Usage {
+            message: format!(
+                "cannot make a temporary directory in `{}`: {error}",
+                environment.scratch.display()
+            ),
+            hint: "set `$TMPDIR`".to_owned(),
+        })?;
+    Ok(Some(directory))
 }
 
 /// Returns the request for a run with the manifest or the bundle that `args` names.

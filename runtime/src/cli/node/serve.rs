@@ -233,7 +233,17 @@ fn status() -> io::Result<HostStatus> {
         open_steps,
         safeguards: read_safeguards(),
         phase: boot_phase(),
+        ssh_ports: ssh_ports(),
     })
+}
+
+fn ssh_ports() -> std::collections::BTreeSet<u16> {
+    let settings =
+        Command::new("/usr/sbin/sshd").arg("-T").output().map(|it| it.stdout).unwrap_or_default();
+    let port = |line: &str| {
+        line.strip_prefix("listenaddress ")?.split(' ').next()?.rsplit(':').next()?.parse().ok()
+    };
+    String::from_utf8_lossy(&settings).lines().filter_map(port).collect()
 }
 
 /// Asks systemd. Any other system counts as running.

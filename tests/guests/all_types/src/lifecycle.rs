@@ -52,6 +52,7 @@ impl Guest for AllTypes {
             observed: None,
             requests: Vec::new(),
             irreversible: None,
+            needs_reboot: false,
             more: Vec::new(),
         }))
     }

@@ -56,6 +56,7 @@ impl Guest for Hostile {
             observed: None,
             requests: Vec::new(),
             irreversible: None,
+            needs_reboot: false,
             more: match act {
                 Some(Act::LaterField) => crate::definition::later_field("!"),
                 Some(Act::OptionalField) => crate::definition::later_field(""),

@@ -96,6 +96,7 @@ impl Guest for Refreshable {
             observed: None,
             requests: Vec::new(),
             irreversible: None,
+            needs_reboot: false,
             more: Vec::new(),
             action: if found.is_some() { Action::Update } else { Action::Create },
             changes,

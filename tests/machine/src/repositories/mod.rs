@@ -78,7 +78,7 @@ pub fn offer(machine: &Machine, manager: Manager) {
 /// If apt rejects the repository.
 #[track_caller]
 pub fn offer_servers(machine: &Machine) {
-    machine.mount_read_only(&server_repository(), SERVERS);
+    machine.mount_read_only(&server_repository(machine.system()), SERVERS);
     machine.shell(&format!(
         "echo 'deb [trusted=yes] file:{SERVERS} ./' > {SERVERS_LIST}; apt-get update -qq; \
          touch /var/lib/apt/lists/lock"

@@ -165,7 +165,7 @@ pub(super) fn inherit_variables(
         layer: (*layer).clone(),
         file: value.file.clone(),
     };
-    let mut errors = Vec::new();
+    let (mut errors, mut aliases) = (Vec::new(), Vec::new());
     for (name, mut setters) in setters {
         let all = Vec::from_iter(setters.iter().map(|(layer, _)| *layer));
         let depth = |outer: &VariableLayer| all.iter().filter(|it| overrides(it, outer)).count();
@@ -184,6 +184,7 @@ pub(super) fn inherit_variables(
         }
         if chosen.is_unreadable {
             host.unreadable.insert(name.clone());
+            aliases.extend(aliased_name(&chosen.value).map(|other| (name, other)));
         } else if layers.hidden.iter().any(|(layer, names)| {
             host.is_in(layer) && overrides(layer, chosen_layer) && names.may_have(name)
         }) {
@@ -194,7 +195,22 @@ pub(super) fn inherit_variables(
         }
         host.origins.insert(name.clone(), setters.iter().map(origin).collect());
     }
+    for (name, other) in aliases {
+        let is_hidden =
+            layers.hidden.iter().any(|(layer, names)| host.is_in(layer) && names.may_have(&other));
+        let value = host.variables.get(&other).cloned();
+        if value.is_some() || is_hidden {
+            host.unreadable.remove(name);
+            host.variables.extend(value.map(|value| (name.clone(), value)));
+        }
+    }
     errors
+}
+
+/// Returns the name in `{{ NAME }}`. Users of Ansible write that for each value of a vault.
+fn aliased_name(value: &Value) -> Option<String> {
+    let name = value.json()?.as_str()?.strip_prefix("{{")?.strip_suffix("}}")?.trim().to_owned();
+    name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_').then_some(name)
 }
 
 #[cfg(test)]

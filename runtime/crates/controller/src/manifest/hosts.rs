@@ -150,13 +150,14 @@ impl From<Vec<Host>> for Inventory {
 
 /// Parses the text of a file of hosts.
 pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
-    Ok(read_inventory(file, text, &[])?.hosts)
+    Ok(read_inventory(file, text, Vec::new(), &[])?.hosts)
 }
 
-/// Parses the text of a file of hosts, and adds the variables of `files`.
+/// Parses the text of a file of hosts, and adds `hosts` and the variables of `files`.
 pub fn read_inventory(
     file: &str,
     text: String,
+    mut hosts: Vec<Host>,
     files: &[(VariableLayer, VariableFile)],
 ) -> Result<Inventory, Diagnostics> {
     // Until the text is parsed, any part of it may be a sensitive value.
@@ -168,8 +169,17 @@ pub fn read_inventory(
         let span = reader.span(attribute.key.span());
         reader.unknown(&span, attribute.key.as_str(), "attribute", &TOP_LEVEL_NAMES);
     }
-    let (mut hosts, mut groups) = (Vec::<Host>::new(), HostGroups::new());
-    let mut layers = VariableLayers::default();
+    let (mut groups, mut layers) = (HostGroups::new(), VariableLayers::default());
+    for host in &mut hosts {
+        for (name, value) in std::mem::take(&mut host.variables) {
+            reader.errors.extend(layers.add(
+                &VariableLayer::Host(host.name.clone()),
+                (&name, &value),
+                file,
+                false,
+            ));
+        }
+    }
     for block in body.blocks().filter(|block| !block.has_ident(ROLLOUT_BLOCK)) {
         let span = reader.header(block);
         let is_group = block.has_ident("group");
@@ -375,7 +385,7 @@ host "web2" { labels = ["web", "new"] }
 
     #[test]
     fn names_and_labels_select_hosts() {
-        let hosts = read_inventory("hosts.hcl", HOSTS.to_owned(), &[]).unwrap();
+        let hosts = read_inventory("hosts.hcl", HOSTS.to_owned(), Vec::new(), &[]).unwrap();
         let selected = |selectors: &[&str]| {
             let selectors: Vec<String> = selectors.iter().map(ToString::to_string).collect();
             hosts

@@ -17,7 +17,7 @@ pub struct VariableFile {
     /// Name for messages.
     pub name: String,
     pub is_yaml: bool,
-    pub(super) values: Vec<(String, Value, Option<SourceSpan>)>,
+    pub(crate) values: Vec<(String, Value, Option<SourceSpan>)>,
     pub(super) source: Arc<SourceText>,
     /// Set if the file is encrypted, and was not decrypted.
     pub hidden: Option<HiddenNames>,
@@ -81,11 +81,6 @@ fn read_document(source: &SourceText, is_yaml: bool) -> Result<FileValues, Strin
     let (name, text) = (source.name(), source.text());
     if text.len() > parse::MAX_SOURCE_BYTES {
         return Err(format!("`{name}` is larger than {} MiB", parse::MAX_SOURCE_BYTES >> 20));
-    }
-    if text.contains("$ANSIBLE_VAULT;") {
-        return Err(format!(
-            "`{name}` has values of Ansible's vault: encrypt them with `sops` or `age`"
-        ));
     }
     let document = if is_yaml {
         decode_yaml(text).map_err(|reason| format!("`{name}`: {reason}"))?

@@ -239,7 +239,7 @@ mod tests {
         let semantics = Semantics {
             access: None,
             command_effect: None,
-            confirm_within_s: None,
+            may_end_login: false,
             capabilities: vec![],
             assets: vec![name.clone()],
             sensitive: false,

@@ -94,10 +94,18 @@ pub struct Connector {
 
 /// Use of a connection that the user's configuration of `ssh` shares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Login {
+pub enum Login<'u> {
     MayShare,
-    /// Proves that a new login works.
-    Fresh,
+    /// Proves that a new login works. The user and the port override those of the destination.
+    Fresh {
+        user: Option<&'u str>,
+        port: Option<u16>,
+    },
+}
+
+impl Login<'_> {
+    /// A new login with the user and the port of the destination.
+    pub const FRESH: Self = Self::Fresh { user: None, port: None };
 }
 
 impl Connector {
@@ -114,7 +122,7 @@ impl Connector {
     pub fn connect(
         &self,
         destination: &str,
-        login: Login,
+        login: Login<'_>,
         on_copy: &dyn Fn(),
     ) -> Result<Session, RemoteError> {
         let start =
@@ -129,7 +137,7 @@ impl Connector {
     fn start(
         &self,
         destination: &str,
-        login: Login,
+        login: Login<'_>,
         password: Option<&str>,
         on_copy: &dyn Fn(),
     ) -> Result<Session, RemoteError> {
@@ -167,7 +175,7 @@ impl Connector {
     }
 
     #[expect(clippy::disallowed_methods, reason = "runs `ssh`")]
-    fn ssh(&self, destination: &str, login: Login, has_password: bool) -> Command {
+    fn ssh(&self, destination: &str, login: Login<'_>, has_password: bool) -> Command {
         let (program, options) = self
             .settings
             .ssh
@@ -181,8 +189,13 @@ impl Connector {
         let connect_timeout = (self.settings.login_timeout.as_secs() / 2).max(1);
         let mut command = Command::new(program);
         command.args(options).arg("-T");
-        // Unlike `-o`, this overrides the options of the user.
-        command.args((login == Login::Fresh).then_some("-Snone"));
+        if let Login::Fresh { user, port } = login {
+            // Unlike `-o`, `-S` overrides the options of the user.
+            command
+                .arg("-Snone")
+                .args(user.map(|user| format!("-l{user}")))
+                .args(port.map(|port| format!("-p{port}")));
+        }
         // A new master would keep the output open.
         command.args(["-oControlMaster=no", "-oBatchMode=yes", "-oServerAliveInterval=15"]);
         command.arg(format!("-oConnectTimeout={connect_timeout}")).args(["--", destination]);

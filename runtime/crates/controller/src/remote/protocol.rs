@@ -93,6 +93,8 @@ pub struct HostStatus {
     /// Safeguards of each manifest, as of its last apply.
     pub safeguards: BTreeMap<OwnerName, Safeguards>,
     pub phase: BootPhase,
+    /// Ports in the configuration of its `sshd`.
+    pub ssh_ports: BTreeSet<u16>,
 }
 
 /// The parts of a manifest that keep a reboot from causing an outage.

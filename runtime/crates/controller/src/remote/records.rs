@@ -55,6 +55,10 @@ impl RunRecords {
             }
             "result" => {
                 let mut members = record.data?;
+                // `show` has the report beside the journal.
+                if let Some(Json::Object(report)) = members.remove("report") {
+                    members = report;
+                }
                 members.remove("summary");
                 members.insert("resources".to_owned(), Json::Array(Vec::new()));
                 let report = serde_json::from_value(members.into()).ok()?;

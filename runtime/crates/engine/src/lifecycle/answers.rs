@@ -95,6 +95,8 @@ pub struct RequiredChanges {
     pub requests: Vec<runtime_model::description::Capability>,
     /// Reason why an undo could not take the change back.
     pub irreversible: Option<String>,
+    /// True if the node needs a reboot after the change.
+    pub needs_reboot: bool,
 }
 
 /// Program that checks the planned state of the node.

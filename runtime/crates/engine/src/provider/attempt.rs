@@ -117,7 +117,7 @@ impl ProviderInstance {
         let context = lifecycle::Context {
             remaining_ms: milliseconds_left(left),
             staging_name: attempt_state.staging.as_ref().map(|name| name.as_str().to_owned()),
-            live: running.store.data_mut().host_mut().node().is_live(),
+            live: !running.store.data_mut().host_mut().node().is_image(),
             more: Vec::new(),
         };
         running.store.data_mut().host_mut().set_attempt_state(attempt_state);

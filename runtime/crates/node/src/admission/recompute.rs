@@ -107,7 +107,7 @@ fn first_differing_part(
         needs,
         access,
         command_effect,
-        confirm_within_s,
+        may_end_login,
     } = &validated.semantics;
     let footprint = &validated.footprint;
     let same = [
@@ -124,7 +124,7 @@ fn first_differing_part(
         ("needs", *needs == semantics.needs),
         ("access", *access == semantics.access),
         ("effect of the command", *command_effect == semantics.command_effect),
-        ("confirmation", *confirm_within_s == semantics.confirm_within_s),
+        ("confirmation", *may_end_login == semantics.may_end_login),
     ];
     same.into_iter().find(|(_, same)| !same).map(|(what, _)| what)
 }

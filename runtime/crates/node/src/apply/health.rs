@@ -16,7 +16,7 @@ const MAX_MESSAGE_BYTES: usize = 1_000;
 
 /// Runs all checks, and returns the worst result. With several, its message names each command that
 /// is not ok. Blocks.
-pub(super) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> {
+pub(crate) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> {
     let results: Vec<HealthReport> = checks.iter().map(|health| check(node, health)).collect();
     let mut worst = results.iter().max_by_key(|result| result.status)?.clone();
     if checks.len() > 1 {

@@ -8,7 +8,7 @@ mod approval;
 mod denials;
 mod gate;
 mod group;
-mod health;
+pub(crate) mod health;
 mod preview;
 mod recover;
 mod rehearsal;
@@ -52,5 +52,23 @@ fn journal_action(action: Action) -> runtime_state::journal::IntentAction {
         Action::Replace => IntentAction::Replace,
         Action::Delete => IntentAction::Delete,
         Action::Update | Action::Unchanged | Action::Skip => IntentAction::Update,
+    }
+}
+
+/// Runs the validators that have waited for the end of the run.
+pub(crate) async fn validate_postponed(
+    run: &std::sync::Arc<WalkState>,
+    reports: &mut [ResourceReport],
+) {
+    let postponed = std::mem::take(
+        &mut *run.postponed_validations.lock().unwrap_or_else(std::sync::PoisonError::into_inner),
+    );
+    for report in reports
+        .iter_mut()
+        .filter(|report| report.outcome == runtime_model::report::Outcome::Changed)
+    {
+        if let Some(validation) = postponed.get(&report.id) {
+            resource::validate_afterwards(run, validation, report).await;
+        }
     }
 }

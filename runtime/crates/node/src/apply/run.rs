@@ -84,9 +84,12 @@ pub struct WalkState {
     pub premises: Option<Mutex<BTreeMap<ResourceId, Premises>>>,
     /// Claims of other manifests. Empty unless a type of the run replaces objects by rules.
     pub claims_of_others: Vec<Claim>,
-    /// Makes the node take the run back, unless it is confirmed within this time after its end. The
-    /// error is a message.
-    pub await_confirmation: Box<dyn Fn(Duration) -> Result<(), String> + Send + Sync>,
+    /// Validators that run at the end, in a container without a sandbox.
+    pub postponed_validations:
+        Mutex<BTreeMap<ResourceId, (Arc<ResolvedResource>, runtime_engine::ValidationCommand)>>,
+    pub confirmation: Arc<crate::undo::confirm::Confirmation>,
+    /// Set in a plan if a module says that a change needs a reboot.
+    pub plans_reboot: Arc<std::sync::atomic::AtomicBool>,
     /// Checks that earlier runs made.
     pub traces: Traces,
     /// True if files are read even if they have not changed since the last run.
@@ -154,9 +157,9 @@ impl WalkState {
 
     /// Asks for the reboot that a resource needs. It comes before the change, so that a crash cannot
     /// lose it.
-    pub(super) fn request_reboot(&self, id: &ResourceId) {
+    pub(super) fn request_reboot(&self, id: &ResourceId, module_needs_it: bool) {
         // The report of this run asks for the reboot in any case.
-        if self.rebooting.contains(id)
+        if (self.rebooting.contains(id) || (module_needs_it && !self.node.is_image()))
             && let Err(error) = host_functions::reboot::request()
         {
             tracing::warn!(%error, "cannot note the reboot for later runs");

@@ -148,7 +148,7 @@ mod tests {
         let semantics = Semantics {
             access: None,
             command_effect: None,
-            confirm_within_s: None,
+            may_end_login: false,
             capabilities: vec![],
             assets: vec![],
             sensitive: false,

@@ -12,8 +12,8 @@ use std::thread;
 
 use host_access::{Domain, PATH};
 use runtime_model::catalog::{
-    Catalog, Claim, DIRECTORY_QUALIFIER, Effect, PARALLEL_QUALIFIER, PERMISSIONS_QUALIFIER,
-    Resource,
+    Catalog, Claim, DIRECTORY_QUALIFIER, EXCLUSIVE_QUALIFIER, Effect, PARALLEL_QUALIFIER,
+    PERMISSIONS_QUALIFIER, Resource,
 };
 use runtime_model::description::Role;
 use runtime_model::key::Key;
@@ -57,8 +57,14 @@ pub fn walk(
     register_providers(run, catalog, &plan);
     let editors = editors_by_file(catalog, &plan);
     let is_exclusive = |index: &usize| {
+        let resource = &catalog.resources[*index];
+        let is_marked = |effect: &Effect| {
+            effect.domain == Domain::Process.as_str()
+                && effect.qualifier.as_deref() == Some(EXCLUSIVE_QUALIFIER)
+        };
         run.mode == RunMode::Apply
-            && runs_foreign_program(&catalog.resources[*index], &plan.resources[*index])
+            && (resource.effects.iter().any(is_marked)
+                || runs_foreign_program(resource, &plan.resources[*index]))
     };
     let exclusive = (0..count).filter(is_exclusive).collect();
     let foreign = (0..count).filter(|index| is_foreign(&plan.resources[*index])).collect();
@@ -456,6 +462,7 @@ impl Walk<'_> {
                 if self.run.mode == RunMode::Noop {
                     self.mark_pending_check(index, &mut ended.report);
                     self.mark_outdated_query(index, &mut ended);
+                    self.mark_outdated_input(index, &mut ended.report);
                     self.check_directory(index, &mut ended.report);
                 } else if ended.report.outcome == Outcome::CannotPlan {
                     // No later change of this run can bring what the resource lacks.
@@ -519,6 +526,40 @@ impl Walk<'_> {
             ended.report.incomplete_preview =
                 Some(format!("the answer is known only after the change of `{}`", changing.id));
             (ended.report.outcome, ended.outputs) = (Outcome::WouldChange, None);
+        }
+    }
+
+    /// Reports a change for a resource whose program has read a file that this plan would change first.
+    fn mark_outdated_input(&self, index: usize, report: &mut ResourceReport) {
+        let effects = &self.catalog.resources[index].effects;
+        let has_program = effects.iter().any(|effect| effect.domain == Domain::Process.as_str());
+        let inputs =
+            effects.iter().filter(|effect| effect.domain == PATH && effect.actions == ["read"]);
+        let inputs = Vec::from_iter(inputs.map(|effect| effect.key.0.as_slice()));
+        if !has_program
+            || inputs.is_empty()
+            || !matches!(report.outcome, Outcome::Unchanged | Outcome::Skipped)
+        {
+            return;
+        }
+        let covers = |tree: &[u8], path: &[u8]| {
+            tree == path || tree.strip_suffix(b"**").is_some_and(|it| path.starts_with(it))
+        };
+        let is_input = |claim: &Claim| {
+            claim.domain == PATH
+                && inputs
+                    .iter()
+                    .any(|input| covers(input, &claim.key.0) || covers(&claim.key.0, input))
+        };
+        let mut writers = self.schedule.transitive_prerequisites(index).into_iter();
+        let writer = writers.find(|other| {
+            self.reports[*other].as_ref().is_some_and(|it| it.outcome == Outcome::WouldChange)
+                && self.catalog.resources[*other].claims.iter().any(is_input)
+        });
+        if let Some(writer) = writer {
+            let preview = format!("known after `{}`", self.catalog.resources[writer].id);
+            (report.outcome, report.action) = (Outcome::WouldChange, Action::Skip);
+            (report.incomplete_preview, report.reason) = (Some(preview), None);
         }
     }
 

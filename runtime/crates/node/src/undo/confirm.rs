@@ -1,5 +1,4 @@
-//! Makes the node take a run back by itself, unless somebody confirms it in time:
-//! `apply --confirm`, and `confirm` of a firewall.
+//! Makes the node take a run back by itself, unless somebody confirms it in time: `apply --confirm`.
 //!
 //! Before the first change, the run writes the file `pending`, stores this program, and starts a
 //! unit that also starts at boot. The confirmation removes that file, and the unit renames it.
@@ -8,11 +7,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use runtime_model::confirm::ConfirmMode;
 use runtime_model::ids::RunId;
-use runtime_model::report::Report;
+use runtime_model::report::{Note, Report, Severity};
 use runtime_state::StoreError;
 use runtime_state::undo_logs::{UndoLogs, failed, read_json, write_json};
 use serde::{Deserialize, Serialize};
@@ -51,11 +51,18 @@ pub(crate) struct Confirmation {
     /// `None` if the run has no log.
     run: Option<(NodeRequest, RunId)>,
     time_limit: Mutex<Option<Duration>>,
+    is_auto: bool,
+    /// Reason why the node cannot guard a login.
+    obstacle: OnceLock<String>,
 }
 
 impl Confirmation {
     pub(crate) fn of(request: &NodeRequest, run: &RunId, has_log: bool) -> Self {
-        Self { run: has_log.then(|| (request.clone(), run.clone())), time_limit: Mutex::default() }
+        Self {
+            run: has_log.then(|| (request.clone(), run.clone())),
+            is_auto: request.confirm == ConfirmMode::Auto && request.is_for_system(),
+            ..Self::default()
+        }
     }
 
     /// Makes the node take the run back unless it is confirmed `within` this time after its end.
@@ -68,6 +75,24 @@ impl Confirmation {
             *armed = Some(within);
         }
         Ok(())
+    }
+
+    /// Requests a confirmation before a change that can lock the operator out. A node that cannot await one goes on.
+    pub(crate) fn guard_login(&self) {
+        if self.is_auto
+            && let Err(error) = self.request(ConfirmMode::AUTO_TIME)
+        {
+            let _ = self.obstacle.set(error.to_string());
+        }
+    }
+
+    pub(crate) fn warning(&self) -> Option<Note> {
+        self.obstacle.get().map(|obstacle| Note {
+            kind: None,
+            severity: Severity::Warning,
+            message: format!("this run can lock you out, and would not be rolled back: {obstacle}"),
+            hint: Some("test a new login before you close your session; `--confirm off` hides this warning".to_owned()),
+        })
     }
 
     pub(crate) fn time_limit(&self) -> Option<Duration> {

@@ -312,7 +312,8 @@ pub(crate) fn start_log(
         request.state_dir.clone(),
     );
     if limits.runs == 0 {
-        let needs_log = request.undo_on_failure || request.confirm_within.is_some();
+        let needs_log = request.undo_on_failure
+            || matches!(request.confirm, runtime_model::confirm::ConfirmMode::Within(_));
         return if needs_log { Err(NodeError::UndoDisabled) } else { Ok(()) };
     }
     store.record_inverse(&header.run)?;

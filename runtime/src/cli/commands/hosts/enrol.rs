@@ -32,7 +32,7 @@ pub(in crate::cli::commands) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let inventory = HostsFile::find(args.hosts.as_deref(), None).read(&[], None)?;
+    let inventory = HostsFile::find(args.hosts.as_deref(), None).read()?;
     let hosts = inventory.select(&args.selectors)?;
     if args.interval.is_some_and(|it| 2 * it.as_secs() > fleet.settings.silent_after) {
         let message = "with this `--interval`, the nodes would count as silent".to_owned();

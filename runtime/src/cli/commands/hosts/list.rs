@@ -17,8 +17,8 @@ pub(in crate::cli::commands) fn run(
 ) -> Result<CommandResult, CommandError> {
     let file = HostsFile::find(args.hosts.as_deref(), None);
     let hosts = match args.variables {
-        true => select_decrypted(&file, &args.selectors, environment.age_identity().as_deref())?.1,
-        false => file.read(&[], None)?.select(&args.selectors)?,
+        true => select_decrypted(&file, &args.selectors, &environment.decryption_keys())?.1,
+        false => file.read()?.select(&args.selectors)?,
     };
     let width = |text: fn(&Host) -> &String| {
         hosts.iter().map(|host| text(host).len()).max().unwrap_or_default()

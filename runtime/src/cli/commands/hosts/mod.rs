@@ -39,7 +39,7 @@ pub(super) fn apply_options(args: &ApplyArgs, approved: Option<HostPlans>) -> Ap
         approved,
         fail_fast: args.fail_fast,
         undo_on_failure: args.undo_on_failure,
-        confirm: args.confirm,
+        confirm: args.confirm.unwrap_or(runtime_model::confirm::ConfirmMode::Auto),
         yes: args.yes,
         rehearsal: args.rehearse.then(|| args.rehearsal.arguments()),
     }
@@ -60,9 +60,9 @@ pub(super) fn run(
     };
     let is_manifest = context::is_manifest(&args.subject);
     let (inventory, hosts) = match is_manifest {
-        true => select_decrypted(&file, &selectors, environment.age_identity().as_deref())?,
+        true => select_decrypted(&file, &selectors, &environment.decryption_keys())?,
         false => file
-            .read(&[], None)
+            .read()
             .map_err(CommandError::from)
             .and_then(|it| Ok((it.clone(), it.select(&selectors)?)))?,
     };

@@ -19,7 +19,7 @@ pub(in crate::cli::commands) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<TrialReport, CommandError> {
-    let inventory = HostsFile::find(None, None).read(&[], None)?;
+    let inventory = HostsFile::find(None, None).read()?;
     let [host] = &inventory.select(&[selector.to_owned()])?[..] else {
         let message = format!("`{selector}` names several hosts");
         return Err(CommandError::Usage { message, hint: "name one".to_owned() });

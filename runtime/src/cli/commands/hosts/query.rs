@@ -34,7 +34,7 @@ pub(in crate::cli::commands) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let file = HostsFile::find(options.hosts.as_deref(), None);
-    let inventory = file.read(&[], None)?;
+    let inventory = file.read()?;
     let mut hosts = inventory.select(&options.on)?;
     let (input, timeout) = match command {
         NodeCommand::Run(args) => {

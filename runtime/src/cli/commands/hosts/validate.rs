@@ -34,8 +34,7 @@ impl Version {
         selectors: &[String],
         facts: &Arc<KnownFacts>,
     ) -> Result<Self, CommandError> {
-        let (inventory, hosts) =
-            select_decrypted(&request.hosts_file(), selectors, request.age_identity.as_deref())?;
+        let (inventory, hosts) = select_decrypted(&request.hosts_file(), selectors, &request.keys)?;
         Ok(Self {
             preparation: Preparation::new(request)?
                 .for_hosts(&inventory, Arc::clone(facts) as _)?,
@@ -51,7 +50,7 @@ pub(in crate::cli::commands) fn run(
 ) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(&args.subject, &args.options, environment)?;
     let file = request.hosts_file();
-    let inventory = file.read(&[], None)?;
+    let inventory = file.read()?;
     // A mistyped label would pass as a destination.
     inventory.select_known(&args.on.join(","))?;
     let facts = Arc::new(KnownFacts::new(&file, &inventory.hosts, request.cache.as_deref()));
@@ -59,7 +58,7 @@ pub(in crate::cli::commands) fn run(
     let tree = args.since.as_ref().map(|revision| export(&request, revision)).transpose()?;
     let earlier = tree.as_ref().map(|tree| {
         let request = request_in(tree, &request);
-        let known = request.hosts_file().read(&[], None)?.hosts;
+        let known = request.hosts_file().read()?.hosts;
         let names = current.hosts.iter().map(|it| it.name.clone());
         let names = Vec::from_iter(names.filter(|name| known.iter().any(|it| it.name == *name)));
         Version::open(&request, &names, &facts)
@@ -138,8 +137,9 @@ fn export(request: &CompileRequest, revision: &str) -> Result<ExportedTree, Comm
 
 fn request_in(tree: &ExportedTree, request: &CompileRequest) -> CompileRequest {
     let moved = |path: &Path| tree.counterpart(path);
-    let mut request =
-        CompileRequest { hosts: Some(moved(request.hosts_file().path())), ..request.clone() };
+    let hosts = request.hosts_file();
+    let hosts = if hosts.is_stream() { hosts.path().to_owned() } else { moved(hosts.path()) };
+    let mut request = CompileRequest { hosts: Some(hosts), ..request.clone() };
     let modules = request.modules.iter_mut().map(|(_, path)| path);
     let paths =
         [&mut request.manifest].into_iter().chain(&mut request.variable_files).chain(modules);

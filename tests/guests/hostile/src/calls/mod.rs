@@ -54,7 +54,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
         "processes" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
         "accounts" => accounts::call(function, &input),
-        "packages" => packages::call(function, &input),
+        "packages" | "upgrades" => packages::call(function, &input),
         "systemd" | "openrc" => services::call(function, &input),
         _ => rest::call(function, &input),
     };

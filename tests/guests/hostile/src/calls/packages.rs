@@ -4,6 +4,7 @@
 use runtime_sdk::packages::{
     self, Change, ChangeKind, ConfigurationFiles, Detail, Subject, Transaction,
 };
+use runtime_sdk::unstable::upgrades;
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -25,6 +26,8 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             };
             with_value(packages::version_from(MANAGER, &subject("demo"), &origin))
         }
+        "upgrades#pending" => with_value(upgrades::pending(MANAGER, &selection(input))),
+        "upgrades#upgrade" => with_value(upgrades::upgrade(MANAGER, &selection(input))),
         "packages#index" => with_value(packages::index(&input.text(MANAGER))),
         "packages#compare-versions" => {
             with_value(packages::compare_versions(MANAGER, &input.text("1.0"), "2.0"))
@@ -77,4 +80,8 @@ fn transaction(input: &AttackInput<'_>) -> Transaction {
         release: None,
         start_services: true,
     }
+}
+
+fn selection(input: &AttackInput<'_>) -> upgrades::Selection {
+    upgrades::Selection { security_only: false, exclude: vec![input.text("demo")] }
 }

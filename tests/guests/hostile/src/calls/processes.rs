@@ -9,6 +9,8 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
         "processes#query" => with_value(processes::query(&command(input))),
         "processes#on-undo" => with_value(processes::on_undo(&command(input))),
+        "processes#after-undo" => with_value(processes::after_undo(&command(input))),
+        "processes#capture" => with_value(processes::capture(&command(input))),
         "processes#run" => with_value(processes::run(&command(input))),
         "processes#pause" => {
             without_value(processes::pause(if input.is("for-ever") { u64::MAX } else { 1 }))

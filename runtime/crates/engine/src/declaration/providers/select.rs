@@ -43,7 +43,11 @@ impl NodeIdentity {
                 .map(str::to_owned)
                 .collect(),
             version_id: text(["os", "version_id"]),
-            conditions: text(["init", "system"]).into_iter().map(Condition::Init).collect(),
+            conditions: text(["init", "system"])
+                .or_else(|| text(["init", "at_boot"]))
+                .into_iter()
+                .map(Condition::Init)
+                .collect(),
         }
     }
 }

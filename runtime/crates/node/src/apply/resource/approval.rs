@@ -1,10 +1,7 @@
-//! Changes that need the consent of a person: before the run by a saved plan, or
-//! after it by a confirmation.
+//! Changes that need the consent of a person, by a saved plan.
 
 use std::sync::PoisonError;
-use std::time::Duration;
 
-use host_access::Domain;
 use runtime_model::key::Key;
 use runtime_model::saved_plan::Premises;
 
@@ -51,22 +48,5 @@ impl ResourceTurn<'_> {
             self.is_command(),
         )?;
         Some(self.refusal(reason, "plan again, and apply the new plan"))
-    }
-
-    /// Makes the run await a confirmation, if this resource changes the firewall and asks for one.
-    /// Returns false if the node could not take the run back.
-    pub(super) fn await_confirmation(&mut self) -> bool {
-        let may_lock_out = self.run.node.root().is_system()
-            && self.resolved.has_effect(|it| it.domain == Domain::Firewall.as_str());
-        let Some(seconds) = self.resolved.semantics().confirm_within_s.filter(|_| may_lock_out)
-        else {
-            return true;
-        };
-        let awaited = (self.run.await_confirmation)(Duration::from_secs(seconds.into()));
-        awaited
-            .map_err(|message| {
-                self.fail(self.refusal(message, "remove `confirm` to change the table anyway"))
-            })
-            .is_ok()
     }
 }

@@ -38,18 +38,18 @@ impl ResourceTurn<'_> {
         attempt: &mut Attempt,
         mut reason: LifecycleContext,
     ) -> Result<(), JournalError> {
-        if !self.may_change(attempt, &reason).await?
-            || !self.await_confirmation()
-            || !self.prepare_deletion()
-        {
+        if !self.may_change(attempt, &reason).await? || !self.prepare_deletion() {
             return Ok(());
+        }
+        if self.resolved.semantics().may_end_login {
+            self.run.confirmation.guard_login();
         }
         self.note_missing_parts().await;
         self.note_earlier_group();
         // Read before the change, which can only handle the refreshes that are owed by then.
         let owed = self.owed_refreshes().await?;
         let operation = IntentOperation::Converge(journal_action(self.report.action));
-        self.run.request_reboot(&self.report.id);
+        self.run.request_reboot(&self.report.id, self.needs_reboot);
         let token = self.run.journal().intend(self.new_intent(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted

@@ -26,7 +26,7 @@ use host_access::PATH;
 use host_functions::processes::native::ControlGroup;
 use runtime_engine::{
     Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading,
-    LifecycleContext, RequiredChanges,
+    LifecycleContext, RequiredChanges, ValidationCommand,
 };
 use runtime_model::catalog::{Claim, REST_QUALIFIER, Resource};
 use runtime_model::health::{HealthReport, HealthStatus};
@@ -49,7 +49,7 @@ use crate::resolve::{DeferredResource, ResolvedResource};
 /// If the journal cannot be written. The run then ends, and unsettled changes stay open.
 pub(super) async fn process(
     run: &Arc<WalkState>,
-    resolved: &ResolvedResource,
+    resolved: &Arc<ResolvedResource>,
 ) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
     if let Some(report) = super::rehearsal::decided_report(resolved) {
@@ -59,6 +59,11 @@ pub(super) async fn process(
     turn.converge().await?;
     turn.trace_next_check().await;
     turn.note_replacement();
+    if let Some(validation) = turn.postponed_validation.take() {
+        let mut postponed =
+            run.postponed_validations.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        postponed.insert(resolved.id().clone(), (Arc::clone(resolved), validation));
+    }
     turn.check_health();
     super::rehearsal::excuse_failure(resolved, &mut turn.report);
     turn.save_premises();
@@ -81,7 +86,7 @@ pub(super) async fn process_deferred(
         None => deferred.resolve().await,
     };
     let mut ended = match resolved {
-        Ok(resolved) => process(run, &resolved).await?,
+        Ok(resolved) => process(run, &Arc::from(resolved)).await?,
         Err(report) if report.outcome == Outcome::CannotPlan => {
             pending::compare_known_inputs(run, deferred, *report).await
         }
@@ -112,6 +117,19 @@ pub(super) async fn check_again(
             ));
             return;
         }
+    }
+}
+
+/// Runs a validator that has waited for the end of the run, and fails the `report` if it does.
+pub(super) async fn validate_afterwards(
+    run: &Arc<WalkState>,
+    (resolved, validation): &(Arc<ResolvedResource>, ValidationCommand),
+    report: &mut ResourceReport,
+) {
+    let turn = ResourceTurn::new(run, resolved, Instant::now());
+    let Ok(mut attempt) = turn.attempt().await else { return };
+    if let Some(failure) = turn.validate_written(&mut attempt, validation) {
+        (report.outcome, report.failure) = (Outcome::Failed, Some(failure));
     }
 }
 
@@ -161,6 +179,9 @@ struct ResourceTurn<'a> {
     /// True if the calls of the last check could be repeated, but its arguments or answers are
     /// outdated.
     needs_trace: bool,
+    /// True if the module says that its change needs a reboot.
+    needs_reboot: bool,
+    postponed_validation: Option<ValidationCommand>,
     /// State that this turn has recorded.
     new_record: Option<ResourceRecord>,
     /// Claims on the listed parts of a file that were missing before the change.
@@ -200,6 +221,8 @@ impl<'a> ResourceTurn<'a> {
             written_files: Vec::new(),
             replaced: None,
             needs_trace: false,
+            needs_reboot: false,
+            postponed_validation: None,
             new_record: None,
             missing_parts: Vec::new(),
             earlier_group: None,
@@ -303,7 +326,8 @@ impl<'a> ResourceTurn<'a> {
     /// Runs the health checks, if the resource is in its desired state. A dry run (noop) only
     /// reports them as pending.
     fn check_health(&mut self) {
-        if self.resolved.health().is_empty() {
+        // No service runs while an image is built.
+        if self.resolved.health().is_empty() || host_functions::container::builds_image() {
             return;
         }
         match (self.report.outcome, self.run.mode) {
@@ -419,6 +443,7 @@ impl<'a> ResourceTurn<'a> {
             return Ok(AfterCheck::Finished);
         }
         if let Some(validation) = &needed.validation
+            && !self.postpones_validation(validation)
             && let Err(verdict) = self.validate(attempt, validation, &needed.planned)
         {
             self.fail(verdict);
@@ -453,6 +478,10 @@ impl<'a> ResourceTurn<'a> {
 
     fn note_required_changes(&mut self, needed: &RequiredChanges, attempt: &mut Attempt) {
         self.report.action = needed.action;
+        self.needs_reboot = needed.needs_reboot;
+        if needed.needs_reboot && self.run.mode == RunMode::Noop {
+            self.run.plans_reboot.store(true, std::sync::atomic::Ordering::Relaxed);
+        }
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
         self.report.irreversible =
             self.irreversibility_reason(needed).filter(|_| self.run.mode == RunMode::Noop);

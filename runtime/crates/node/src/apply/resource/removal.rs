@@ -419,7 +419,8 @@ impl ResourceTurn<'_> {
             _ if !is_comparable && has_id => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
                 // A deletion is meant to end a password, so it does not matter who has set it.
-                let (last, changes) = (last.json(), needed.changes.iter());
+                let (last, changes) =
+                    (self.recorded_desired_state(recorded).json(), needed.changes.iter());
                 let names = changes.map(|change| change.attribute.as_str());
                 let names = Vec::from_iter(names.filter(|name| !has_slot(&last[name])));
                 (needed.changes.is_empty() || !names.is_empty()).then(|| {

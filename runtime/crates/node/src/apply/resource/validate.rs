@@ -112,6 +112,34 @@ impl ResourceTurn<'_> {
         }
     }
 
+    /// Returns true if no sandbox can show the planned files. The validator then runs when all files are written.
+    pub(super) fn postpones_validation(&mut self, validation: &ValidationCommand) -> bool {
+        let postpones =
+            self.run.mode == RunMode::Apply && host_functions::container::lacks_namespaces();
+        self.postponed_validation = postpones.then(|| validation.clone());
+        postpones
+    }
+
+    pub(super) fn validate_written(
+        &self,
+        attempt: &mut Attempt,
+        validation: &ValidationCommand,
+    ) -> Option<Failure> {
+        attempt.host().set_phase(host_access::Phase::Verify);
+        let why = match command(validation)
+            .and_then(|command| attempt.host().validate(&command, Vec::new()))
+        {
+            Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => return None,
+            Ok(result) => failure_message(&result),
+            Err(error) => format!("cannot run the program: {error}"),
+        };
+        let hint = "without a sandbox, a file is validated after it is written".to_owned();
+        Some(Failure {
+            effect: EffectClass::PartialChange,
+            ..self.validation_failure(validation, why, Some(hint)).failure
+        })
+    }
+
     fn validation_failure(
         &self,
         validation: &ValidationCommand,

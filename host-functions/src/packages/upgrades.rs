@@ -1,0 +1,178 @@
+//! Host functions of `upgrades`: all packages for which the repositories offer a newer version.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use host_access::Domain;
+
+use super::host::tools;
+use super::table::PackageTable;
+use super::transaction::{self, TransactionJob};
+use super::verify_transaction::TransactionStep;
+use super::{
+    MAX_PACKAGES, Package, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
+    Transaction, declared, requests,
+};
+use crate::bindings::runtime::host::packages::{Changed, Manager};
+use crate::bindings::runtime::unstable::upgrades::{self, Selection};
+use crate::context::HostContext;
+use crate::error::HostCallError;
+
+/// Maximum length of a pattern in `exclude`, in bytes.
+const MAX_PATTERN_BYTES: usize = 200;
+
+impl upgrades::Host for HostContext {
+    fn pending(
+        &mut self,
+        manager: Manager,
+        selection: Selection,
+    ) -> Result<Vec<Changed>, HostCallError> {
+        let manager = PackageManager::try_from(manager)?;
+        self.authorize(&requests::pending_upgrades())?;
+        Ok(self.plan_upgrade(manager, &selection)?.1)
+    }
+
+    fn upgrade(
+        &mut self,
+        manager: Manager,
+        selection: Selection,
+    ) -> Result<Vec<Changed>, HostCallError> {
+        let manager = PackageManager::try_from(manager)?;
+        self.authorize(&requests::upgrade_all())?;
+        let node = Arc::clone(self.node());
+        node.packages().declared().join(&self.permissions().resource);
+        let _alone = node.packages().begin(self.deadline())?;
+        let (transaction, planned) = self.plan_upgrade(manager, &selection)?;
+        let changed = self.record_package_changes(manager, &transaction.changes, |context| {
+            let work = TransactionJob {
+                manager,
+                transaction: &transaction,
+                file: None,
+                begun: &Cell::new(false),
+            };
+            let tools = tools(&node, context.deadline());
+            let changed = transaction::upgrade(&tools, &work, &mut |extras| {
+                let is_planned = |name: &str| planned.iter().any(|package| package.name == name);
+                match extras.iter().find(|extra| !is_planned(&extra.name)) {
+                    Some(extra) => {
+                        Err(HostCallError::Changed(format!("`{}` would change too", extra.name)))
+                    }
+                    None => Ok(()),
+                }
+            });
+            node.packages().invalidate();
+            if work.begun.get() {
+                context.mark_change();
+            }
+            Ok(changed?.into_iter().map(Into::into).collect())
+        });
+        self.note_still_at_work(changed)
+    }
+}
+
+impl HostContext {
+    /// Returns the transaction that upgrades the selected packages, and all that it would change.
+    fn plan_upgrade(
+        &self,
+        manager: PackageManager,
+        selection: &Selection,
+    ) -> Result<(Transaction, Vec<Changed>), HostCallError> {
+        let patterns = &selection.exclude;
+        if patterns.len() > MAX_PACKAGES || patterns.iter().any(|it| it.len() > MAX_PATTERN_BYTES) {
+            return Err(HostCallError::TooLarge(
+                "`exclude` has too many or too long names".to_owned(),
+            ));
+        }
+        let (driver, tools) = (manager.driver(), tools(self.node(), self.deadline()));
+        let table = driver.read(&tools)?;
+        let must_stay = |name: &str| {
+            table.is_held(name)
+                || patterns.iter().any(|pattern| matches_pattern(pattern, name))
+                || self.permissions().grant.objects.denies(Domain::Package, name).is_some()
+                || self.node().packages().declared().has_version(name)
+        };
+        let mut changes = driver.upgrades(&tools, manager, &table, &must_stay)?;
+        if selection.security_only {
+            changes = driver.security_updates(&tools, &table, changes)?;
+        }
+        let transaction = Transaction { changes, ..declared::transaction_of([]) };
+        if transaction.changes.is_empty() {
+            return Ok((transaction, Vec::new()));
+        }
+        let steps = driver.simulate(&tools, &transaction, &table)?;
+        if let Some(step) = steps.iter().find(|step| must_stay(&step.name)) {
+            return Err(HostCallError::invalid(format!(
+                "another upgrade needs to change `{}`, which must stay as it is; exclude the packages that belong to it too",
+                step.name
+            )));
+        }
+        let mut planned =
+            Vec::from_iter(steps.into_iter().map(|step| planned_change(manager, &table, step)));
+        planned.sort_by(|left, right| left.name.cmp(&right.name));
+        Ok((transaction, planned))
+    }
+}
+
+fn planned_change(manager: PackageManager, table: &PackageTable, step: TransactionStep) -> Changed {
+    let subject = PackageName { name: step.name, architecture: step.architecture };
+    let installed = table.find(manager, &subject).filter(|it| it.state == PackageState::Installed);
+    let before = installed.map(|package| package.version.clone());
+    Changed {
+        name: subject.name,
+        architecture: subject.architecture,
+        requested: before.is_some(),
+        before,
+        after: step.after,
+    }
+}
+
+/// Returns an upgrade for each installed package whose candidate is newer, unless it `must_stay`.
+pub(super) fn newer_candidates(
+    tools: &dyn super::tools::Tools,
+    manager: PackageManager,
+    table: &PackageTable,
+    must_stay: &dyn Fn(&str) -> bool,
+) -> Result<Vec<PackageChange>, HostCallError> {
+    let may_change = |package: &&Package| {
+        package.state == PackageState::Installed
+            && !must_stay(&package.name)
+            && manager.check_name(&package.name).is_ok()
+    };
+    let subject =
+        |package: &Package| PackageName { name: package.name.clone(), architecture: None };
+    let mut subjects = Vec::from_iter(table.packages().filter(may_change).map(subject));
+    subjects.dedup();
+    let offers = manager.driver().offers(tools, &subjects)?;
+    let upgrades = subjects.into_iter().zip(offers).filter_map(|(subject, offer)| {
+        let (installed, candidate) = (table.find(manager, &subject)?, offer.candidate?);
+        let is_newer = manager.compare(&candidate, &installed.version).is_gt();
+        is_newer.then_some(PackageChange { subject, verb: PackageVerb::Upgrade, version: None })
+    });
+    Ok(upgrades.collect())
+}
+
+/// Returns true if `name` matches `pattern`, in which `*` stands for any text.
+fn matches_pattern(pattern: &str, name: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let Some(rest) = name.strip_prefix(parts.next().unwrap_or_default()) else { return false };
+    let Some(last) = parts.next_back() else { return rest.is_empty() };
+    let rest = parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1));
+    rest.is_some_and(|rest| rest.ends_with(last))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn pattern_matches_whole_names() {
+        for (pattern, name, expected) in [
+            ("nginx", "nginx", true),
+            ("nginx", "nginx-common", false),
+            ("linux-*", "linux-image-amd64", true),
+            ("*postgres*", "libpostgres-dev", true),
+            ("a*a", "a", false),
+            ("lib*-dev", "libc6-dev-i386", false),
+        ] {
+            assert_eq!(super::matches_pattern(pattern, name), expected, "{pattern} {name}");
+        }
+    }
+}

@@ -1,0 +1,363 @@
+//! Reads a container, without the values of its variables, and describes it with the attributes of the type.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use runtime_sdk::Sensitive;
+use runtime_sdk::processes::Status;
+use runtime_sdk::simple::*;
+use serde::{Deserialize, Serialize};
+
+use crate::engine::{Engine, line};
+use crate::syntax::{self, Mount};
+use crate::{Container, Restart};
+
+/// Label with a [`Declared`].
+pub const LABEL: &str = "runtime.declared";
+
+const CONTAINER_FORMAT: &str = concat!(
+    r#"container {"id":{{json .ID}},"image":{{json .Image}},"reference":{{json .Config.Image}},"status":{{json .State.Status}},"#,
+    r#""health":{{if .State.Health}}{{json .State.Health.Status}}{{else}}""{{end}},"Healthcheck":{{json .Config.Healthcheck}},"#,
+    r#""Cmd":{{json .Config.Cmd}},"Entrypoint":{{json .Config.Entrypoint}},"User":{{json .Config.User}},"Labels":{{json .Config.Labels}},"#,
+    r#""WorkingDir":{{json .Config.WorkingDir}},"Hostname":{{json .Config.Hostname}},"host":{{json .HostConfig}},"#,
+    r#""mounts":{{json .Mounts}},"networks":{{json .NetworkSettings.Networks}} }"#,
+);
+
+/// Variables that an engine adds by itself, in upper case.
+const ADDED_VARIABLES: [&str; 10] = [
+    "ALL_PROXY",
+    "CONTAINER",
+    "FTP_PROXY",
+    "HOME",
+    "HOSTNAME",
+    "HTTPS_PROXY",
+    "HTTP_PROXY",
+    "NO_PROXY",
+    "PATH",
+    "TERM",
+];
+
+/// Options of a container that somebody has started by hand, each with its key in `HostConfig`.
+const KNOWN_OPTIONS: [(&str, &str); 13] = [
+    ("--add-host", "ExtraHosts"),
+    ("--cap-add", "CapAdd"),
+    ("--cap-drop", "CapDrop"),
+    ("--dns", "Dns"),
+    ("--group-add", "GroupAdd"),
+    ("--init", "Init"),
+    ("--memory", "Memory"),
+    ("--privileged", "Privileged"),
+    ("--read-only", "ReadonlyRootfs"),
+    ("--security-opt", "SecurityOpt"),
+    ("--shm-size", "ShmSize"),
+    ("--sysctl", "Sysctls"),
+    ("--tmpfs", "Tmpfs"),
+];
+
+/// What a run has declared, as far as the engine cannot tell it from its defaults.
+#[derive(Serialize, Deserialize)]
+pub struct Declared {
+    pub environment: BTreeSet<String>,
+    pub has_health: bool,
+    pub options: Vec<String>,
+    pub volumes: BTreeSet<String>,
+}
+
+/// A container on the node.
+pub struct Inspection {
+    container: Value,
+    /// Configuration of its image.
+    defaults: Value,
+    /// Id that the declared image has on the node.
+    declared_image: Option<String>,
+    /// Names of the variables that it does not have from its image.
+    own_variables: BTreeSet<String>,
+    declared: Option<Declared>,
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+/// podman 4 reports an entry point as one text.
+fn words(value: &Value) -> Vec<String> {
+    match value {
+        Value::Array(words) => words.iter().map(text).collect(),
+        value => Vec::from_iter(Some(text(value)).filter(|word| !word.is_empty())),
+    }
+}
+
+fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+/// Returns the `actual` value, or an empty one if neither the manifest nor the container departs from the image.
+fn unless_default<T: PartialEq + Default>(declared: &T, actual: T, of_image: T) -> T {
+    if *declared == T::default() && actual == of_image { T::default() } else { actual }
+}
+
+fn is_anonymous(volume: &str) -> bool {
+    volume.len() == 64 && volume.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+impl Inspection {
+    pub fn read(wanted: &Container) -> Result<Option<Self>> {
+        let script = format!(
+            "id=$(id_of \"$name\"); [ -n \"$id\" ] || exit 0\n{}\
+             engine image inspect --format 'defaults {{{{json .Config}}}}' \"$(inspect '{{{{.Image}}}}')\"\n\
+             echo declared $(image_id {}); own_variables",
+            line("inspect", [CONTAINER_FORMAT]),
+            shell_quoted(wanted.image_name()),
+        );
+        let output = wanted.engine.query(&wanted.name, script)?;
+        let tagged =
+            |tag: &'static str| output.lines().filter_map(move |line| line.strip_prefix(tag));
+        let parse = |json: &str| {
+            serde_json::from_str(json)
+                .map_err(|_| Error::new("the engine describes the container in an unknown format"))
+        };
+        let Some(container): Option<Value> = tagged("container ").next().map(parse).transpose()?
+        else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            defaults: parse(tagged("defaults ").next().unwrap_or_default())?,
+            declared_image: tagged("declared ").next().map(str::to_owned),
+            own_variables: tagged("own ").map(str::to_owned).collect(),
+            declared: serde_json::from_str(&text(&container["Labels"][LABEL])).ok(),
+            container,
+        }))
+    }
+
+    pub fn id(&self) -> String {
+        text(&self.container["id"])
+    }
+
+    pub fn image_id(&self) -> String {
+        text(&self.container["image"])
+    }
+
+    pub fn reference(&self) -> String {
+        text(&self.container["reference"])
+    }
+
+    pub fn status(&self) -> String {
+        text(&self.container["status"])
+    }
+
+    pub fn is_unhealthy(&self) -> bool {
+        self.status() == "running" && self.container["health"] == "unhealthy"
+    }
+
+    /// Returns the names of the variables that somebody has given the container.
+    pub fn given_variables(&self) -> impl Iterator<Item = &String> {
+        let is_declared =
+            |name: &String| self.declared.as_ref().is_some_and(|it| it.environment.contains(name));
+        self.own_variables.iter().filter(move |name| {
+            is_declared(name) || !ADDED_VARIABLES.contains(&name.to_uppercase().as_str())
+        })
+    }
+
+    /// Returns all mounts, in which an anonymous volume has its name.
+    fn mounts(&self) -> impl Iterator<Item = Mount> {
+        let mounts = self.container["mounts"].as_array().into_iter().flatten();
+        mounts.filter(|mount| mount["Type"] != "tmpfs").filter_map(|mount| {
+            let source = text(&mount[if mount["Type"] == "volume" { "Name" } else { "Source" }]);
+            let parsed = Mount::parse(&format!("{source}:{}", text(&mount["Destination"])))?;
+            Some(Mount { is_read_only: mount["RW"] == false, ..parsed })
+        })
+    }
+
+    pub fn anonymous_volumes(&self) -> impl Iterator<Item = Mount> {
+        self.mounts().filter(|mount| mount.source.as_deref().is_some_and(is_anonymous))
+    }
+
+    fn volumes(&self, wanted: &Container) -> BTreeSet<String> {
+        // The engine does not report all options of a mount.
+        let spellings =
+            self.declared.as_ref().map_or(&wanted.volumes, |declared| &declared.volumes);
+        let spelled = |texts: &BTreeSet<String>, mount: &Mount| {
+            texts.iter().find(|text| Mount::parse(text).as_ref() == Some(mount)).cloned()
+        };
+        let describe = |mount: Mount| match spelled(spellings, &mount) {
+            None if mount.source.as_deref().is_some_and(is_anonymous) => {
+                spelled(&wanted.volumes, &Mount { source: None, ..mount })
+            }
+            text => Some(text.unwrap_or_else(|| mount.text())),
+        };
+        self.mounts().filter_map(describe).collect()
+    }
+
+    fn ports(&self, wanted: &Container) -> BTreeSet<String> {
+        let bindings =
+            members(&self.container["host"]["PortBindings"]).flat_map(|(inner, bindings)| {
+                let port = |binding: &Value| {
+                    syntax::port(&text(&binding["HostIp"]), &text(&binding["HostPort"]), inner)
+                };
+                bindings.as_array().into_iter().flatten().map(port)
+            });
+        let found = bindings.collect();
+        if found == syntax::all_ports(&wanted.ports) { wanted.ports.clone() } else { found }
+    }
+
+    fn networks(&self, wanted: &Container) -> BTreeSet<String> {
+        let mode = text(&self.container["host"]["NetworkMode"]);
+        let mut names =
+            BTreeSet::from_iter(members(&self.container["networks"]).map(|(name, _)| name.clone()));
+        match mode.as_str() {
+            "host" | "none" => names = BTreeSet::from([mode]),
+            _ if names.is_empty() && !mode.starts_with("container:") => {
+                drop(names.insert("none".to_owned()))
+            }
+            _ => {}
+        }
+        let default = if wanted.engine == Engine::Docker { "bridge" } else { "podman" };
+        unless_default(&wanted.networks, names, BTreeSet::from([default.to_owned()]))
+    }
+
+    fn health(&self, wanted: &Container) -> String {
+        let is_own = self.declared.as_ref().map_or(
+            self.container["Healthcheck"] != self.defaults["Healthcheck"]
+                && wanted.engine == Engine::Docker,
+            |it| it.has_health,
+        );
+        match &words(&self.container["Healthcheck"]["Test"])[..] {
+            [_, command @ ..] if is_own || !wanted.health.is_empty() => command.join(" "),
+            _ => String::new(),
+        }
+    }
+
+    fn options(&self, wanted: &Container) -> Vec<String> {
+        if let Some(declared) = &self.declared {
+            return declared.options.clone();
+        }
+        let (container, host) = (&self.container, &self.container["host"]);
+        let mut found = Vec::new();
+        for (flag, key) in KNOWN_OPTIONS {
+            match &host[key] {
+                Value::Bool(true) => found.push(flag.to_owned()),
+                Value::Number(size)
+                    if !matches!(
+                        (key, size.as_u64()),
+                        (_, Some(0)) | ("ShmSize", Some(67_108_864 | 65_536_000))
+                    ) =>
+                {
+                    found.push(format!("{flag}={size}"))
+                }
+                Value::Array(values) => {
+                    found.extend(values.iter().map(|value| format!("{flag}={}", text(value))))
+                }
+                Value::Object(values) => {
+                    found.extend(values.iter().map(|(name, value)| match text(value) {
+                        value if key == "Sysctls" => format!("{flag}={name}={value}"),
+                        // podman adds its defaults.
+                        value if value.is_empty() || wanted.engine == Engine::Podman => {
+                            format!("{flag}={name}")
+                        }
+                        value => format!("{flag}={name}:{value}"),
+                    }))
+                }
+                _ => {}
+            }
+        }
+        found.retain(|option| {
+            !(host["Privileged"] == true && option == "--security-opt=label=disable")
+        });
+        found.extend(
+            host["NanoCpus"]
+                .as_f64()
+                .filter(|count| *count > 0.0)
+                .map(|count| format!("--cpus={}", count / 1e9)),
+        );
+        let devices = host["Devices"].as_array().into_iter().flatten();
+        found.extend(devices.map(|device| format!("--device={}", text(&device["PathOnHost"]))));
+        found.extend((host["PidMode"] == "host").then(|| "--pid=host".to_owned()));
+        let (directory, hostname) = (text(&container["WorkingDir"]), text(&container["Hostname"]));
+        if !["", "/", &text(&self.defaults["WorkingDir"])].contains(&directory.as_str()) {
+            found.push(format!("--workdir={directory}"));
+        }
+        if !self.id().starts_with(&hostname) && host["NetworkMode"] != "host" {
+            found.push(format!("--hostname={hostname}"));
+        }
+        let normal = |options: &[String]| {
+            BTreeSet::from_iter(options.iter().map(|option| syntax::normal_option(option)))
+        };
+        if normal(&found) == normal(&wanted.options) { wanted.options.clone() } else { found }
+    }
+
+    /// Returns the container as a declaration. Its `environment` has only names. Where it is as `wanted`, it has that
+    /// spelling.
+    pub fn attributes(&self, wanted: &Container) -> Container {
+        let (container, defaults) = (&self.container, &self.defaults);
+        let entrypoint = unless_default(
+            &wanted.entrypoint,
+            words(&container["Entrypoint"]).join(" "),
+            words(&defaults["Entrypoint"]).join(" "),
+        );
+        // An entry point of its own drops the command of the image.
+        let default_command =
+            if entrypoint.is_empty() { words(&defaults["Cmd"]) } else { Vec::new() };
+        let labels = members(&container["Labels"]).filter(|(name, value)| {
+            *name != LABEL
+                && (defaults["Labels"][name] != **value || wanted.labels.contains_key(*name))
+        });
+        let image = match (self.declared_image == Some(self.image_id()), self.reference()) {
+            (true, _) => wanted.image_name().to_owned(),
+            (false, reference) if reference == wanted.image_name() => {
+                format!("{reference} (an older image with this tag)")
+            }
+            (false, reference) => reference,
+        };
+        let hidden = |name: &String| (name.clone(), Sensitive::Plain("(not shown)".to_owned()));
+        Container {
+            image: Some(image),
+            command: unless_default(&wanted.command, words(&container["Cmd"]), default_command),
+            entrypoint,
+            user: unless_default(&wanted.user, text(&container["User"]), text(&defaults["User"])),
+            environment: self.given_variables().map(hidden).collect(),
+            ports: self.ports(wanted),
+            volumes: self.volumes(wanted),
+            networks: self.networks(wanted),
+            labels: labels.map(|(name, value)| (name.clone(), text(value))).collect(),
+            health: self.health(wanted),
+            options: self.options(wanted),
+            restart: Some(Restart::of_policy(&text(&container["host"]["RestartPolicy"]["Name"]))),
+            running: match wanted.running {
+                true => self.status() == "running" && !self.is_unhealthy(),
+                false => ["running", "restarting", "paused"].contains(&self.status().as_str()),
+            },
+            ..wanted.clone()
+        }
+    }
+}
+
+/// Returns the declared variables that the container has with the same value.
+pub fn equal_variables(wanted: &Container) -> Result<BTreeMap<String, Sensitive<String>>> {
+    /// Exit code for the first variable of a script. Lower ones are failures.
+    const FIRST_CODE: usize = 128;
+    let (mut rest, mut equal) = (Vec::from_iter(&wanted.environment), BTreeMap::new());
+    // The host withholds the output of a script with a secret, so the exit code names the first difference.
+    while !rest.is_empty() {
+        let mut script = Text::from("join_variables container \"$name\"\n");
+        let count = rest.len().min(100);
+        for (index, (name, value)) in rest[..count].iter().enumerate() {
+            script = crate::with_variable(script, "has_variable", name, value)
+                .plain(format!(" || exit {}\n", FIRST_CODE + index));
+        }
+        let code = usize::from(wanted.engine.script(&wanted.name, "read", script).exit_code()?);
+        let equal_count = match code {
+            0 => count,
+            FIRST_CODE.. if code - FIRST_CODE < count => code - FIRST_CODE,
+            _ => {
+                return Err(Error::new(format!(
+                    "the comparison of `environment` {}",
+                    Status::Exited(code as u8).words()
+                )));
+            }
+        };
+        equal.extend(
+            rest[..equal_count].iter().map(|(name, value)| ((*name).clone(), (*value).clone())),
+        );
+        rest.drain(..count.min(equal_count + 1));
+    }
+    Ok(equal)
+}

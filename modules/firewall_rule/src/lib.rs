@@ -1,0 +1,265 @@
+//! Resource type `firewall_rule`: one rule for incoming connections, in the firewall that is active on the node.
+
+mod entry;
+mod firewalld;
+mod nftables;
+mod ufw;
+
+use std::collections::BTreeSet;
+
+use entry::{ANY, Entry};
+use firewalls::{FIREWALLD, Provider};
+use runtime_sdk::log;
+use runtime_sdk::simple::*;
+
+/// One rule for incoming connections, for ufw, firewalld or nftables.
+#[derive(Resource, Clone)]
+#[resource(name = "firewall_rule")]
+struct Rule {
+    /// Port, or a range such as `"8000-8100"`. Without it, the rule is for all ports and protocols.
+    #[attribute(identity)]
+    port: Option<Port>,
+    /// `tcp` or `udp`.
+    #[attribute(identity, default = "tcp")]
+    protocol: Protocol,
+    /// `allow`, `deny` (no answer) or `reject`. Rules that deny or reject come before all rules that allow.
+    #[attribute(identity, default = "allow")]
+    action: Action,
+    /// Network interface on which the connections arrive, such as `wg0`.
+    #[attribute(identity)]
+    interface: Option<String>,
+    /// Addresses and networks from which the connections come. An empty list matches nobody.
+    #[attribute(default = vec!["any".to_owned()])]
+    from: BTreeSet<String>,
+}
+
+#[derive(AttributeType, Clone, serde::Serialize)]
+#[attribute(untagged)]
+#[serde(untagged)]
+enum Port {
+    Number(u16),
+    Range(String),
+}
+
+#[derive(AttributeType, Clone, Copy)]
+enum Protocol {
+    Tcp,
+    Udp,
+}
+
+#[derive(AttributeType, Debug, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    Allow,
+    Deny,
+    Reject,
+}
+
+impl Action {
+    fn word(self) -> &'static str {
+        ["allow", "deny", "reject"][self as usize]
+    }
+
+    /// Returns its name for nftables and firewalld.
+    fn verdict(self) -> &'static str {
+        ["accept", "drop", "reject"][self as usize]
+    }
+}
+
+/// The rules of ufw or firewalld in one place, such as the running or the permanent configuration.
+trait Store {
+    fn entries(&self) -> &[Entry];
+
+    /// Returns the entry that `rule` needs for one source.
+    fn entry(&self, rule: &Rule, source: &str) -> Entry;
+
+    /// Returns the call that adds or removes an entry.
+    fn call(&self, entry: &Entry, adds: bool) -> Call;
+}
+
+impl Rule {
+    fn ports(&self) -> Option<String> {
+        self.port.as_ref().map(|port| match port {
+            Port::Number(number) => number.to_string(),
+            Port::Range(range) => range.clone(),
+        })
+    }
+
+    fn protocol_name(&self) -> &'static str {
+        ["tcp", "udp"][self.protocol as usize]
+    }
+
+    fn provider(&self) -> Result<Provider> {
+        let active = if is_live() { Provider::active()? } else { Vec::new() };
+        match active[..] {
+            [] => Err(Error::Skipped(
+                "no firewall is active, so all ports are open; declare a `firewall`".to_owned(),
+            )),
+            [provider] => Ok(provider),
+            [first, second, ..] => Err(second.conflict(first).into()),
+        }
+    }
+
+    fn stores(&self, provider: Provider) -> Result<Vec<Box<dyn Store>>> {
+        match provider {
+            Provider::Ufw => Ok(vec![Box::new(ufw::Rules::read(self)?)]),
+            _ => Ok(firewalld::Zone::read(self)?.map(|zone| Box::new(zone) as _).into()),
+        }
+    }
+
+    /// Returns the sources of the entries that belong to this rule, in each store.
+    fn sources(&self, stores: &[Box<dyn Store>]) -> Vec<BTreeSet<String>> {
+        let of_store = |entries: &[Entry]| {
+            entries.iter().filter(|it| it.belongs_to(self)).map(|it| it.source.clone()).collect()
+        };
+        stores.iter().map(|store| of_store(store.entries())).collect()
+    }
+
+    /// Adds the missing entries before it removes the others, so that no allowed source is locked out in between.
+    fn converge(&self, wanted: &BTreeSet<String>) -> Result<()> {
+        let provider = self.provider()?;
+        if provider == Provider::Nftables {
+            return nftables::set(self, wanted);
+        }
+        for store in self.stores(provider)? {
+            let entries = store.entries();
+            let is_missing = |source: &&String| {
+                !entries.iter().any(|it| it.belongs_to(self) && it.source == **source)
+            };
+            let missing = Vec::from_iter(
+                wanted.iter().filter(is_missing).map(|source| store.entry(self, source)),
+            );
+            // ufw keeps only one action for the same packets.
+            let opposite =
+                entries.iter().filter(|it| missing.iter().any(|new| it.is_opposite_of(new)));
+            let extra =
+                entries.iter().filter(|it| it.belongs_to(self) && !wanted.contains(&it.source));
+            for (entry, adds) in opposite
+                .map(|it| (it, false))
+                .chain(missing.iter().map(|it| (it, true)))
+                .chain(extra.map(|it| (it, false)))
+            {
+                store.call(entry, !adds).on_undo()?;
+                store.call(entry, adds).run()?;
+            }
+        }
+        if provider == Provider::Ufw { ufw::load() } else { Ok(()) }
+    }
+}
+
+impl Simple for Rule {
+    const NEEDS: &[Need] = &[
+        firewalls::ufw::UFW.need(),
+        firewalls::ufw::LOAD.need(),
+        firewalld::FIREWALL_CMD.need(),
+        Need::UNDO,
+        Need::read("/etc/ufw/**"),
+        Need::read("/etc/default/ufw"),
+        Need::read("/etc/firewalld/**"),
+        Need::read("/usr/lib/firewalld/**"),
+        // Each `firewall` named `filter` owns this file. So a plan knows that its change concerns the rules.
+        Need::read("/etc/nftables.d/filter.nft"),
+        Need::shared_directory(firewalls::nftables::DIRECTORY),
+        Need::unit(FIREWALLD),
+        Need::firewall(firewalls::nftables::TABLE, &["read", "write"]),
+        Need::firewall("all.tables", &["read"]),
+        Need::firewall("ip.filter", &["read"]),
+        Need::firewall("ip6.filter", &["read"]),
+    ];
+    const MAY_END_LOGIN: bool = true;
+
+    fn normalize(attribute: &str, value: Value) -> Value {
+        match (attribute, value) {
+            ("port", Value::String(text)) => {
+                text.parse::<u16>().map_or_else(|_| text.replace(':', "-").into(), Value::from)
+            }
+            ("from", Value::Array(sources)) => {
+                Value::from_iter(entry::normal_sources(sources.iter().filter_map(Value::as_str)))
+            }
+            (_, value) => value,
+        }
+    }
+
+    fn check_attributes(&self) -> Result<(), Diagnostic> {
+        let is_range = |ports: &String| {
+            entry::range(ports)
+                .is_some_and(|(first, last)| first > 0 && (first < last || !ports.contains('-')))
+        };
+        require(
+            self.ports().iter().all(is_range),
+            "port",
+            "must be a number from 1 to 65535, or a range such as \"8000-8100\"; for several ports, use `for_each`",
+        )?;
+        let is_source = |source: &String| source == ANY || entry::network(source).is_some();
+        require(
+            self.from.iter().all(is_source),
+            "from",
+            "must have addresses such as `192.0.2.1`, networks such as `10.0.0.0/8`, or `any`",
+        )?;
+        let is_interface = |name: &String| {
+            (1..=15).contains(&name.len())
+                && name.starts_with(char::is_alphanumeric)
+                && name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it))
+        };
+        require(
+            self.interface.iter().all(is_interface),
+            "interface",
+            "must be the name of a network interface",
+        )
+    }
+
+    fn orders(&self) -> Vec<Order> {
+        vec![Order::after_all("firewall")]
+    }
+
+    fn exists(&self) -> Result<bool> {
+        match self.provider() {
+            Ok(Provider::Nftables) | Err(Error::Skipped(_)) => nftables::is_stored(self),
+            provider => {
+                Ok(self.sources(&self.stores(provider?)?).iter().any(|sources| !sources.is_empty()))
+            }
+        }
+    }
+
+    fn get(&self) -> Result<Option<Self>> {
+        require(
+            self.port.is_some() || self.interface.is_some() || !self.from.contains(ANY),
+            "port",
+            "is needed, or `from`, or `interface`",
+        )?;
+        let provider = self.provider()?;
+        nftables::warn_of_other_tables(self, provider)?;
+        let sources = match provider {
+            Provider::Nftables => nftables::sources(self)?,
+            _ => {
+                let stores = self.stores(provider)?;
+                stores[0]
+                    .entries()
+                    .iter()
+                    .filter_map(|entry| entry.defeats(self))
+                    .for_each(|reason| log::warning(&reason));
+                let mut sources = self.sources(&stores);
+                if provider == Provider::Ufw && !firewalls::ufw::is_loaded()? {
+                    sources.push(BTreeSet::new());
+                }
+                sources
+            }
+        };
+        // The first set is stored, and the others must agree.
+        let mut from = sources[0].clone();
+        if sources.iter().any(|other| *other != from) {
+            from.insert("(the rules in force and the stored rules differ)".to_owned());
+        }
+        Ok((!from.is_empty() || self.from.is_empty()).then(|| Self { from, ..self.clone() }))
+    }
+
+    fn set(&self, _found: Option<&Self>) -> Result<()> {
+        self.converge(&self.from)
+    }
+
+    fn delete(&self) -> Result<()> {
+        match self.provider() {
+            Err(Error::Skipped(_)) => remove_file(&nftables::path(self)),
+            _ => self.converge(&BTreeSet::new()),
+        }
+    }
+}

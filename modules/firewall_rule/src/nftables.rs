@@ -1,0 +1,137 @@
+//! A rule as a file that the table `inet filter` includes.
+
+use std::collections::BTreeSet;
+
+use firewalls::Provider;
+use firewalls::nftables::{self, CHAIN, DIRECTORY, INCLUDE, TABLE};
+use runtime_sdk::log;
+use runtime_sdk::simple::*;
+use runtime_sdk::unstable::kernel;
+
+use crate::entry::{ANY, range};
+use crate::{Action, Rule};
+
+const SOURCE_PREFIX: &str = "# from ";
+
+fn name(rule: &Rule) -> String {
+    let ports =
+        rule.ports().map_or("all".to_owned(), |ports| format!("{ports}-{}", rule.protocol_name()));
+    let interface = rule.interface.as_ref().map(|name| format!("-on-{name}")).unwrap_or_default();
+    format!("{}-{ports}{interface}", rule.action.word())
+}
+
+/// The files that deny sort before those that allow.
+pub fn path(rule: &Rule) -> String {
+    format!("{DIRECTORY}/{}-{}.rule", if rule.action == Action::Allow { 2 } else { 1 }, name(rule))
+}
+
+fn text(rule: &Rule, sources: &BTreeSet<String>) -> String {
+    let line = |source: &String| {
+        let parts = [
+            rule.interface.as_ref().map(|name| format!("iifname \"{name}\" ")),
+            (source != ANY).then(|| {
+                format!("{} saddr {source} ", if source.contains(':') { "ip6" } else { "ip" })
+            }),
+            rule.ports().map(|ports| format!("{} dport {ports} ", rule.protocol_name())),
+        ];
+        let matches = String::from_iter(parts.into_iter().flatten());
+        format!(
+            "{SOURCE_PREFIX}{source}\n{matches}{} comment \"{}\"\n",
+            rule.action.verdict(),
+            name(rule)
+        )
+    };
+    sources.iter().map(line).collect()
+}
+
+pub fn is_stored(rule: &Rule) -> Result<bool> {
+    Ok(is_live() && read_file(&path(rule))?.is_some())
+}
+
+/// Returns the table in force. Fails for one that somebody has written without a place for rules.
+fn table() -> Result<String> {
+    let table = nftables::read(TABLE)?.unwrap_or_default();
+    if nftables::takes_rules(&table) {
+        return Ok(table);
+    }
+    let hint = format!(
+        "declare a `firewall`, which replaces the table. Or add `jump {CHAIN}` to its input chain, add `chain {CHAIN} {{ {INCLUDE}; }}`, and load the table again"
+    );
+    Err(Error::NotReady(format!(
+        "the table `inet {TABLE}` of nftables has no place for rules: {hint}"
+    )))
+}
+
+/// Returns the stored sources. A second, empty set follows if the file or the kernel has other rules.
+pub fn sources(rule: &Rule) -> Result<Vec<BTreeSet<String>>> {
+    let (table, stored) = (table()?, read_file(&path(rule))?.unwrap_or_default());
+    let sources = BTreeSet::from_iter(
+        stored.lines().filter_map(|line| Some(line.strip_prefix(SOURCE_PREFIX)?.to_owned())),
+    );
+    let comment = format!("comment \"{}\"", name(rule));
+    let own_lines = |rules: &str| {
+        Vec::from_iter(rules.lines().filter(|line| line.ends_with(&comment)).map(str::to_owned))
+    };
+    let is_in_force = stored == text(rule, &sources)
+        && own_lines(&table)
+            == own_lines(&kernel::try_firewall(TABLE, &format!("chain {CHAIN} {{\n{stored}}}"))?);
+    let other = if is_in_force { sources.clone() } else { BTreeSet::from([String::new()]) };
+    Ok(vec![sources, other])
+}
+
+pub fn set(rule: &Rule, sources: &BTreeSet<String>) -> Result<()> {
+    let table = table()?;
+    if sources.is_empty() {
+        remove_file(&path(rule))?;
+    } else {
+        make_directory(DIRECTORY, "root")?;
+        write_file(&path(rule), text(rule, sources))?;
+    }
+    let (before, _, after) = nftables::split_at_chain(&table)
+        .ok_or_else(|| Error::new("the table has lost its chain for rules"))?;
+    Ok(kernel::set_firewall(
+        TABLE,
+        Some(&format!("{before}\n{}{after}", nftables::stored_rules()?)),
+    )?)
+}
+
+/// Returns true if a table has a rule that names `port`, by itself or in a range.
+fn names_port(table: &str, port: u16) -> bool {
+    let words = table
+        .lines()
+        .filter_map(|line| line.split_once("dport "))
+        .flat_map(|(_, rest)| rest.split([' ', ',']));
+    words.filter_map(range).any(|(first, last)| (first..=last).contains(&port))
+}
+
+/// A packet must pass all tables, so a port that one firewall opens stays closed if another table drops it.
+pub fn warn_of_other_tables(rule: &Rule, provider: Provider) -> Result<()> {
+    let Some((port, _)) =
+        rule.ports().and_then(|ports| range(&ports)).filter(|_| rule.action == Action::Allow)
+    else {
+        return Ok(());
+    };
+    let own: &[&str] = match provider {
+        Provider::Nftables => &["inet filter"],
+        Provider::Ufw => &["ip filter", "ip6 filter"],
+        Provider::Firewalld => &["inet firewalld"],
+    };
+    let all = format!("\n{}", nftables::read("all.tables")?.unwrap_or_default());
+    for (name, table) in all.split("\ntable ").filter_map(|table| table.split_once(" {")) {
+        let drops_port = table.lines().any(|line| {
+            line.trim().starts_with(rule.protocol_name())
+                && names_port(line, port)
+                && (line.ends_with("drop") || line.contains("reject"))
+                && !line.contains("saddr")
+        });
+        if !own.contains(&name)
+            && table.contains("hook input")
+            && (drops_port || (nftables::drops_incoming(table) && !names_port(table, port)))
+        {
+            log::warning(&format!(
+                "the table `{name}` drops port {port} in spite of this rule; open the port there too, or delete that table"
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,177 @@
+//! Rules of ufw, read from the comments in its files.
+
+use firewalls::ufw::{LOAD, UFW, families, is_loaded, stored_rules};
+use runtime_sdk::simple::*;
+
+use crate::entry::{ANY, ANY_V4, ANY_V6, Entry};
+use crate::{Action, Rule, Store};
+
+const MARK: &str = "runtime";
+
+pub struct Rules(Vec<Entry>);
+
+/// Loads the stored rules again if the kernel has others.
+pub fn load() -> Result<()> {
+    if is_loaded()? {
+        return Ok(());
+    }
+    UFW.with(["reload"]).on_undo()?;
+    LOAD.call().run()
+}
+
+fn from_hex(hex: &str) -> String {
+    let bytes = (0..hex.len() / 2)
+        .filter_map(|index| u8::from_str_radix(hex.get(2 * index..2 * index + 2)?, 16).ok());
+    String::from_utf8_lossy(&Vec::from_iter(bytes)).into_owned()
+}
+
+/// Returns the arguments of `ufw` for a rule. `target` is a pair such as `port 80` or `app OpenSSH`.
+fn words(action: &str, entry: &Entry, target: &[(&str, &str)], comment: &str) -> Vec<String> {
+    let start = [("on", entry.interface.as_deref().unwrap_or(ANY))]
+        .into_iter()
+        .filter(|(_, name)| *name != ANY);
+    let end = target
+        .iter()
+        .copied()
+        .chain([("comment", comment)])
+        .filter(|(_, value)| ![ANY, ""].contains(value));
+    let pairs = start.chain([("from", entry.source.as_str()), ("to", ANY)]).chain(end);
+    [action, "in"].into_iter().chain(pairs.flat_map(<[&str; 2]>::from)).map(str::to_owned).collect()
+}
+
+/// Parses `ACTION PROTOCOL PORTS DESTINATION SOURCE_PORTS SOURCE [APP SOURCE_APP] DIRECTION [comment=HEX]`. Returns
+/// `None` for a rule that no `firewall_rule` could declare.
+fn parse(tuple: &str) -> Option<Entry> {
+    let (tuple, comment) = tuple
+        .split_once(" comment=")
+        .map_or((tuple, String::new()), |(tuple, hex)| (tuple, from_hex(hex)));
+    let fields = Vec::from_iter(tuple.split(' '));
+    let [word, protocol, ports, ANY_V4 | ANY_V6, ANY, source, ref app @ .., direction] = fields[..]
+    else {
+        return None;
+    };
+    let word = word.split('_').next()?;
+    let action = [Action::Allow, Action::Deny, Action::Reject]
+        .into_iter()
+        .find(|it| it.word() == word.replace("limit", "allow"))?;
+    let interface = direction.strip_prefix("in")?.strip_prefix('_').map(str::to_owned);
+    let all_ports = if ports == ANY && protocol != ANY { "1:65535" } else { ports };
+    let listed = all_ports
+        .split(',')
+        .filter(|port| *port != ANY)
+        .map(|port| (port.replace(':', "-"), protocol.to_owned()));
+    let entry = Entry {
+        action,
+        ports: listed.collect(),
+        interface,
+        source: source.to_owned(),
+        is_marked: comment == MARK,
+        words: Vec::new(),
+    };
+    let app = app.first().map(|name| name.replace("%20", " "));
+    let target = app
+        .as_ref()
+        .map_or(vec![("port", ports), ("proto", protocol)], |name| vec![("app", name.as_str())]);
+    Some(Entry { words: words(word, &entry, &target, &comment), ..entry })
+}
+
+/// Joins the entries for all of IPv4 and all of IPv6, and the entries of one application.
+fn join(mut entries: Vec<Entry>, has_v6: bool) -> Vec<Entry> {
+    let with_source = |entry: &Entry, source: &str| {
+        let words = entry
+            .words
+            .iter()
+            .map(|word| if *word == entry.source { source.to_owned() } else { word.clone() });
+        Entry { source: source.to_owned(), words: words.collect(), ..entry.clone() }
+    };
+    for index in 0..entries.len() {
+        let twin = with_source(&entries[index], ANY_V6);
+        if entries[index].source == ANY_V4 && (!has_v6 || entries.contains(&twin)) {
+            entries
+                .iter_mut()
+                .filter(|entry| **entry == twin)
+                .for_each(|entry| entry.words.clear());
+            entries[index] = with_source(&entries[index], ANY);
+        }
+    }
+    entries.retain(|entry| !entry.words.is_empty());
+    entries.dedup_by(|later, earlier| {
+        let is_same = later.words == earlier.words;
+        earlier.ports.extend(later.ports.iter().filter(|_| is_same).cloned());
+        is_same
+    });
+    entries
+}
+
+impl Rules {
+    pub fn read(rule: &Rule) -> Result<Self> {
+        let has_v6 = families()?.len() == 2;
+        require(
+            has_v6 || !rule.from.iter().any(|source| source.contains(':')),
+            "from",
+            "has an IPv6 address, but `/etc/default/ufw` turns IPv6 off",
+        )?;
+        let files =
+            families()?.iter().map(|family| stored_rules(family)).collect::<Result<String>>()?;
+        Ok(Self(join(
+            files.lines().filter_map(|line| parse(line.strip_prefix("### tuple ### ")?)).collect(),
+            has_v6,
+        )))
+    }
+}
+
+impl Store for Rules {
+    fn entries(&self) -> &[Entry] {
+        &self.0
+    }
+
+    fn entry(&self, rule: &Rule, source: &str) -> Entry {
+        let (entry, ports) = (
+            Entry::new(rule, source, Vec::new()),
+            rule.ports().map(|ports| ports.replace('-', ":")),
+        );
+        let target = Vec::from_iter(
+            ports
+                .iter()
+                .flat_map(|ports| [("port", ports.as_str()), ("proto", rule.protocol_name())]),
+        );
+        Entry { words: words(rule.action.word(), &entry, &target, MARK), ..entry }
+    }
+
+    fn call(&self, entry: &Entry, adds: bool) -> Call {
+        let verb = match (adds, entry.action) {
+            (false, _) => Some("delete"),
+            (true, Action::Allow) => None,
+            (true, _) => Some("prepend"),
+        };
+        UFW.with(verb.into_iter().chain(entry.words.iter().map(String::as_str)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tuples_become_commands() {
+        let tuples = [
+            "allow tcp 22 0.0.0.0/0 any 0.0.0.0/0 OpenSSH - in",
+            "limit_log tcp 80,8000:8100 0.0.0.0/0 any 10.0.0.0/8 in_eth0 comment=6869",
+            "deny any any 0.0.0.0/0 any 192.0.2.1 in",
+            "allow udp 53 0.0.0.0/0 any 0.0.0.0/0 in",
+            "allow tcp 25 0.0.0.0/0 any 0.0.0.0/0 out",
+            "route:allow tcp 25 0.0.0.0/0 any 0.0.0.0/0 in",
+            "allow tcp 22 ::/0 any ::/0 OpenSSH - in",
+        ];
+        let entries = join(tuples.into_iter().filter_map(parse).collect(), true);
+        assert_eq!(
+            Vec::from_iter(entries.iter().map(|entry| entry.words.join(" "))),
+            [
+                "allow in from any to any app OpenSSH",
+                "limit in on eth0 from 10.0.0.0/8 to any port 80,8000:8100 proto tcp comment hi",
+                "deny in from 192.0.2.1 to any",
+                "allow in from 0.0.0.0/0 to any port 53 proto udp",
+            ]
+        );
+    }
+}

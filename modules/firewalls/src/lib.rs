@@ -1,0 +1,67 @@
+//! What the types `firewall` and `firewall_rule` share: which firewall is active, and how its rules get into the kernel.
+
+pub mod nftables;
+pub mod ufw;
+
+use runtime_sdk::HostError;
+use runtime_sdk::simple::*;
+use runtime_sdk::systemd::{self, ActiveState};
+
+/// Unit of firewalld.
+pub const FIREWALLD: &str = "firewalld.service";
+
+/// Program that manages the firewall of a node.
+#[derive(AttributeType, Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Provider {
+    /// The table `inet filter`.
+    Nftables,
+    /// ufw.
+    Ufw,
+    /// firewalld.
+    Firewalld,
+}
+
+impl Provider {
+    /// Returns its name in manifests.
+    pub fn name(self) -> &'static str {
+        ["nftables", "ufw", "firewalld"][self as usize]
+    }
+
+    /// Returns the command that turns it off.
+    pub fn off_switch(self) -> &'static str {
+        match self {
+            Self::Nftables => "nft delete table inet filter; systemctl disable nftables",
+            Self::Ufw => "ufw disable",
+            Self::Firewalld => "systemctl disable --now firewalld",
+        }
+    }
+
+    /// Returns all that filter incoming connections now.
+    pub fn active() -> Result<Vec<Self>> {
+        let has_firewalld = match systemd::status(FIREWALLD) {
+            Err(HostError::Unsupported(_)) => false,
+            unit => unit?.active_state == ActiveState::Active,
+        };
+        let has_nftables = nftables::read(nftables::TABLE)?
+            .is_some_and(|rules| nftables::takes_rules(&rules) || nftables::drops_incoming(&rules));
+        let states = [
+            (Self::Nftables, has_nftables),
+            (Self::Ufw, ufw::is_enabled()?),
+            (Self::Firewalld, has_firewalld),
+        ];
+        Ok(states
+            .into_iter()
+            .filter(|(_, is_active)| *is_active)
+            .map(|(provider, _)| provider)
+            .collect())
+    }
+
+    /// Returns the error for a node on which this one and `other` would both filter.
+    pub fn conflict(self, other: Self) -> Diagnostic {
+        let (name, other_name) = (self.name(), other.name());
+        Diagnostic::new(format!(
+            "{name} and {other_name} would both filter, so a port must be open in both"
+        ))
+        .hint(format!("keep one of the two; to keep {name}, run `{}`", other.off_switch()))
+    }
+}

@@ -1,0 +1,121 @@
+//! `acme_certificate`, with certbot against the ACME server Pebble on Debian 13.
+
+use crate::services::containers::DELETING;
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
+
+/// Starts Pebble in the namespace of the neighbour, and writes the root of its certificates to `/root/root.pem`.
+pub(super) const PEBBLE: &str = r#"cd /root; printf '127.0.0.1 localhost\n10.0.0.2 www.test shop.test\n10.0.0.1 acme.test\n' > /etc/hosts
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=acme.test -addext subjectAltName=DNS:acme.test \
+        -keyout pebble.key -out pebble.pem 2> /dev/null; cat pebble.pem >> /etc/ssl/certs/ca-certificates.crt
+    cp pebble.pem /usr/local/share/ca-certificates/pebble.crt
+    echo '{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000", "httpPort": 80,
+        "certificate": "/root/pebble.pem", "privateKey": "/root/pebble.key"}}' > pebble.json
+    systemd-run -qu authority -p NetworkNamespacePath=/run/netns/outside -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 \
+        pebble -config /root/pebble.json
+    for try in $(seq 100); do ! curl -sfo root.pem https://acme.test:15000/roots/0 || break; sleep 0.1; done"#;
+
+const SERVER: &str = r#"server = "https://acme.test:14000/dir""#;
+
+fn site(names: &str) -> String {
+    let packages = r#"for_each = toset(["nginx", "certbot", "python3-certbot-nginx"])"#;
+    let server = r"server {\n listen 443 ssl;\n ssl_certificate ${local.live}/fullchain.pem;\n ssl_certificate_key ${local.live}/privkey.pem;\n return 200 secure;\n}\n";
+    [
+        DELETING,
+        "locals {\n  live = \"/etc/letsencrypt/live/${acme_certificate.web.name}\"\n}\n",
+        &resource("package", "web", &format!("name = each.key; {packages}")),
+        &resource("acme_certificate", "web", &format!(r#"name = "www.test"; names = {names}; plugin = "nginx"; {SERVER}"#)),
+        &resource("file", "site", &format!(r#"path = "/etc/nginx/conf.d/web.conf"; content = "{server}"; validate = ["/usr/sbin/nginx", "-t"]"#)),
+        &resource("service", "nginx", r#"name = "nginx"; ensure = "running"; reload_on = [file.site]"#),
+    ]
+    .concat()
+}
+
+#[test]
+fn one_apply_gives_nginx_a_public_certificate() {
+    let node = ServiceTestMachine::debian_13("pebble");
+    let shell = |script: &str| node.machine.shell(script);
+    shell(PEBBLE);
+    // nginx takes a moment to replace its workers.
+    let is_valid = |name: &str| {
+        node.neighbour(&format!(
+            "--cacert /root/root.pem --retry 2 --retry-all-errors https://{name}"
+        )) == "secure"
+    };
+    let served = || {
+        shell(
+            "sleep 0.5; openssl s_client -connect 10.0.0.2:443 < /dev/null 2> /dev/null | openssl x509 -noout -serial",
+        )
+    };
+    let requests = || shell("journalctl --sync; journalctl -u authority | wc -l");
+
+    node.settles(&site(r#"["www.test"]"#));
+    assert!(is_valid("www.test"));
+    let (first, before) = (served(), requests());
+    node.compile(&site(r#"["www.test", "shop.test"]"#));
+    let _ = node.site("plan").exits_with(2);
+    assert_eq!(requests(), before, "a plan does not contact the authority");
+    let _ = node.site("apply").exits_with(2);
+    assert!(is_valid("shop.test"));
+    let _ = node.run(&["undo", "--yes"]).success();
+    assert_eq!(served(), first);
+
+    node.compile(&site(r#"["www.test", "unknown.test"]"#));
+    assert_contains(&node.site("apply").exits_with(1), "unknown.test");
+    shell("systemctl restart nginx");
+    assert_eq!(served(), first);
+
+    shell(
+        "systemctl is-enabled certbot.timer; certbot renew --force-renewal --no-random-sleep-on-renew -q",
+    );
+    assert!(served() != first && is_valid("www.test"), "a renewal reloads nginx");
+    shell("systemctl disable --now certbot.timer; rm /etc/letsencrypt/renewal-hooks/deploy/*");
+    let _ = node.converges(&site(r#"["www.test"]"#));
+    shell(
+        "systemctl is-active certbot.timer; test -x /etc/letsencrypt/renewal-hooks/deploy/reload-www.test",
+    );
+}
+
+#[test]
+fn webroot_and_dns_hook_answer_challenges() {
+    let node = ServiceTestMachine::debian_13("pebble certbot");
+    let shell = |script: &str| node.machine.shell(script);
+    shell(
+        &PEBBLE.replace("pebble.json\n    for", "pebble.json -dnsserver 127.0.0.1:8053\n    for"),
+    );
+    shell(
+        "systemd-run -qu dns -p NetworkNamespacePath=/run/netns/outside pebble-challtestsrv -defaultIPv4 10.0.0.2 -defaultIPv6 '' -http01 '' -https01 '' -tlsalpn01 ''
+        mkdir /srv/www; busybox httpd -h /srv/www",
+    );
+    let hook = r#"#!/bin/sh
+curl -sd "{\"host\": \"_acme-challenge.$CERTBOT_DOMAIN.\", \"value\": \"$CERTBOT_VALIDATION\"}" 10.0.0.1:8055/set-txt"#;
+    node.machine.write("/srv/publish", hook);
+    let site = DELETING.to_owned()
+        + &resource(
+            "acme_certificate",
+            "www",
+            &format!(r#"name = "www.test"; webroot = "/srv/www/"; {SERVER}"#),
+        )
+        + &resource(
+            "acme_certificate",
+            "all",
+            &format!(
+                r#"name = "all"; names = ["*.shop.test"]; dns_hook = "sh /srv/publish 'a, b'"; {SERVER}"#
+            ),
+        );
+    let verified = || {
+        shell(
+            "cd /etc/letsencrypt/live; for name in all www.test; do openssl verify -CAfile /root/root.pem -untrusted $name/chain.pem $name/cert.pem || true; done",
+        )
+    };
+    node.settles(&site);
+    assert_eq!(verified(), "all/cert.pem: OK\nwww.test/cert.pem: OK\n");
+    shell("rm -r /etc/letsencrypt/live/www.test");
+    let _ = node.converges(&site);
+    let _ = node.converges(DELETING);
+    assert_eq!(
+        shell("ls /etc/letsencrypt/renewal /etc/letsencrypt/archive | grep -c 'all\\|www' || true"),
+        "0\n"
+    );
+    let _ = node.run(&["undo", "--yes"]).success();
+    assert_eq!(verified(), "all/cert.pem: OK\nwww.test/cert.pem: OK\n");
+}

@@ -1,0 +1,304 @@
+//! `container`, `compose`, `registry_login` and `user_service`, against Docker and podman on Debian 13.
+
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
+
+pub(super) const DOCKER: &str = "docker.io docker-cli docker-compose";
+const PODMAN: &str = "podman aardvark-dns nftables passt uidmap";
+
+pub(super) const DELETING: &str = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n\
+    resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = \"a\"\n}\n\
+    resource \"file\" \"b\" {\n  path = \"/srv/b\"\n  content = \"b\"\n}\n";
+
+/// Writes `/root/image.tar`. Its web server answers `/cgi-bin/show` with two variables and a file of its volume.
+pub(super) const IMAGE: &str = r#"mkdir -p /root/image/bin /root/image/www/cgi-bin /root/image/etc; cd /root/image
+    cp /bin/busybox bin; for name in sh httpd wget sleep cat false true; do ln -s busybox bin/$name; done
+    echo root:x:0:0::/root:/bin/sh > etc/passwd; echo hello > www/index.html
+    printf '#!/bin/sh\necho; echo "$GREETING" $TOKEN $(cat /data/note)\n' > www/cgi-bin/show
+    printf '#!/bin/sh\ntrap "exit 0" TERM; httpd -f -p 80 -h /www & wait\n' > bin/serve
+    chmod +x www/cgi-bin/show bin/serve; tar -cf /root/image.tar .
+    import() { $1 import -c 'CMD ["serve"]' -c 'VOLUME /data' -c 'ENV PATH=/bin' /root/image.tar $2; }"#;
+
+/// Moves the image `localhost:5000/web:1` to a registry that needs a login.
+pub(super) const REGISTRY: &str = r#"htpasswd -Bbc /etc/docker/registry/users ann s3cret-word
+    echo '{version: 0.1, storage: {filesystem: {rootdirectory: /var/lib/docker-registry}}, http: {addr: ":5000"},
+        auth: {htpasswd: {realm: a, path: /etc/docker/registry/users}}}' > /etc/docker/registry/config.yml
+    systemctl restart docker-registry; until curl -s localhost:5000; do sleep 0.1; done
+    docker login -u ann -p s3cret-word localhost:5000; docker push localhost:5000/web:1
+    docker rmi localhost:5000/web:1; rm -r /root/.docker"#;
+
+/// The machine has no controller for the number of processes, and no overlay can lie on its overlay.
+const PODMAN_SETTINGS: &str = "printf '[containers]\\npids_limit = 0\\n' > /etc/containers/containers.conf
+    printf '[storage]\\ndriver = \"vfs\"\\nrunroot = \"/run/containers/storage\"\\ngraphroot = \"/var/lib/containers/storage\"\\n' > /etc/containers/storage.conf";
+
+fn undo(node: &ServiceTestMachine) {
+    let _ = node.run(&["undo", "--yes"]).success();
+}
+
+fn container_follows_its_declaration(node: &ServiceTestMachine, engine: &str) {
+    let shell = |script: &str| node.machine.shell(&script.replace("ENGINE", engine));
+    shell(&format!("{IMAGE}; import ENGINE localhost/web:1"));
+    let web = |greeting: &str, more: &str| {
+        let environment = format!(
+            r#"{{ GREETING = "{greeting}", TOKEN = sensitive("s3cret-{greeting}\n'x'"), "a.b" = "" }}"#
+        );
+        let attributes = format!(
+            r#"name = "web"; engine = "{engine}"; image = "localhost/web:1"; ports = ["8080:80"]; networks = ["back", "front"]
+            environment = {environment}; health = "wget -qO- 127.0.0.1"; volumes = ["logs:/logs", "/srv:/srv:ro"]; {more}"#
+        );
+        DELETING.to_owned() + &resource("container", "web", &attributes)
+    };
+    let (show, id) = (
+        || node.neighbour("10.0.0.2:8080/cgi-bin/show"),
+        || shell("ENGINE inspect -f '{{.ID}} {{.State.StartedAt}}' web"),
+    );
+
+    assert!(!node.settles(&web("one", "")).contains("s3cret"));
+    shell("ENGINE exec web sh -c 'echo kept > /data/note'");
+    assert_eq!(show(), "one s3cret-one 'x' kept");
+    assert_eq!(shell("cat /proc/[0-9]*/cmdline | grep -ac 's3cret-on[e]' || true"), "0\n");
+
+    let replaced = node.converges(&web("two", "")).to_string();
+    assert!(replaced.contains("replaced") && !replaced.contains("s3cret"), "{replaced}");
+    assert_eq!(show(), "two s3cret-two 'x' kept");
+    undo(node);
+    assert_eq!(show(), "one s3cret-one 'x' kept");
+
+    // A new container that fails gives way to the old one.
+    node.compile(&web("three", r#"command = ["false"]; restart = "no""#));
+    assert_contains(&node.site("apply").exits_with(1), "the old container is back");
+    assert_eq!(
+        (show().as_str(), shell("ENGINE ps -aq | wc -l").as_str()),
+        ("one s3cret-one 'x' kept", "1\n")
+    );
+
+    node.compile(&web("one", r#"restart = "on-failure""#));
+    let before = id();
+    let _ = node.site("apply").exits_with(2);
+    assert_eq!(id(), before);
+    let _ = node.converges(DELETING);
+    assert_eq!((show().as_str(), shell("ENGINE volume ls -q | wc -l").as_str()), ("", "2\n"));
+    undo(node);
+    assert_eq!(show(), "one s3cret-one 'x' kept");
+    for accident in ["ENGINE stop web", "ENGINE rm -f web"] {
+        shell(accident);
+        let _ = node.converges(&web("one", ""));
+        assert!(show().starts_with("one"), "{accident}");
+    }
+    undo(node);
+    assert_eq!(shell("ENGINE ps -aq"), "");
+
+    // With `--rm`, the engine deletes the anonymous volume of a container that stops.
+    shell("TOKEN=by-hand ENGINE run -d --rm --name web -p 8080:80 -e TOKEN --cap-add net_admin localhost/web:1
+        ENGINE exec web sh -c 'echo old > /data/note'");
+    let by_hand = |token: &str| {
+        let attributes = format!(
+            r#"name = "web"; engine = "{engine}"; image = "localhost/web:1"; ports = ["8080:80/tcp"]
+            environment = {{ TOKEN = sensitive("{token}") }}; options = ["--cap-add=NET_ADMIN"]"#
+        );
+        resource("container", "web", &attributes)
+    };
+    let before = id();
+    node.compile(&(DELETING.to_owned() + &by_hand("by-hand")));
+    let _ = node.site("apply").success();
+    assert_eq!(id(), before);
+    assert!(
+        !node
+            .converges(&(DELETING.to_owned() + &by_hand("by-run")))
+            .to_string()
+            .contains("by-hand")
+    );
+    assert_eq!(show(), "by-run old");
+}
+
+#[test]
+fn container_of_docker_follows_its_declaration() {
+    container_follows_its_declaration(&ServiceTestMachine::debian_13(DOCKER), "docker");
+}
+
+#[test]
+fn container_of_podman_follows_its_declaration() {
+    let node = ServiceTestMachine::debian_13(PODMAN);
+    node.machine.shell(&format!("{PODMAN_SETTINGS}; systemctl start podman.socket"));
+    container_follows_its_declaration(&node, "podman");
+}
+
+#[test]
+fn compose_pulls_with_login_and_follows_its_files() {
+    let node = ServiceTestMachine::debian_13(&format!("{DOCKER} docker-registry apache2-utils"));
+    let shell = |script: &str| node.machine.shell(script);
+    shell(&format!("{IMAGE}; import docker localhost:5000/web:1; {REGISTRY}; mkdir /srv/app"));
+    let site = |greeting: &str| {
+        let services = r#"{ web = { image = "localhost:5000/web:1", ports = ["8080:80"], env_file = "web.env" }, job = { image = "localhost:5000/web:1", command = ["true"], restart = "no" } }"#;
+        [
+            DELETING.to_owned(),
+            resource("registry_login", "a", r#"registry = "localhost:5000"; username = "ann"; password = sensitive("s3cret-word")"#),
+            resource("file", "project", &format!(r#"path = "/srv/app/compose.yaml"; content = yamlencode({{ services = {services} }})"#)),
+            resource("file", "variables", &format!(r#"path = "/srv/app/web.env"; content = sensitive("GREETING={greeting}\n")"#)),
+            resource("compose", "app", r#"name = "app"; path = "/srv/app/compose.yaml""#),
+        ]
+        .concat()
+    };
+    let show = || node.neighbour("10.0.0.2:8080/cgi-bin/show");
+    assert!(!node.settles(&site("one")).contains("s3cret"));
+    shell("docker exec app-web-1 sh -c 'echo kept > /data/note'; systemctl stop docker-registry");
+    assert_eq!(show(), "one kept");
+
+    let changed = node.settles(&site("two"));
+    assert!(
+        changed.contains("known after `file.variables`")
+            && changed.contains("app-web-1 is outdated"),
+        "{changed}"
+    );
+    assert_eq!(show(), "two kept");
+    undo(&node);
+    assert_eq!(show(), "one kept");
+    for accident in ["docker stop app-web-1", "docker rm -f app-web-1"] {
+        shell(accident);
+        let _ = node.converges(&site("one"));
+        assert!(show().starts_with("one"), "{accident}");
+    }
+
+    let volumes = shell("docker volume ls -q");
+    node.compile(DELETING);
+    let _ = node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]).success();
+    assert_eq!(
+        shell("docker ps -aq; grep -c localhost /root/.docker/config.json || docker volume ls -q"),
+        format!("0\n{volumes}")
+    );
+    undo(&node);
+    assert_eq!(
+        (show().as_str(), shell("grep -c localhost /root/.docker/config.json").as_str()),
+        ("one", "1\n")
+    );
+}
+
+#[test]
+fn quadlets_run_for_system_and_user() {
+    let node = ServiceTestMachine::debian_13(PODMAN);
+    // A rootless container may mount `/proc` only if a whole one exists.
+    node.machine.shell(&format!(
+        "{PODMAN_SETTINGS}; {IMAGE}; import podman localhost/web:1; useradd --create-home app
+        mkdir -p -m 700 /run/whole/proc /run/whole/sys; mount -t proc proc /run/whole/proc; mount -t sysfs -o ro sysfs /run/whole/sys
+        cp /root/image.tar /tmp; cd /tmp; runuser -u app -- podman import -c 'CMD [\"serve\"]' -c 'ENV PATH=/bin' image.tar localhost/web:1
+        runuser -u app -- mkdir -p /home/app/.config/containers/systemd"
+    ));
+    let site = |greeting: &str| {
+        let quadlet = |name: &str, directory: &str, port: u16| {
+            let content = format!(
+                r"[Container]\nImage=localhost/web:1\nNetwork=host\nExec=httpd -f -p {port} -h /www\nEnvironment=GREETING={greeting}\nStopSignal=KILL\n[Service]\nSuccessExitStatus=137\n[Quadlet]\nDefaultDependencies=false\n[Install]\nWantedBy=default.target\n"
+            );
+            resource(
+                "file",
+                name,
+                &format!(
+                    r#"path = "{directory}/containers/systemd/web.container"; content = "{content}""#
+                ),
+            )
+        };
+        [
+            DELETING.to_owned(),
+            quadlet("system", "/etc", 8080),
+            quadlet("user", "/home/app/.config", 8081),
+            resource(
+                "service",
+                "web",
+                r#"name = "web"; ensure = "running"; meta {; subscribe = [file.system]; }"#,
+            ),
+            resource(
+                "user_service",
+                "web",
+                r#"name = "web"; user = "app"; meta {; subscribe = [file.user]; }"#,
+            ),
+        ]
+        .concat()
+    };
+    let show = || [8080, 8081].map(|port| node.neighbour(&format!("10.0.0.2:{port}/cgi-bin/show")));
+    node.settles(&site("one"));
+    assert_eq!(show(), ["one", "one"]);
+    assert_eq!(node.machine.shell("loginctl show-user app -P Linger"), "yes\n");
+    let _ = node.converges(&site("two"));
+    assert_eq!(show(), ["two", "two"]);
+    undo(&node);
+    assert_eq!(show(), ["one", "one"]);
+    node.machine.shell("systemctl --user -M app@ stop web");
+    let _ = node.converges(&site("one"));
+    node.compile(DELETING);
+    let _ = node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]).success();
+    assert_eq!(show(), ["", ""]);
+    undo(&node);
+    assert_eq!(show(), ["one", "one"]);
+}
+
+const WEB_IMAGE: &str = r#"
+resource "package" "nginx" { name = "nginx" }
+resource "user" "web" { name = "web" }
+resource "key_pair" "host" { path = "/srv/key" }
+resource "file" "site" {
+  path     = "/etc/nginx/conf.d/site.conf"
+  content  = "server {\n listen 81;\n root /srv;\n}\n"
+  validate = ["/usr/sbin/nginx", "-t"]
+  meta { require = [package.nginx] }
+}
+resource "file" "old" {
+  path    = "/etc/token"
+  content = "none"
+}
+resource "exec" "page" {
+  shell  = "echo built > /srv/index.html"
+  unless = ["/usr/bin/grep", "-q", "built", "/srv/index.html"]
+}
+resource "sysctl" "forward" {
+  name   = "forward"
+  values = { "net.ipv4.ip_forward" = 1 }
+}
+resource "service" "web" {
+  name    = "nginx"
+  ensure  = "running"
+  enabled = true
+  meta {
+    subscribe = [file.site]
+    health { command = ["/usr/bin/curl", "-sf", "localhost:81"] }
+  }
+}
+resource "service" "ssh" {
+  name    = "ssh"
+  enabled = false
+}
+"#;
+
+#[test]
+fn docker_build_makes_image_that_serves_its_page() {
+    let node = ServiceTestMachine::debian_13("docker.io docker-cli");
+    node.machine.write("/root/build/site.hcl", WEB_IMAGE);
+    node.machine.write("/root/build/Dockerfile", "FROM debian\nRUN echo old-secret > /etc/token; /mnt/runtime apply /mnt/site.hcl\nCMD [\"nginx\", \"-g\", \"daemon off;\"]\n");
+    // Layers lie on a file system of their own, so that Docker can use overlays.
+    let built = node.machine.shell(
+        r#"systemctl stop docker docker.socket; rm -r /var/lib/docker/*; mount -t tmpfs tmpfs /var/lib/docker; systemctl start docker
+        cd /root/build; cp -L /run/machine/bin/runtime .; busybox httpd -p 8000 -h /srv/servers; mv runtime site.hcl /mnt
+        echo 'deb [trusted=yes] http://10.0.0.2:8000 ./' > /etc/apt/sources.list.d/servers.list; rm -r /var/lib/apt/lists/*
+        printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
+        tar -c --one-file-system --exclude='./usr/*bin/docker*' --exclude='./usr/bin/containerd*' --exclude=./var/cache/runtime --exclude=./root/build \
+            --exclude='./srv/servers' -C / . | docker import - debian
+        docker build -t web . 2>&1; docker run -d -p 8080:81 web"#,
+    );
+    assert!(built.contains("run without one"), "{built}");
+    assert_eq!(node.neighbour("--retry 5 --retry-all-errors 10.0.0.2:8080"), "built");
+    let inside =
+        |script: &str| node.machine.run(&["docker", "run", "--rm", "web", "sh", "-c", script]);
+    let left = inside(
+        "systemctl is-enabled nginx ssh; id -un web; find /tmp /run /var/tmp /var/lib /var/cache -name '*runtime*' -o -name key; grep -rl old-secret /tmp /var /run",
+    );
+    assert_eq!(left.stdout, "enabled\ndisabled\nweb\n");
+
+    assert_contains(
+        &inside("/mnt/runtime plan /mnt/site.hcl").exits_with(1),
+        "a plan runs no program without it",
+    );
+    let with_policy = "echo 'builtins { allow = [\"*\"] }\nhealth { run = [[\"/usr/bin/curl\", \"**\"]] }' > /root/policy.hcl; /mnt/runtime apply /mnt/site.hcl --policy /root/policy.hcl";
+    assert_contains(&inside(with_policy).exits_with(1), "unconfined_queries = true");
+    assert_contains(
+        &inside("sed -i s/listen/wrong/ /mnt/site.hcl; /mnt/runtime apply /mnt/site.hcl")
+            .exits_with(1),
+        "unknown directive",
+    );
+}
