@@ -57,6 +57,7 @@ fn short_help_names_every_command() {
     Usage: runtime [OPTIONS] <COMMAND>
 
     Commands:
+      init      Start a project
       compile   Compile a manifest to a bundle
       validate  Check whether a manifest or a bundle is valid
       test      Test manifests, without a node or on throwaway machines
@@ -67,6 +68,7 @@ fn short_help_names_every_command() {
       graph     Draw the dependency graph of a bundle
       hosts     List the hosts that `--on` can name
       console   Evaluate expressions in a manifest, and show where their values come from
+      role      List and copy the built-in roles
       plan      Show the changes that `apply` would make
       rehearse  Apply to a throwaway copy of this node, and report what happens
       apply     Apply a manifest or a bundle to this node
@@ -112,6 +114,7 @@ fn missing_command_is_usage_error() {
     Usage: runtime [OPTIONS] <COMMAND>
 
     Commands:
+      init      Start a project
       compile   Compile a manifest to a bundle
       validate  Check whether a manifest or a bundle is valid
       test      Test manifests, without a node or on throwaway machines
@@ -122,6 +125,7 @@ fn missing_command_is_usage_error() {
       graph     Draw the dependency graph of a bundle
       hosts     List the hosts that `--on` can name
       console   Evaluate expressions in a manifest, and show where their values come from
+      role      List and copy the built-in roles
       plan      Show the changes that `apply` would make
       rehearse  Apply to a throwaway copy of this node, and report what happens
       apply     Apply a manifest or a bundle to this node
@@ -198,15 +202,15 @@ fn usage_errors_name_expected_input() {
 
 #[test]
 fn usage_error_writes_json_record() {
-    assert_snapshot!(node().run(&["plan", "--json"]), @r#"
+    assert_snapshot!(node().run(&["key", "show", "--json"]), @r#"
     exit 64
     --- stdout
-    {"record":"error","version":1,"seq":0,"command":"","exit":64,"outcome":"usage","error":{"causes":[],"hint":null,"message":"the following required arguments were not provided: <SITE.hcl|BUNDLE>"}}
+    {"record":"error","version":1,"seq":0,"command":"","exit":64,"outcome":"usage","error":{"causes":[],"hint":null,"message":"the following required arguments were not provided: <FILE>"}}
     --- stderr
     error: the following required arguments were not provided:
-      <SITE.hcl|BUNDLE>
+      <FILE>
 
-    Usage: runtime plan --json --root <DIR> --state-dir <DIR> <SITE.hcl|BUNDLE>
+    Usage: runtime key show --json <FILE>
 
     For more information, try '--help'.
     "#);

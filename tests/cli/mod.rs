@@ -6,6 +6,7 @@ mod accept;
 mod after_failure;
 mod agent;
 mod blocks;
+mod builtin_roles;
 mod bundle;
 mod cache;
 mod catalogs;

@@ -170,7 +170,7 @@ role "b" {
   prot   = 80
 }
 role "c" { source = "./roles/none" }
-role "d" { source = "nginx" }
+role "d" { source = "apache" }
 resource "file" "x" {
   path    = "/x"
   content = role.b.adress
@@ -218,13 +218,14 @@ resource "file" "x" {
       |                     ^^^^^^^^^^^^^^ file not found (relative paths start at the manifest's directory)
       |
 
-    error: the role `role.d` needs the path of a directory
+    error: there is no built-in role `apache`
      --> site.hcl:9:21
       |
-    9 | role "d" { source = "nginx" }
-      |                     ^^^^^^^
+    9 | role "d" { source = "apache" }
+      |                     ^^^^^^^^
       |
-      = help: write `source = "./roles/NAME"`, or `"git::URL//DIRECTORY?ref=NAME"`
+      = note: for your own role, write `source = "./roles/NAME"` or `"git::URL//DIRECTORY?ref=NAME"`
+      = help: known here: `backup`, `baseline`, `caddy`, `docker`, `fail2ban`, `firewall`, `nginx`, `node_exporter`, `postgresql`, `ssh`, `users`, `wireguard`
     "#);
 }
 

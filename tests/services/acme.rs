@@ -118,4 +118,14 @@ curl -sd "{\"host\": \"_acme-challenge.$CERTBOT_DOMAIN.\", \"value\": \"$CERTBOT
     );
     let _ = node.run(&["undo", "--yes"]).success();
     assert_eq!(verified(), "all/cert.pem: OK\nwww.test/cert.pem: OK\n");
+
+    // A new request keeps a hook that somebody has set by hand.
+    shell(
+        "sed -i '/^authenticator/a renew_hook = touch /root/deployed' /etc/letsencrypt/renewal/www.test.conf",
+    );
+    let _ = node.converges(&site.replace(
+        r#"name = "www.test""#,
+        "name = \"www.test\"\nnames = [\"www.test\", \"b.test\"]",
+    ));
+    shell("test -e /root/deployed; grep 'hook = touch' /etc/letsencrypt/renewal/www.test.conf");
 }

@@ -112,7 +112,45 @@ fn container_follows_its_declaration(node: &ServiceTestMachine, engine: &str) {
 
 #[test]
 fn container_of_docker_follows_its_declaration() {
-    container_follows_its_declaration(&ServiceTestMachine::debian_13(DOCKER), "docker");
+    let node = ServiceTestMachine::debian_13(DOCKER);
+    container_follows_its_declaration(&node, "docker");
+
+    // A sidecar follows the replacement of its partner, and borrowed volumes are not its own.
+    let shell = |script: &str| node.machine.shell(script);
+    let pair = |name: &str, greeting: &str, options: &str| {
+        let attributes = format!(
+            r#"name = "{name}"; image = "localhost/web:1"; ports = ["80"]; environment = {{ GREETING = "{greeting}" }}"#
+        );
+        let side = format!(
+            r#"name = "side"; image = "localhost/web:1"; command = ["sleep", "999"]; meta {{ require = [container.main] }}
+            options = ["--stop-timeout=0", "--network=container:{name}", {options}]"#
+        );
+        "manifest { name = \"pair\" }\n".to_owned()
+            + &resource("container", "main", &attributes)
+            + &resource("container", "side", &side)
+    };
+    let _ = node.converges(&pair("main", "one", r#""--volumes-from=web""#));
+    assert_eq!(shell("docker exec side cat /data/note"), "old\n");
+    let _ = node.converges(&pair("main", "two", r#""--volumes-from=web""#));
+    assert_eq!(shell("docker exec side wget -qO- 127.0.0.1/cgi-bin/show"), "two\n");
+    shell("docker restart -t 0 main");
+    let _ = node.converges(&pair("main", "two", r#""--volumes-from=web""#));
+    assert_eq!(shell("docker exec side wget -qO- 127.0.0.1/cgi-bin/show"), "two\n");
+    let _ = node.converges(&pair("main", "two", ""));
+    shell("docker exec side sh -c '! cat /data/note'");
+
+    let options = "--ip=10.9.0.7 --network-alias=alias --ulimit=nofile=999 --stop-timeout=1 --log-opt=max-size=1m";
+    shell(&format!(
+        "docker network create --subnet 10.9.0.0/24 own; docker run -d --name hand --network own {options} localhost/web:1"
+    ));
+    let options = Vec::from_iter(options.split(' '));
+    node.compile(&("manifest { name = \"hand\" }
+".to_owned() + &resource("container", "hand",
+        &format!(
+            r#"name = "hand"; image = "localhost/web:1"; networks = ["own"]; options = {options:?}"#
+        ),
+    )));
+    assert_contains(&node.site("plan").success(), "no changes");
 }
 
 #[test]
@@ -120,6 +158,42 @@ fn container_of_podman_follows_its_declaration() {
     let node = ServiceTestMachine::debian_13(PODMAN);
     node.machine.shell(&format!("{PODMAN_SETTINGS}; systemctl start podman.socket"));
     container_follows_its_declaration(&node, "podman");
+}
+
+#[test]
+fn compose_takes_over_project_that_somebody_has_started() {
+    let node = ServiceTestMachine::debian_13(DOCKER);
+    let shell = |script: &str| node.machine.shell(script);
+    shell(&format!(
+        "{IMAGE}; import docker web; mkdir /srv/app; cd /srv/app
+        echo 'services: {{ web: {{ image: web }}, debug: {{ image: web, profiles: [debug] }} }}' > compose.yaml
+        echo 'services: {{ web: {{ ports: [\"8080:80\"] }} }}' > compose.override.yaml
+        docker compose --profile debug up -d; docker exec app-web-1 sh -c 'echo kept > /data/note'"
+    ));
+    let site = |more: &str| {
+        resource(
+            "compose",
+            "app",
+            &format!(r#"name = "app"; path = "/srv/app/compose.yaml"; {more}"#),
+        )
+    };
+    let state = || (shell("docker ps -q | wc -l"), node.neighbour("10.0.0.2:8080/cgi-bin/show"));
+    let _ = node.converges(&site(""));
+    assert_eq!(state(), ("1\n".to_owned(), "kept".to_owned()));
+    undo(&node);
+    assert_eq!(state().0, "2\n");
+    let _ = node.converges(&site(r#"ensure = "absent""#));
+    undo(&node);
+    assert_eq!(state(), ("2\n".to_owned(), "kept".to_owned()));
+    shell("docker compose -p app stop");
+    let _ = node.converges(&site(r#"profiles = ["debug"]"#));
+    assert_eq!(state().1, "kept");
+    undo(&node);
+    assert_eq!(state().0, "0\n");
+
+    shell("sed -i s/image/imag/ /srv/app/compose.yaml");
+    node.compile(&site(""));
+    assert_contains(&node.site("apply").exits_with(1), "imag");
 }
 
 #[test]
@@ -286,7 +360,7 @@ fn docker_build_makes_image_that_serves_its_page() {
     let inside =
         |script: &str| node.machine.run(&["docker", "run", "--rm", "web", "sh", "-c", script]);
     let left = inside(
-        "systemctl is-enabled nginx ssh; id -un web; find /tmp /run /var/tmp /var/lib /var/cache -name '*runtime*' -o -name key; grep -rl old-secret /tmp /var /run",
+        "systemctl is-enabled nginx ssh; id -un web; find /tmp /run /var/tmp /var/lib /var/cache -name 'runtime*' -o -name '.runtime*' -o -name key; grep -rl old-secret /tmp /var /run",
     );
     assert_eq!(left.stdout, "enabled\ndisabled\nweb\n");
 

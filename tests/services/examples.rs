@@ -93,20 +93,6 @@ impl Example {
 }
 
 #[test]
-fn database_has_role_and_backup() {
-    let mut example = Example::new(include_str!("../../docs/examples/database/site.hcl"), "true");
-    example.shell("cd /; su app -c 'psql --quiet --command \"create table note (text text)\"'");
-    example.shell("systemctl start postgresql-backup");
-    let restored =
-        example.shell("cd /; su postgres -c 'pg_restore --list /var/backups/postgresql/*.dump'");
-    assert!(restored.contains("TABLE public note app"), "{restored}");
-
-    let changed = example.change("work_mem = 16MB", "work_mem = 32MB");
-    assert!(changed.contains("apply: 1 updated, 1 refreshed, 8 unchanged"), "{changed}");
-    assert_eq!(example.shell("cd /; su postgres -c 'psql -Atc \"show work_mem\"'"), "32MB\n");
-}
-
-#[test]
 fn mail_relay_logs_in_at_provider() {
     let mut example = Example::new(
         include_str!("../../docs/examples/mail/site.hcl"),
@@ -127,57 +113,6 @@ fn mail_relay_logs_in_at_provider() {
     assert!(
         output.starts_with("relay@example.org correct-horse\n") && output.contains("It works."),
         "{output}"
-    );
-}
-
-#[test]
-fn vpn_connects_client() {
-    // The kernel of this computer may lack WireGuard. `wg-quick` then uses the program.
-    let prepare = "mkdir -p /dev/net; test -e /dev/net/tun || mknod /dev/net/tun c 10 200\n\
-                   apt-get install -qq wireguard-go wireguard-tools iputils-ping";
-    let mut example = Example::new(include_str!("../../docs/examples/vpn/site.hcl"), prepare);
-    let key = example.shell("wg genkey | tee /root/client.key | wg pubkey");
-    let clients = example.shell("wg show wg0 peers | wc -l");
-    example.change(
-        "    laptop = {",
-        &format!(
-            "    tablet = {{ key = \"{}\", address = \"10.8.0.4\" }}\n    laptop = {{",
-            key.trim()
-        ),
-    );
-    assert_eq!((clients.trim(), example.shell("wg show wg0 peers | wc -l").trim()), ("2", "3"));
-
-    example.change("    phone  = {", "    # {");
-    assert_eq!(example.shell("wg show wg0 peers | wc -l").trim(), "2");
-
-    let reached = example.shell(
-        "ip netns add client\n\
-         ip link add outside type veth peer name uplink netns client\n\
-         ip address add 192.0.2.1/24 dev outside; ip link set outside up\n\
-         ip -n client address add 192.0.2.2/24 dev uplink; ip -n client link set uplink up\n\
-         ip netns exec client wireguard-go wg1\n\
-         ip netns exec client wg set wg1 private-key /root/client.key \\\n\
-           peer $(wg show wg0 public-key) endpoint 192.0.2.1:51820 allowed-ips 10.8.0.0/24\n\
-         ip -n client address add 10.8.0.4/24 dev wg1; ip -n client link set wg1 up\n\
-         ip netns exec client ping -c 1 -W 10 10.8.0.1",
-    );
-    assert!(reached.contains("1 received"), "{reached}");
-}
-
-#[test]
-fn monitoring_takes_collectors() {
-    let mut example = Example::new(include_str!("../../docs/examples/monitoring/site.hcl"), "true");
-    let metrics = |example: &Example| example.shell("curl --silent http://127.0.0.1:9100/metrics");
-    let found = metrics(&example);
-    assert!(
-        found.contains("node_processes_pids ") && found.contains("node_interrupts_total{"),
-        "{found}"
-    );
-    example.change("\"interrupts\", ", "");
-    let found = metrics(&example);
-    assert!(
-        found.contains("node_processes_pids ") && !found.contains("node_interrupts"),
-        "{found}"
     );
 }
 

@@ -69,6 +69,7 @@ fn rules_follow_their_declaration(
     assert_eq!(open_ports(node), all);
     undo();
     assert_eq!(open_ports(node), first);
+    let _ = node.run(&["release", "site"]).success();
 }
 
 #[test]
@@ -84,6 +85,22 @@ fn rules_of_nftables_follow_their_declaration() {
         &accidents,
         "nft flush ruleset; systemctl restart firewall-filter",
     );
+
+    // A firewall that has replaced a table goes with its rules, and closes nothing by staying.
+    let node = server("nftables");
+    node.machine.shell("nft 'table inet filter { chain input { type filter hook input priority 0; tcp dport 82 accept; }; }'");
+    let site = [
+        DELETING,
+        &resource("firewall", "main", ""),
+        &resource("firewall_rule", "web", "port = 81"),
+    ];
+    assert_contains(&node.converges(&site.concat()), "replaces the rule `tcp dport 82 accept`");
+    let other = "manifest { name = \"other\" }\n".to_owned()
+        + &resource("firewall_rule", "other", "port = 82");
+    let _ = node.converges(&other);
+    assert_eq!(node.neighbour("10.0.0.2:82"), "open");
+    let _ = node.converges(DELETING);
+    assert_eq!(node.neighbour("10.0.0.2:81"), "open");
 }
 
 #[test]
@@ -98,6 +115,21 @@ fn rules_of_ufw_follow_their_declaration() {
 
     node.compile(&resource("firewall", "main", ""));
     assert_contains(&node.site("plan").exits_with(1), "nftables and ufw would both filter");
+
+    // The order of rules that somebody has added by hand decides, also after an undo.
+    node.machine.shell(
+        "ufw --force reset; ufw allow from 10.0.0.1 to any port 82 proto tcp; ufw deny 82/tcp
+        ufw allow from 192.0.2.1 to any port 82; ufw --force enable",
+    );
+    let moved = node.converges(&resource(
+        "firewall_rule",
+        "admin",
+        r#"port = 82; from = ["10.0.0.9", "fd00::1"]"#,
+    ));
+    assert_contains(&moved, "opens this port to others: `allow in from 192.0.2.1");
+    assert_eq!(open_ports(&node), "82:9 82:v6");
+    let _ = node.run(&["undo", "--yes"]).success();
+    assert_eq!(open_ports(&node), "82:1");
 }
 
 #[test]
@@ -113,4 +145,11 @@ fn rules_of_firewalld_follow_their_declaration() {
     // The default zone opens SSH to everybody.
     let _ = node.converges(&resource("firewall_rule", "ssh", r#"port = 22; from = ["10.0.0.1"]"#));
     assert!(!node.machine.shell("firewall-cmd --list-services").contains("ssh"));
+
+    node.machine
+        .shell("firewall-cmd --add-port=90-99/tcp; firewall-cmd --permanent --add-port=90-99/tcp");
+    let _ = node.converges(&resource("firewall_rule", "in_range", "port = 90"));
+    node.machine.shell("firewall-cmd --permanent --set-target=ACCEPT");
+    node.compile(&resource("firewall", "main", r#"provider = "firewalld""#));
+    assert_contains(&node.site("plan").exits_with(1), "lets in all connections");
 }

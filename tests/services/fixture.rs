@@ -47,7 +47,12 @@ impl ServiceTestMachine {
     /// Returns a booted Debian 13 with these packages, which the [`neighbour`](Self::neighbour) reaches as 10.0.0.2 and
     /// fd00::2.
     pub fn debian_13(packages: &str) -> Self {
-        let node = Self::with(crate::with_runtime(System::Debian13).with_packages(packages).boot());
+        Self::with_neighbour(crate::with_runtime(System::Debian13).with_packages(packages).boot())
+    }
+
+    /// Gives a booted machine its repository and a neighbour.
+    pub fn with_neighbour(machine: Machine) -> Self {
+        let node = Self::with(machine);
         repositories::offer_servers(&node.machine);
         node.machine.shell(
             "echo nameserver 127.0.0.53 > /etc/resolv.conf

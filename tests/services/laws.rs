@@ -147,7 +147,7 @@ fn snapshot(node: &ServiceTestMachine) -> BTreeSet<String> {
             ! -name passwd ! -name '*shadow' ! -name group ! -name 'sub?id' -exec cksum {} +
         grep '' /etc/passwd /etc/shadow /etc/subuid; cat /etc/group /etc/gshadow | awk -F'[:,]' '{ print $1, $3; for (i = 4; i <= NF; i++) if ($i) print $1, $i }'
         systemctl list-units --plain --no-legend --state=active '*.service' '*.timer' | cut -d' ' -f1 | grep -v '^systemd-'
-        findmnt --raw --noheadings --output TARGET,SOURCE,OPTIONS; nft --stateless list ruleset; hostname; sysctl net.ipv4.ip_forward";
+        findmnt --raw --noheadings --output TARGET,SOURCE,OPTIONS; ! command -v nft || nft --stateless list ruleset; hostname; sysctl net.ipv4.ip_forward";
     node.machine.shell(script).lines().map(str::to_owned).collect()
 }
 

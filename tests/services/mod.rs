@@ -42,6 +42,7 @@ mod rehearsals;
 mod removals;
 mod replacement;
 mod retiring;
+mod roles;
 mod rollouts;
 mod sandbox;
 mod secret_files;

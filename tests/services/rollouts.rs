@@ -53,8 +53,7 @@ fn no_request_fails_during_a_rollout() {
     assert!(apply("--var version=2", 0).contains("reboot needed on web1, web2"));
     hosts.write("other.hcl", resource("file", "a", r#"path = "/srv/a"; content = "a""#));
     let (code, text) = hosts.typed("apply other.hcl --on web --reboot");
-    assert!(code == Some(4) && text.contains("`site` has the health checks"), "{text}");
-    assert!(apply("--var version=2 --reboot", 0).contains("rebooted, and healthy"));
+    assert!(code == Some(0) && text.contains("rebooted, and healthy"), "{text}");
     assert!(web1.pid() != boots[0] && web2.pid() != boots[1]);
     assert!(apply("--var version=2 --reboot", 0).contains("3 hosts: 3 unchanged"));
 

@@ -159,7 +159,11 @@ impl HostContext {
 
     /// Runs a query. No [trace](crate::trace) repeats this call: the check itself costs
     /// little more than the program.
-    fn report_of_query(&mut self, function: &'static str, command: &Command) -> Result<ProcessReport, HostCallError> {
+    fn report_of_query(
+        &mut self,
+        function: &'static str,
+        command: &Command,
+    ) -> Result<ProcessReport, HostCallError> {
         let request = AccessRequest { function, ..requests::query(command, self.inputs(command)?) };
         self.authorize(&request)?;
         self.spoil_trace();

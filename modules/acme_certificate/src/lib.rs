@@ -85,6 +85,30 @@ impl Lineage {
             .find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
         Some(unquoted.unwrap_or(value).to_owned())
     }
+
+    /// Returns options for the stored settings that no attribute covers. certbot forgets those that a request does not repeat.
+    fn kept_options(&self, authenticator: &str) -> Vec<String> {
+        let has_same_challenge = self.setting("authenticator").as_deref() == Some(authenticator);
+        let option = |line: &str| {
+            let key = line.split_once(" = ")?.0;
+            let name = match key {
+                "renew_hook" => "deploy_hook",
+                "deploy_hook" | "installer" | "reuse_key" | "must_staple" | "preferred_chain"
+                | "preferred_profile" => key,
+                "pre_hook" | "post_hook" if has_same_challenge => key,
+                "http01_port" if has_same_challenge => "http_01_port",
+                _ if has_same_challenge && key.starts_with("dns_") => key,
+                _ => return None,
+            }
+            .replace('_', "-");
+            match self.setting(key)?.as_str() {
+                "True" => Some(format!("--{name}")),
+                "False" | "None" => None,
+                value => Some(format!("--{name}={value}")),
+            }
+        };
+        self.settings.lines().filter_map(option).collect()
+    }
 }
 
 impl Certificate {
@@ -171,7 +195,7 @@ impl Certificate {
         }
     }
 
-    fn request_arguments(&self) -> Vec<String> {
+    fn request_arguments(&self, earlier: Option<&Lineage>) -> Vec<String> {
         let names = Vec::from_iter(self.host_names()).join(",");
         let authenticator = self.plugin.as_deref().unwrap_or(if self.webroot.is_some() {
             "webroot"
@@ -198,12 +222,13 @@ impl Certificate {
         };
         options
             .chain([account, "--force-renewal"].map(str::to_owned))
+            .chain(earlier.into_iter().flat_map(|lineage| lineage.kept_options(authenticator)))
             .chain(self.options.iter().flatten().cloned())
             .collect()
     }
 
-    fn request(&self) -> Result<()> {
-        let finished = CERTBOT.with(self.request_arguments()).try_run()?;
+    fn request(&self, earlier: Option<&Lineage>) -> Result<()> {
+        let finished = CERTBOT.with(self.request_arguments(earlier)).try_run()?;
         if finished.status == Status::Exited(0) {
             return Ok(());
         }
@@ -258,7 +283,7 @@ impl Simple for Certificate {
         CERTBOT.need(),
         SHELL.need(),
         Need::UNDO,
-        Need::shared_directory(HOOKS),
+        Need::files_in(HOOKS),
         Need::read("/etc/letsencrypt/renewal/**"),
     ];
     const TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -393,7 +418,7 @@ impl Simple for Certificate {
                 // certbot would put the certificate beside the remains of an earlier one, as `NAME-0001`.
                 None => self.remove_files()?,
             }
-            self.request()?;
+            self.request(lineage.as_ref())?;
             if lineage.is_some() {
                 self.script("reload", self.reload_command()).run()?;
             }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use runtime_sdk::Facilities;
 use runtime_sdk::processes::{Status, pause};
 use runtime_sdk::simple::*;
+use runtime_sdk::{Facilities, log};
 
 const ENVIRONMENT: &[&str] = &["HOME=/root", "PATH=/usr/local/bin:/usr/bin:/bin:/snap/bin"];
 const SOCKET: &str = "/run/docker.sock";
@@ -13,6 +13,7 @@ const SOCKET: &str = "/run/docker.sock";
 const DOCKER: Tool = Tool::new(&["/usr/bin/env", "docker", "**"])
     .environment(ENVIRONMENT)
     .connect(SOCKET)
+    .stdin()
     .unconfined();
 
 /// The configuration has secrets. So this prints only the services with `restart: "no"`, and the line of an error.
@@ -26,13 +27,15 @@ const JOBS: Tool = Tool::new(&[
 .environment(ENVIRONMENT)
 .only_queries();
 
+const EXISTS: Tool = Tool::new(&["/usr/bin/test", "-e", "*"]).only_queries();
+
 const FORMAT: &str = concat!(
     "{{.Label \"com.docker.compose.service\"}}\t{{.Status}}\t{{.Label \"com.docker.compose.depends_on\"}}\t",
     "{{.Label \"com.docker.compose.project.config_files\"}}\t{{.Names}}"
 );
 
 /// Events of `--dry-run` that mean a change.
-const CHANGES: [&str; 3] = ["Creating", "Recreate", "Removing"];
+const CHANGES: [&str; 2] = ["Creating", "Recreate"];
 
 /// The containers of a project of Docker Compose, up to date and running.
 #[derive(Resource, Clone)]
@@ -44,7 +47,7 @@ struct Project {
     /// Absolute path of the project's file on the node.
     #[attribute(identity, role = NeededPath)]
     path: String,
-    /// Absolute paths of further files, which override the first.
+    /// Absolute paths of further files, which override the first. Default: `compose.override.yaml` for `compose.yaml`, if it exists.
     overrides: Option<Vec<String>>,
     /// Profiles to enable.
     profiles: Option<BTreeSet<String>>,
@@ -62,10 +65,17 @@ struct Member {
     name: String,
 }
 
+impl Member {
+    /// Leaves out what an undo has passed on standard input.
+    fn files(&self) -> Vec<String> {
+        self.files.split(',').filter(|path| !path.ends_with('-')).map(str::to_owned).collect()
+    }
+}
+
 impl Project {
-    fn arguments(&self, files: &[&str], rest: &[&str]) -> Vec<String> {
+    fn arguments(&self, files: &[String], rest: &[&str]) -> Vec<String> {
         let start = ["compose", "--ansi", "never", "--project-name", &self.name];
-        let files = files.iter().flat_map(|path| ["--file", path]);
+        let files = files.iter().flat_map(|path| ["--file", path.as_str()]);
         let profiles = self.profiles.iter().flatten().flat_map(|name| ["--profile", name]);
         start
             .into_iter()
@@ -76,16 +86,37 @@ impl Project {
             .collect()
     }
 
-    fn files(&self) -> Vec<&str> {
-        [&self.path]
-            .into_iter()
-            .chain(self.overrides.iter().flatten())
-            .map(String::as_str)
-            .collect()
+    fn declared_files(&self) -> Vec<String> {
+        [&self.path].into_iter().chain(self.overrides.iter().flatten()).cloned().collect()
     }
 
-    fn compose(&self, rest: &[&str]) -> Call {
-        DOCKER.with(self.arguments(&self.files(), rest))
+    /// Adds the file that `docker compose up` would read by itself.
+    fn files(&self) -> Result<Vec<String>> {
+        let mut files = self.declared_files();
+        let start = self.path.rsplit_once('.').map(|(start, _)| start);
+        if let Some(start) =
+            start.filter(|start| start.ends_with("compose") && self.overrides.is_none())
+        {
+            for path in ["yml", "yaml"].map(|extension| format!("{start}.override.{extension}")) {
+                if files.len() == 1 && EXISTS.with([&path]).exit_code()? == 0 {
+                    files.push(path);
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    fn compose(&self, rest: &[&str]) -> Result<Call> {
+        Ok(DOCKER.with(self.arguments(&self.files()?, rest)))
+    }
+
+    /// Returns the containers whose service is not in the files, or in no enabled profile.
+    fn orphans<'m>(&self, members: &'m [Member]) -> Result<Vec<&'m Member>> {
+        let services = self.compose(&["config", "--services"])?.offline().query()?;
+        Ok(members
+            .iter()
+            .filter(|member| !services.lines().any(|name| name == member.service))
+            .collect())
     }
 
     fn members(&self) -> Result<Vec<Member>> {
@@ -120,7 +151,7 @@ impl Project {
 
     /// Returns the services that may end: those with `restart: "no"`. Fails if a file of the project is wrong.
     fn jobs(&self) -> Result<Vec<String>> {
-        let finished = JOBS.with(self.arguments(&self.files(), &[])).try_query()?;
+        let finished = JOBS.with(self.arguments(&self.files()?, &[])).offline().try_query()?;
         let error = finished.last_words(600).unwrap_or_default();
         if finished.status == Status::Exited(0) {
             return Ok(String::from_utf8_lossy(&finished.stdout)
@@ -162,21 +193,31 @@ impl Project {
     /// Returns what `up` would do. Compose itself decides which containers are outdated.
     fn pending(&self, members: &[Member]) -> Result<BTreeSet<String>> {
         let mut pending = BTreeSet::from_iter(Self::troubled(members, &self.jobs()?));
-        let call = self
-            .compose(&["--dry-run", "create", "--no-build", "--pull=never", "--remove-orphans"])
-            .offline();
-        let finished = call.require_success(call.try_query()?)?;
-        let output =
-            String::from_utf8_lossy(&[finished.stdout, finished.stderr].concat()).into_owned();
+        let call = self.compose(&["--dry-run", "create", "--no-build", "--pull=never"])?.offline();
+        let finished = call.try_query()?;
+        let output = String::from_utf8_lossy(&[&finished.stdout[..], &finished.stderr].concat())
+            .into_owned();
+        // A dry run fails when it copies an inline `config` into a container that it has only pretended to create.
+        if !output.contains("Could not find the file / in container")
+            || !CHANGES.iter().any(|it| output.contains(it))
+        {
+            call.require_success(finished)?;
+        }
         for line in output.lines() {
             if let [.., "Container", name, event] = line.split_whitespace().collect::<Vec<_>>()[..]
                 && let Some(index) = CHANGES.iter().position(|change| *change == event)
             {
-                pending.insert(format!(
-                    "{name} {}",
-                    ["is missing", "is outdated", "has no service"][index]
-                ));
+                pending.insert(format!("{name} {}", ["is missing", "is outdated"][index]));
             }
+        }
+        pending.extend(
+            self.orphans(members)?.iter().map(|member| format!("{} has no service", member.name)),
+        );
+        let files = self.files()?;
+        if !pending.is_empty() {
+            let dropped =
+                members.iter().flat_map(Member::files).filter(|path| !files.contains(path));
+            pending.extend(dropped.map(|path| format!("{path} is no longer used")));
         }
         Ok(pending)
     }
@@ -189,7 +230,7 @@ impl Project {
             let members = self.members()?;
             if let [first, ..] = &Self::troubled(&members, &jobs)[..] {
                 let hint = format!(
-                    "read its log: `docker logs {}`",
+                    "read its log: `docker logs {}`; a service that is meant to end needs `restart: \"no\"`",
                     first.split(' ').next().unwrap_or_default()
                 );
                 return Err(Diagnostic::new(format!("the container {first}")).hint(hint).into());
@@ -210,11 +251,41 @@ impl Project {
             .into())
     }
 
+    /// Returns a file for Compose that gives new containers the anonymous volumes of the `removed` ones.
+    fn volumes_to_reattach(removed: &[&Member]) -> Result<Option<String>> {
+        const MOUNTS: &str = "{{range .Mounts}}{{if eq (len .Name) 64}}{{.Name}}:{{println .Destination}}{{end}}{{end}}";
+        let mut file = serde_json::json!({});
+        for member in removed {
+            let mounts =
+                DOCKER.with(["container", "inspect", "--format", MOUNTS, &member.name]).query()?;
+            for (volume, target) in mounts.lines().filter_map(|line| line.split_once(':')) {
+                log::info(&format!(
+                    "the data of `{target}` in {} is kept in the volume {volume}",
+                    member.name
+                ));
+                file["services"][&member.service]["volumes"] = mounts.trim().lines().collect();
+                file["volumes"][volume]["external"] = true.into();
+            }
+        }
+        Ok(file.get("volumes").is_some().then(|| file.to_string()))
+    }
+
     /// An undo restores the files first, and Compose then brings the containers in line with them.
-    fn restore_on_undo(&self, members: &[Member]) -> Result<()> {
+    fn restore_on_undo(&self, members: &[Member], removed: &[&Member]) -> Result<()> {
         let Some(member) = members.first() else { return self.down().on_undo() };
-        let files = Vec::from_iter(member.files.split(','));
-        DOCKER.with(self.arguments(&files, &["up", "--detach", "--remove-orphans"])).after_undo()
+        let volumes = Self::volumes_to_reattach(removed)?;
+        let files =
+            [member.files(), Vec::from_iter(volumes.iter().map(|_| "-".to_owned()))].concat();
+        let was_stopped = !members.iter().any(|member| member.status.starts_with("Up"));
+        if was_stopped && removed.len() < members.len() {
+            DOCKER.with(self.arguments(&[], &["stop"])).on_undo()?;
+        }
+        let up = ["up", if was_stopped { "--no-start" } else { "--detach" }, "--remove-orphans"];
+        // A service of a profile starts only if it is named.
+        let services = BTreeSet::from_iter(members.iter().map(|member| member.service.as_str()));
+        let call =
+            DOCKER.with(self.arguments(&files, &Vec::from_iter(up.into_iter().chain(services))));
+        call.stdin(volumes.unwrap_or_default()).after_undo()
     }
 
     /// Needs no file, and keeps all volumes.
@@ -224,8 +295,14 @@ impl Project {
 }
 
 impl Simple for Project {
-    const NEEDS: &[Need] =
-        &[DOCKER.need(), JOBS.need(), Need::UNDO, Need::input("path"), Need::secret_files("/**")];
+    const NEEDS: &[Need] = &[
+        DOCKER.need(),
+        JOBS.need(),
+        EXISTS.need(),
+        Need::UNDO,
+        Need::input("path"),
+        Need::secret_files("/**"),
+    ];
     const TIMEOUT: Duration = Duration::from_secs(30 * 60);
     const ACCEPTS_REFRESH: bool = true;
     const UNNAMING: &[&str] = &["path"];
@@ -249,7 +326,7 @@ impl Simple for Project {
 
     fn orders(&self) -> Vec<Order> {
         let directories = self
-            .files()
+            .declared_files()
             .into_iter()
             .filter_map(|path| Some(Order::after_entries(path.rsplit_once('/')?.0)));
         directories
@@ -280,7 +357,8 @@ impl Simple for Project {
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let members = self.members()?;
-        self.restore_on_undo(&members)?;
+        let orphans = self.orphans(&members)?;
+        self.restore_on_undo(&members, &orphans)?;
         for member in members
             .iter()
             .filter(|it| it.status.ends_with("(Paused)") || it.status.ends_with("(unhealthy)"))
@@ -292,17 +370,22 @@ impl Simple for Project {
                 ])
                 .run()?;
         }
-        self.compose(&["up", "--detach", "--quiet-pull", "--remove-orphans"]).run()?;
+        for member in orphans {
+            DOCKER.with(["stop", &member.name]).run()?;
+            DOCKER.with(["rm", &member.name]).run()?;
+        }
+        self.compose(&["up", "--detach", "--quiet-pull"])?.run()?;
         self.await_health()
     }
 
     fn delete(&self) -> Result<()> {
-        self.restore_on_undo(&self.members()?)?;
+        let members = self.members()?;
+        self.restore_on_undo(&members, &Vec::from_iter(&members))?;
         self.down().run()
     }
 
     fn refresh(&self) -> Result<()> {
-        self.compose(&["up", "--detach", "--quiet-pull", "--build", "--force-recreate"]).run()?;
+        self.compose(&["up", "--detach", "--quiet-pull", "--build", "--force-recreate"])?.run()?;
         self.await_health()
     }
 }

@@ -23,6 +23,14 @@ id_of() {
     done
 }
 
+# Prints the names of the containers of podman that share a namespace of this one.
+dependents() {
+    id=$(id_of "$name")
+    for other in $(engine ps --all --quiet); do
+        inspect '{{.Name}} {{.Dependencies}}' "$other" | sed -n "s/ .*$id.*//p"
+    done
+}
+
 image_id() {
     engine image inspect --format '{{.Id}}' -- "$1" 2> /dev/null
 }
@@ -55,6 +63,12 @@ own_variables() {
     calls=$(variables container "$name")
     variable() { has_variable "$1" || echo "own ${1%%=*}"; }
     eval "$calls"
+}
+
+borrowed_mounts() {
+    for lender in $(inspect '{{range .HostConfig.VolumesFrom}}{{.}} {{end}}'); do
+        inspect '{{range .Mounts}}borrowed {{.Source}}:{{println .Destination}}{{end}}' "${lender%:*}" 2> /dev/null || true
+    done
 }
 
 # Adds NAME=VALUE to the environment of the next `create`. A file of variables cannot hold line breaks.

@@ -19,6 +19,7 @@ const CONTAINER_FORMAT: &str = concat!(
     r#""health":{{if .State.Health}}{{json .State.Health.Status}}{{else}}""{{end}},"Healthcheck":{{json .Config.Healthcheck}},"#,
     r#""Cmd":{{json .Config.Cmd}},"Entrypoint":{{json .Config.Entrypoint}},"User":{{json .Config.User}},"Labels":{{json .Config.Labels}},"#,
     r#""WorkingDir":{{json .Config.WorkingDir}},"Hostname":{{json .Config.Hostname}},"host":{{json .HostConfig}},"#,
+    r#""StopTimeout":{{json .Config.StopTimeout}},"started":{{json .State.StartedAt}},"#,
     r#""mounts":{{json .Mounts}},"networks":{{json .NetworkSettings.Networks}} }"#,
 );
 
@@ -37,7 +38,7 @@ const ADDED_VARIABLES: [&str; 10] = [
 ];
 
 /// Options of a container that somebody has started by hand, each with its key in `HostConfig`.
-const KNOWN_OPTIONS: [(&str, &str); 13] = [
+const KNOWN_OPTIONS: [(&str, &str); 14] = [
     ("--add-host", "ExtraHosts"),
     ("--cap-add", "CapAdd"),
     ("--cap-drop", "CapDrop"),
@@ -51,6 +52,7 @@ const KNOWN_OPTIONS: [(&str, &str); 13] = [
     ("--shm-size", "ShmSize"),
     ("--sysctl", "Sysctls"),
     ("--tmpfs", "Tmpfs"),
+    ("--volumes-from", "VolumesFrom"),
 ];
 
 /// What a run has declared, as far as the engine cannot tell it from its defaults.
@@ -71,6 +73,12 @@ pub struct Inspection {
     declared_image: Option<String>,
     /// Names of the variables that it does not have from its image.
     own_variables: BTreeSet<String>,
+    /// Mounts that it has from other containers, as `SOURCE:TARGET`.
+    borrowed: BTreeSet<String>,
+    /// Id of the container whose network or processes it should share, and the time of its start.
+    owner: Option<(String, String)>,
+    /// True if `daemon.json` has defaults for the log.
+    has_log_defaults: bool,
     declared: Option<Declared>,
 }
 
@@ -104,9 +112,17 @@ impl Inspection {
         let script = format!(
             "id=$(id_of \"$name\"); [ -n \"$id\" ] || exit 0\n{}\
              engine image inspect --format 'defaults {{{{json .Config}}}}' \"$(inspect '{{{{.Image}}}}')\"\n\
-             echo declared $(image_id {}); own_variables",
+             echo declared $(image_id {}); own_variables; borrowed_mounts\n\
+             ! grep -qs log-opts /etc/docker/daemon.json || echo log-defaults\n{}",
             line("inspect", [CONTAINER_FORMAT]),
             shell_quoted(wanted.image_name()),
+            wanted
+                .namespace_owner()
+                .map(|name| format!(
+                    "{} || true",
+                    line("inspect", ["owner {{.ID}} {{json .State.StartedAt}}", name]).trim_end()
+                ))
+                .unwrap_or_default(),
         );
         let output = wanted.engine.query(&wanted.name, script)?;
         let tagged =
@@ -123,6 +139,11 @@ impl Inspection {
             defaults: parse(tagged("defaults ").next().unwrap_or_default())?,
             declared_image: tagged("declared ").next().map(str::to_owned),
             own_variables: tagged("own ").map(str::to_owned).collect(),
+            borrowed: tagged("borrowed ").map(str::to_owned).collect(),
+            owner: tagged("owner ")
+                .find_map(|it| it.split_once(' '))
+                .map(|(id, time)| (id.to_owned(), time.trim_matches('"').to_owned())),
+            has_log_defaults: tagged("log-defaults").next().is_some(),
             declared: serde_json::from_str(&text(&container["Labels"][LABEL])).ok(),
             container,
         }))
@@ -145,7 +166,12 @@ impl Inspection {
     }
 
     pub fn is_unhealthy(&self) -> bool {
-        self.status() == "running" && self.container["health"] == "unhealthy"
+        // A restart of the owner makes new namespaces.
+        let is_left_behind = self
+            .owner
+            .as_ref()
+            .is_some_and(|(_, started)| *started > text(&self.container["started"]));
+        self.status() == "running" && (self.container["health"] == "unhealthy" || is_left_behind)
     }
 
     /// Returns the names of the variables that somebody has given the container.
@@ -160,7 +186,15 @@ impl Inspection {
     /// Returns all mounts, in which an anonymous volume has its name.
     fn mounts(&self) -> impl Iterator<Item = Mount> {
         let mounts = self.container["mounts"].as_array().into_iter().flatten();
-        mounts.filter(|mount| mount["Type"] != "tmpfs").filter_map(|mount| {
+        let is_own = |mount: &&Value| {
+            mount["Type"] != "tmpfs"
+                && !self.borrowed.contains(&format!(
+                    "{}:{}",
+                    text(&mount["Source"]),
+                    text(&mount["Destination"])
+                ))
+        };
+        mounts.filter(is_own).filter_map(|mount| {
             let source = text(&mount[if mount["Type"] == "volume" { "Name" } else { "Source" }]);
             let parsed = Mount::parse(&format!("{source}:{}", text(&mount["Destination"])))?;
             Some(Mount { is_read_only: mount["RW"] == false, ..parsed })
@@ -191,7 +225,15 @@ impl Inspection {
         let bindings =
             members(&self.container["host"]["PortBindings"]).flat_map(|(inner, bindings)| {
                 let port = |binding: &Value| {
-                    syntax::port(&text(&binding["HostIp"]), &text(&binding["HostPort"]), inner)
+                    let address = text(&binding["HostIp"]);
+                    // podman reports the port that it has picked.
+                    let picked = syntax::port(&address, "", inner);
+                    match wanted.engine == Engine::Podman
+                        && syntax::all_ports(&wanted.ports).contains(&picked)
+                    {
+                        true => picked,
+                        false => syntax::port(&address, &text(&binding["HostPort"]), inner),
+                    }
                 };
                 bindings.as_array().into_iter().flatten().map(port)
             });
@@ -199,19 +241,24 @@ impl Inspection {
         if found == syntax::all_ports(&wanted.ports) { wanted.ports.clone() } else { found }
     }
 
-    fn networks(&self, wanted: &Container) -> BTreeSet<String> {
+    fn networks(&self, wanted: &Container) -> Vec<String> {
         let mode = text(&self.container["host"]["NetworkMode"]);
         let mut names =
             BTreeSet::from_iter(members(&self.container["networks"]).map(|(name, _)| name.clone()));
         match mode.as_str() {
-            "host" | "none" => names = BTreeSet::from([mode]),
+            "host" | "none" => names = BTreeSet::from([mode.clone()]),
             _ if names.is_empty() && !mode.starts_with("container:") => {
-                drop(names.insert("none".to_owned()))
+                names = BTreeSet::from(["none".to_owned()])
             }
             _ => {}
         }
         let default = if wanted.engine == Engine::Docker { "bridge" } else { "podman" };
-        unless_default(&wanted.networks, names, BTreeSet::from([default.to_owned()]))
+        if names == BTreeSet::from_iter(wanted.networks.iter().cloned()) {
+            return wanted.networks.clone();
+        }
+        let mut names = Vec::from_iter(names);
+        names.sort_by_key(|name| *name != mode);
+        unless_default(&wanted.networks, names, vec![default.to_owned()])
     }
 
     fn health(&self, wanted: &Container) -> String {
@@ -226,12 +273,69 @@ impl Inspection {
         }
     }
 
-    fn options(&self, wanted: &Container) -> Vec<String> {
-        if let Some(declared) = &self.declared {
-            return declared.options.clone();
+    /// Returns addresses, aliases, limits and log options. podman reports its defaults in their place.
+    fn options_of_docker(&self, wanted: &Container) -> Vec<String> {
+        let (host, mut found) = (&self.container["host"], Vec::new());
+        if wanted.engine != Engine::Docker {
+            return found;
         }
+        let network = &self.container["networks"][text(&host["NetworkMode"])];
+        for (flag, key) in [("--ip", "IPv4Address"), ("--ip6", "IPv6Address")] {
+            found.extend(
+                words(&network["IPAMConfig"][key])
+                    .iter()
+                    .map(|address| format!("{flag}={address}")),
+            );
+        }
+        let aliases = words(&network["Aliases"])
+            .into_iter()
+            .filter(|alias| !(alias.len() == 12 && self.id().starts_with(alias)));
+        found.extend(aliases.map(|alias| format!("--network-alias={alias}")));
+        for limit in host["Ulimits"].as_array().into_iter().flatten() {
+            let hard = if limit["Hard"] == limit["Soft"] {
+                String::new()
+            } else {
+                format!(":{}", limit["Hard"])
+            };
+            found.push(format!("--ulimit={}={}{hard}", text(&limit["Name"]), limit["Soft"]));
+        }
+        let log = members(&host["LogConfig"]["Config"])
+            .map(|(name, value)| format!("--log-opt={name}={}", text(value)));
+        // What may come from `daemon.json` counts only if it is declared.
+        found
+            .extend(log.filter(|option| !self.has_log_defaults || wanted.options.contains(option)));
+        let driver = format!("--log-driver={}", text(&host["LogConfig"]["Type"]));
+        found.extend(wanted.options.contains(&driver).then_some(driver));
+        found
+    }
+
+    fn options(&self, wanted: &Container) -> Vec<String> {
         let (container, host) = (&self.container, &self.container["host"]);
-        let mut found = Vec::new();
+        // A container stays with the id of the owner, also after the owner was replaced.
+        let mode = text(&host["NetworkMode"]);
+        let shared = |(flag, key): (&str, &str)| {
+            let mode = text(&host[key]);
+            let id = mode.strip_prefix("container:")?;
+            let is_current = self.owner.as_ref().is_some_and(|(owner, _)| owner == id);
+            Some(format!(
+                "{flag}=container:{}",
+                wanted.namespace_owner().filter(|_| is_current).unwrap_or(id)
+            ))
+        };
+        let mut found = Vec::from_iter(
+            [("--network", "NetworkMode"), ("--pid", "PidMode")].into_iter().filter_map(shared),
+        );
+        if let Some(declared) = &self.declared {
+            let current = |option: &String| {
+                found
+                    .iter()
+                    .find(|it| it.split('=').next() == option.split('=').next())
+                    .unwrap_or(option)
+                    .clone()
+            };
+            return declared.options.iter().map(current).collect();
+        }
+        found.extend(self.options_of_docker(wanted));
         for (flag, key) in KNOWN_OPTIONS {
             match &host[key] {
                 Value::Bool(true) => found.push(flag.to_owned()),
@@ -269,13 +373,24 @@ impl Inspection {
                 .map(|count| format!("--cpus={}", count / 1e9)),
         );
         let devices = host["Devices"].as_array().into_iter().flatten();
-        found.extend(devices.map(|device| format!("--device={}", text(&device["PathOnHost"]))));
+        found.extend(devices.map(|device| {
+            match [text(&device["PathOnHost"]), text(&device["PathInContainer"])] {
+                [outer, inner] if outer == inner => format!("--device={outer}"),
+                [outer, inner] => format!("--device={outer}:{inner}"),
+            }
+        }));
+        found.extend(
+            container["StopTimeout"]
+                .as_u64()
+                .filter(|seconds| *seconds != 10)
+                .map(|seconds| format!("--stop-timeout={seconds}")),
+        );
         found.extend((host["PidMode"] == "host").then(|| "--pid=host".to_owned()));
         let (directory, hostname) = (text(&container["WorkingDir"]), text(&container["Hostname"]));
         if !["", "/", &text(&self.defaults["WorkingDir"])].contains(&directory.as_str()) {
             found.push(format!("--workdir={directory}"));
         }
-        if !self.id().starts_with(&hostname) && host["NetworkMode"] != "host" {
+        if !self.id().starts_with(&hostname) && mode != "host" && !mode.starts_with("container:") {
             found.push(format!("--hostname={hostname}"));
         }
         let normal = |options: &[String]| {

@@ -44,9 +44,9 @@ struct Container {
     /// Volumes and paths of the node, such as `data:/var/lib/data` or `/etc/app:/config:ro`.
     #[attribute(default = Vec::<String>::new())]
     volumes: BTreeSet<String>,
-    /// Names of networks, or `host`. A missing network is created.
+    /// Names of networks, or `host`. A missing network is created. Options such as `--ip` apply to the first.
     #[attribute(default = Vec::<String>::new())]
-    networks: BTreeSet<String>,
+    networks: Vec<String>,
     /// Labels of the container.
     #[attribute(default = serde_json::Map::new())]
     labels: BTreeMap<String, String>,
@@ -104,6 +104,11 @@ fn with_variable(script: Text, function: &str, name: &str, value: &Sensitive<Str
 impl Container {
     fn image_name(&self) -> &str {
         self.image.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the name of the container whose network or processes it shares.
+    fn namespace_owner(&self) -> Option<&str> {
+        self.options.iter().find_map(|option| Some(option.split_once("=container:")?.1))
     }
 
     fn script(&self, purpose: &str, body: impl Into<Text>) -> Call {
@@ -243,9 +248,12 @@ impl Container {
                 let start = if old.status() == "running" { "start" } else { "" };
                 let script =
                     format!("bring_back; [ \"$(id_of \"$name\")\" = {} ]; {start}", old.id());
-                if self.run("bring back the old container", script).is_ok() {
-                    failure = failure.hint("the old container is back in its place");
-                }
+                failure = failure.hint(match self.run("bring back the old container", script) {
+                    Ok(_) => "the old container is back in its place",
+                    Err(_) => {
+                        "the old container does not run either; `runtime undo` creates it again"
+                    }
+                });
                 Err(failure.into())
             }
             (Err(error), _) => Err(error),
@@ -325,7 +333,7 @@ impl Simple for Container {
         require(
             self.ports.iter().all(|port| syntax::ports(port).is_some()),
             "ports",
-            "must have the form `[ADDRESS:]PORT:CONTAINER_PORT[/udp]`",
+            "must have the form `[[ADDRESS:]PORT:]CONTAINER_PORT[/udp]`",
         )?;
         let mounts = self
             .volumes
@@ -345,9 +353,9 @@ impl Simple for Container {
         require(
             self.networks.iter().all(|name| syntax::is_name(name)),
             "networks",
-            "must be names of networks",
+            "must be names of networks; to share that of a container, add `--network=container:NAME` to `options`",
         )?;
-        let is_alone = ["host", "none"].iter().any(|mode| self.networks.contains(*mode));
+        let is_alone = self.networks.iter().any(|name| name == "host" || name == "none");
         require(
             !is_alone || (self.networks.len() == 1 && self.ports.is_empty()),
             "networks",
@@ -403,7 +411,9 @@ impl Simple for Container {
         )?;
         let Some(inspection) = Inspection::read(self)? else { return Ok(None) };
         if inspection.is_unhealthy() {
-            log::warning("the container runs, but fails its health check");
+            log::warning(
+                "the container runs, but fails its health check, or has lost the container whose network it shares",
+            );
         }
         let mut found = inspection.attributes(self);
         found.environment.extend(inspect::equal_variables(self)?);
@@ -423,6 +433,18 @@ impl Simple for Container {
         };
         if !self.needs_replacement(found) {
             return self.update(&old, found);
+        }
+        if self.engine == Engine::Podman {
+            let dependents = self.engine.query(&self.name, "dependents")?;
+            let reason = format!(
+                "podman cannot replace this container while others share its network or processes: {}",
+                dependents.trim()
+            );
+            if !dependents.is_empty() {
+                return Err(Diagnostic::new(reason)
+                    .hint("remove them with `podman rm --force`, and apply again")
+                    .into());
+            }
         }
         self.restore_on_undo(&old)?;
         self.replace(Some(&old), self.restart.or(found.restart).unwrap_or(Restart::No))

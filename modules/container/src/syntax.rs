@@ -33,10 +33,10 @@ pub fn port(address: &str, outer: &str, inner: &str) -> String {
     }
 }
 
-/// Returns each port of `[ADDRESS:]OUTER:INNER[/PROTOCOL]`, where both can be ranges. `None` for any other text.
+/// Returns each port of `[[ADDRESS:][OUTER]:]INNER[/PROTOCOL]`, where both can be ranges. `None` for any other text.
 pub fn ports(text: &str) -> Option<Vec<String>> {
     let (text, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    let (rest, inner) = text.rsplit_once(':')?;
+    let (rest, inner) = text.rsplit_once(':').unwrap_or(("", text));
     let (address, outer) = rest.rsplit_once(':').unwrap_or(("0.0.0.0", rest));
     let address = address.trim_matches(['[', ']']);
     let range = |text: &str| {
@@ -44,15 +44,20 @@ pub fn ports(text: &str) -> Option<Vec<String>> {
         Some(first.parse::<u16>().ok()?..=last.parse().ok()?)
             .filter(|range| *range.start() > 0 && !range.is_empty())
     };
-    let (outer, inner) = (range(outer)?, range(inner)?);
-    let is_valid = outer.len() == inner.len()
-        && address.parse::<IpAddr>().is_ok()
-        && ["tcp", "udp", "sctp"].contains(&protocol);
-    let pairs = outer.zip(inner);
+    let inner = range(inner)?;
+    // Without an outer port, or with a range for one inner port, the engine picks one.
+    let outer = match range(outer) {
+        Some(ports) if ports.len() == inner.len() => {
+            Vec::from_iter(ports.map(|port| port.to_string()))
+        }
+        Some(_) if inner.len() == 1 => vec![outer.to_owned()],
+        None if outer.is_empty() => vec![String::new(); inner.len()],
+        _ => return None,
+    };
+    let is_valid = address.parse::<IpAddr>().is_ok() && ["tcp", "udp", "sctp"].contains(&protocol);
+    let pairs = outer.iter().zip(inner);
     is_valid.then(|| {
-        pairs
-            .map(|(outer, inner)| port(address, &outer.to_string(), &format!("{inner}/{protocol}")))
-            .collect()
+        pairs.map(|(outer, inner)| port(address, outer, &format!("{inner}/{protocol}"))).collect()
     })
 }
 
@@ -148,8 +153,10 @@ mod tests {
             ("0.0.0.0:8080:80/tcp", Some("8080:80")),
             ("127.0.0.1:53:53/udp", Some("127.0.0.1:53:53/udp")),
             ("[0::1]:90-91:80-81", Some("[::1]:90:80 [::1]:91:81")),
-            ("80", None),
-            ("90-92:80", None),
+            ("80", Some("80")),
+            ("127.0.0.1::80", Some("127.0.0.1::80")),
+            ("90-92:80", Some("90-92:80")),
+            ("90-92:80-81", None),
             ("localhost:80:80", None),
             ("0:80", None),
         ] {

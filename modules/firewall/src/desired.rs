@@ -78,12 +78,17 @@ pub fn footprint(name: &FileName, provider: Provider) -> Footprint {
         .effect(Effect::unit(&unit(name), UNIT_ACTIONS));
     if name.0 == TABLE {
         footprint.effects.extend(
-            ["/etc/ufw/**", "/etc/default/ufw", "/etc/nftables.d/**"].map(Effect::read_path),
+            ["/etc/ufw/**", "/etc/default/ufw", "/etc/nftables.rules", "/etc/nftables.rules/**"]
+                .map(Effect::read_path),
         );
         footprint.effects.push(Effect::unit(FIREWALLD, &["read"]));
     }
     if provider != Provider::Nftables {
         footprint.effects.push(Effect::unit(frontend::unit(provider), UNIT_ACTIONS));
+    }
+    if provider == Provider::Firewalld {
+        footprint.effects.extend(frontend::FIREWALLD_FILES.map(Effect::read_path));
+        footprint.effects.extend(frontend::START_FIREWALLD.effects());
     }
     if provider == Provider::Ufw {
         let read = |table| Effect { actions: vec!["read".to_owned()], ..Effect::firewall(table) };

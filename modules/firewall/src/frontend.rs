@@ -9,6 +9,9 @@ use serde::Serialize;
 
 use crate::desired::{Desired, Policy};
 
+pub const START_FIREWALLD: Tool =
+    Tool::new(&["/usr/bin/systemctl", "start", FIREWALLD]).unconfined();
+
 pub const UFW_TOOLS: [Tool; 2] = [UFW, LOAD];
 
 pub fn unit(provider: Provider) -> &'static str {
@@ -31,8 +34,30 @@ fn wanted_policy(desired: &Desired) -> &'static str {
     desired.incoming.unwrap_or(Policy::Deny).word()
 }
 
+/// Directories of firewalld. A file in the first replaces that in the second.
+pub const FIREWALLD_FILES: [&str; 2] = ["/etc/firewalld/**", "/usr/lib/firewalld/**"];
+
+fn refuse_open_zone() -> Result<()> {
+    let name = firewalls::default_zone()?;
+    let [own, shipped] =
+        FIREWALLD_FILES.map(|files| read_file(&files.replace("**", &format!("zones/{name}.xml"))));
+    if !own?.or(shipped?).is_some_and(|zone| zone.contains("target=\"ACCEPT\"")) {
+        return Ok(());
+    }
+    let hint = format!(
+        "run `firewall-cmd --permanent --zone={name} --set-target=default` and `firewall-cmd --reload`, or choose another default zone"
+    );
+    Err(Diagnostic::new(format!("the default zone `{name}` of firewalld lets in all connections"))
+        .hint(hint)
+        .into())
+}
+
 impl Frontend {
-    pub fn read(provider: Provider) -> Result<Self> {
+    pub fn read(desired: &Desired) -> Result<Self> {
+        let provider = desired.provider;
+        if provider == Provider::Firewalld && desired.is_present() {
+            refuse_open_zone()?;
+        }
         let unit = systemd::status(unit(provider))?;
         let starts_at_boot = unit.file_state == Some(FileState::Enabled);
         if provider == Provider::Firewalld {
@@ -85,6 +110,10 @@ impl Frontend {
         if desired.provider == Provider::Ufw {
             self.apply_ufw(desired)?;
         } else if !desired.is_present() {
+            // An undo starts services last, but needs this one to put rules back.
+            if self.is_on {
+                START_FIREWALLD.call().on_undo()?;
+            }
             systemd::stop(unit)?;
             systemd::disable(unit)?;
         } else if !self.is_on && systemd::start(unit)? != JobResult::Done {

@@ -59,10 +59,26 @@ impl Definition for Firewall {
             ),
             Capability::new("systemd", "stop", "*", "to remove the table"),
             Capability::new("systemd", "disable", "*", "to remove the table"),
+            Capability::new(
+                "files",
+                "read",
+                "/etc/nftables.rules/**",
+                "to load each `firewall_rule`",
+            ),
+            Capability::new("files", "read", "/etc/nftables.rules", "to list each `firewall_rule`"),
             Capability::new("files", "read", "/etc/ufw/**", "to see if ufw is on"),
             Capability::new("files", "read", "/etc/default/ufw", "to compare the policy of ufw"),
         ]);
-        capabilities.extend(frontend::UFW_TOOLS.iter().flat_map(|tool| tool.capabilities()));
+        let read_zones = |files| {
+            Capability::new("files", "read", files, "to check the default zone of firewalld")
+        };
+        capabilities.extend(frontend::FIREWALLD_FILES.map(read_zones));
+        capabilities.extend(
+            frontend::UFW_TOOLS
+                .iter()
+                .chain([&frontend::START_FIREWALLD])
+                .flat_map(|tool| tool.capabilities()),
+        );
         capabilities
     }
 
@@ -204,7 +220,7 @@ impl StateType for Firewall {
         let rival = active.into_iter().find(|provider| *provider != desired.provider);
         let state = State { files, live: None, has_nft: true, frontend: None, rival };
         if desired.provider != Provider::Nftables {
-            return Ok(State { frontend: Some(Frontend::read(desired.provider)?), ..state });
+            return Ok(State { frontend: Some(Frontend::read(desired)?), ..state });
         }
         Ok(match kernel::read_firewall(&desired.name.0) {
             Err(HostError::Unsupported(message)) => {
@@ -237,6 +253,22 @@ impl StateType for Firewall {
             .iter_mut()
             .filter(|change| change.attribute == "ensure")
             .for_each(|change| change.content = None);
+        // The diff of a new file does not show what the table in force loses.
+        if owned_files::action(desired.ensure, &state.files) == Action::Create {
+            let in_force = state
+                .live
+                .iter()
+                .flat_map(|live| live.rules.iter().flat_map(|rules| rules.lines()));
+            for line in in_force
+                .filter(|line| ["dport ", "saddr "].iter().any(|it| line.contains(it)))
+                .take(20)
+            {
+                runtime_sdk::log::warning(&format!(
+                    "the new table replaces the rule `{}`",
+                    line.trim()
+                ));
+            }
+        }
         let Some(live) = state.live.as_ref().filter(|_| changes.is_empty()) else {
             return Ok(changes);
         };
@@ -271,11 +303,12 @@ impl StateType for Firewall {
                 (true, true) => Action::Update,
             };
         }
+        // A table that somebody has loaded is not one that a later run may delete. But one that takes the rules of
+        // `firewall_rule` must go with them, or it would close all ports.
+        let is_foreign = state.live.as_ref().is_some_and(|live| live.rules.is_some())
+            && !desired.table("").is_some_and(|table| nftables::takes_rules(&table));
         match owned_files::action(desired.ensure, &state.files) {
-            // A table that somebody has loaded is not one that a later run may delete.
-            Action::Create if state.live.as_ref().is_some_and(|live| live.rules.is_some()) => {
-                Action::Update
-            }
+            Action::Create if is_foreign => Action::Update,
             action => action,
         }
     }

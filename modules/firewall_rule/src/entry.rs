@@ -59,6 +59,8 @@ pub struct Entry {
     pub source: String,
     /// True if a `firewall_rule` has made it.
     pub is_marked: bool,
+    /// True if it has conditions or effects that no `firewall_rule` can declare. No run deletes it.
+    pub is_special: bool,
     /// Arguments that name it for its program.
     pub words: Vec<String>,
 }
@@ -73,12 +75,13 @@ impl Entry {
             interface: rule.interface.clone(),
             source: source.to_owned(),
             is_marked: true,
+            is_special: false,
             words,
         }
     }
 
     fn has_target_of(&self, other: &Self) -> bool {
-        self.ports == other.ports && self.interface == other.interface
+        !self.is_special && self.ports == other.ports && self.interface == other.interface
     }
 
     /// A rule owns all entries that allow its port, so that no earlier source keeps its access. It leaves the bans of
@@ -95,24 +98,38 @@ impl Entry {
         self.action != other.action && self.has_target_of(other) && self.source == other.source
     }
 
-    /// Returns a warning if this entry makes a rule that allows useless.
-    pub fn defeats(&self, rule: &Rule) -> Option<String> {
-        let (first, last) = range(&rule.ports()?)?;
-        let covers = |(ports, protocol): &(String, String)| {
-            [ANY, rule.protocol_name()].contains(&protocol.as_str())
-                && range(ports).is_some_and(|range| range.0 <= first && last <= range.1)
+    /// Returns true if it matches all ports of `other`.
+    pub fn covers(&self, other: &Self) -> bool {
+        let contains = |(ports, protocol): &(String, String),
+                        (inner, inner_protocol): &(String, String)| {
+            [ANY, inner_protocol].contains(&protocol.as_str())
+                && range(ports)
+                    .zip(range(inner))
+                    .is_some_and(|(outer, inner)| outer.0 <= inner.0 && inner.1 <= outer.1)
         };
-        let is_wider = self.source == ANY
-            && self.interface.is_none()
-            && (self.ports.is_empty() || self.ports.iter().any(covers));
-        let effect = match self.action {
-            _ if !is_wider || rule.action != Action::Allow || self.belongs_to(rule) => return None,
-            Action::Allow if rule.from.contains(ANY) && rule.interface.is_none() => return None,
-            Action::Allow => "opens this port to everybody",
-            _ if self.is_marked || rule.from.contains(ANY) => "closes this port for everybody",
-            _ => return None,
-        };
-        Some(format!("another rule {effect}: `{}`; delete that rule", self.words.join(" ")))
+        self.ports.is_empty()
+            || other.ports.iter().any(|inner| self.ports.iter().any(|outer| contains(outer, inner)))
+    }
+
+    /// Returns true if it closes the ports of `other` for everybody.
+    pub fn closes(&self, other: &Self) -> bool {
+        self.action != Action::Allow
+            && !self.is_special
+            && [ANY, ANY_V4, ANY_V6].contains(&self.source.as_str())
+            && (self.interface.is_none() || self.interface == other.interface)
+            && self.covers(other)
+    }
+
+    /// Returns true if it opens the port of `rule` to others than `allowed`, and a run leaves it alone. An entry for all
+    /// ports of one source or interface is meant as an exception, and so is another `firewall_rule`.
+    pub fn widens(&self, rule: &Rule, allowed: &BTreeSet<String>) -> bool {
+        let is_for_everybody = self.source == ANY && self.interface.is_none();
+        let is_exception = !is_for_everybody && (self.ports.is_empty() || self.is_marked);
+        let is_allowed = (allowed.contains(ANY) || allowed.contains(&self.source))
+            && (rule.interface.is_none() || rule.interface == self.interface);
+        self.action == Action::Allow
+            && !(is_exception || is_allowed || self.belongs_to(rule))
+            && self.covers(&Self::new(rule, ANY, Vec::new()))
     }
 }
 

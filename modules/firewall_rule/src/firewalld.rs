@@ -3,7 +3,7 @@
 use runtime_sdk::log;
 use runtime_sdk::simple::*;
 
-use crate::entry::{ANY, Entry, network};
+use crate::entry::{ANY, ANY_V4, ANY_V6, Entry, network};
 use crate::{Action, Rule, Store};
 
 pub const FIREWALL_CMD: Tool =
@@ -12,7 +12,7 @@ pub const FIREWALL_CMD: Tool =
 /// Priority of our rules that deny. It puts them before all that allow, and marks them.
 const PRIORITY: &str = "-100";
 
-/// Zones into which an engine for containers puts its own networks.
+/// Zones into which an engine for containers puts its own networks. podman uses `trusted`, but not permanently.
 const CONTAINER_ZONES: [&str; 3] = ["docker", "libvirt", "trusted"];
 
 /// A zone in the running or in the permanent configuration.
@@ -55,36 +55,40 @@ fn service_ports(name: &str) -> Result<Vec<(String, String)>> {
         .collect())
 }
 
-/// Parses a rich rule. Returns `None` for one that no `firewall_rule` could declare.
+/// Parses a rich rule. Returns `None` for other lines, and for rules that are not about ports.
 fn parse_rich_rule(text: &str, interface: Option<String>) -> Option<Entry> {
-    let (start, verdict) = text.strip_prefix("rule ")?.rsplit_once(' ')?;
+    let words = Vec::from_iter(text.strip_prefix("rule ")?.split(' '));
     let action = [Action::Allow, Action::Deny, Action::Reject]
         .into_iter()
-        .find(|action| action.verdict() == verdict)?;
-    let words = vec![format!("rich-rule={text}")];
+        .find(|action| words.contains(&action.verdict()))?;
     let mut entry = Entry {
         action,
         ports: Vec::new(),
         interface,
         source: ANY.to_owned(),
         is_marked: false,
-        words,
+        is_special: false,
+        words: vec![format!("rich-rule={text}")],
     };
-    for word in start.split(' ').filter(|word| !["source", "port"].contains(word)) {
-        match word.split_once('=').map(|(key, value)| (key, value.trim_matches('"')))? {
-            ("priority", priority) => entry.is_marked = priority == PRIORITY,
-            ("family", family) => {
-                entry.source =
-                    if family == "ipv4" { crate::entry::ANY_V4 } else { crate::entry::ANY_V6 }
-                        .to_owned()
+    for (before, word) in [""].iter().chain(&words).zip(&words) {
+        match word.split_once('=').map(|(key, value)| (key, value.trim_matches('"'))) {
+            Some(("priority", priority)) => entry.is_marked = priority == PRIORITY,
+            Some(("family", family)) => {
+                entry.source = if family == "ipv4" { ANY_V4 } else { ANY_V6 }.to_owned()
             }
-            ("address", address) => entry.source = network(address)?,
-            ("port", ports) => entry.ports.push((ports.to_owned(), String::new())),
-            ("protocol", protocol) => entry.ports.last_mut()?.1 = protocol.to_owned(),
-            _ => return None,
+            Some(("address", address)) if *before == "source" => entry.source = network(address)?,
+            Some(("port", ports)) if *before == "port" => {
+                entry.ports.push((ports.to_owned(), String::new()))
+            }
+            Some(("protocol", protocol)) => entry.ports.last_mut()?.1 = protocol.to_owned(),
+            Some(("name", service)) if *before == "service" => {
+                (entry.ports, entry.is_special) = (service_ports(service).ok()?, true);
+            }
+            None if ["source", "port", action.verdict()].contains(word) => {}
+            _ => entry.is_special = true,
         }
     }
-    Some(entry)
+    (!entry.is_special || !entry.ports.is_empty()).then_some(entry)
 }
 
 impl Zone {
@@ -92,7 +96,7 @@ impl Zone {
     pub fn read(rule: &Rule) -> Result<[Self; 2]> {
         let running = FIREWALL_CMD.with(["--list-all-zones"]).query()?;
         let permanent = FIREWALL_CMD.with(["--permanent", "--list-all-zones"]).query()?;
-        let name = Self::name_for(rule, &running)?;
+        let name = Self::name_for(rule, &running, &permanent)?;
         let read = |listed: &str, is_permanent| {
             let zone = zones(listed).find(|(other, _)| *other == name).unwrap_or_default().1;
             let open = |ports, word| Entry {
@@ -101,6 +105,7 @@ impl Zone {
                 interface: rule.interface.clone(),
                 source: ANY.to_owned(),
                 is_marked: false,
+                is_special: false,
                 words: vec![word],
             };
             let mut entries = Vec::from_iter(
@@ -132,16 +137,13 @@ impl Zone {
         Ok([read(&permanent, true)?, read(&running, false)?])
     }
 
-    fn name_for(rule: &Rule, running: &str) -> Result<String> {
-        let settings = read_file("/etc/firewalld/firewalld.conf")?.unwrap_or_default();
-        let default = settings
-            .lines()
-            .find_map(|line| line.strip_prefix("DefaultZone="))
-            .unwrap_or("public")
-            .trim();
+    fn name_for(rule: &Rule, running: &str, permanent: &str) -> Result<String> {
+        let default = firewalls::default_zone()?;
         let Some(interface) = &rule.interface else {
             for (name, zone) in zones(running)
-                .filter(|(name, _)| *name != default && !CONTAINER_ZONES.contains(name))
+                .filter(|(name, _)| !CONTAINER_ZONES.contains(name))
+                .chain(zones(permanent).filter(|(name, _)| *name == "trusted"))
+                .filter(|(name, _)| *name != default)
             {
                 if let [first, ..] =
                     [field(zone, "interfaces"), field(zone, "sources")].concat()[..]
@@ -151,7 +153,7 @@ impl Zone {
                     ));
                 }
             }
-            return Ok(default.to_owned());
+            return Ok(default);
         };
         let own = zones(running)
             .find(|(name, zone)| *name != default && field(zone, "interfaces") == [interface]);
@@ -170,7 +172,14 @@ impl Store for Zone {
 
     fn entry(&self, rule: &Rule, source: &str) -> Entry {
         let (ports, protocol) = (rule.ports(), rule.protocol_name());
-        if let (Some(ports), ANY, Action::Allow) = (&ports, source, rule.action) {
+        // firewalld does not list a port that lies in one of its ranges.
+        let target = Entry::new(rule, source, Vec::new());
+        let is_in_range = self
+            .entries
+            .iter()
+            .any(|entry| entry.words[0].starts_with("port=") && entry.covers(&target));
+        if let (Some(ports), ANY, Action::Allow, false) = (&ports, source, rule.action, is_in_range)
+        {
             return Entry::new(rule, source, vec![format!("port={ports}/{protocol}")]);
         }
         let family = if source.contains(':') { "ipv6" } else { "ipv4" };
@@ -192,13 +201,13 @@ impl Store for Zone {
         Entry { interface: self.interface.clone(), ..Entry::new(rule, source, vec![text]) }
     }
 
-    fn call(&self, entry: &Entry, adds: bool) -> Call {
+    fn call(&self, entry: &Entry, adds: bool) -> Result<Call> {
         let change = format!("--{}-{}", if adds { "add" } else { "remove" }, entry.words[0]);
-        FIREWALL_CMD.with(
+        Ok(FIREWALL_CMD.with(
             self.is_permanent
                 .then(|| "--permanent".to_owned())
                 .into_iter()
                 .chain([format!("--zone={}", self.name), change]),
-        )
+        ))
     }
 }

@@ -31,6 +31,8 @@ struct Rule {
     /// Addresses and networks from which the connections come. An empty list matches nobody.
     #[attribute(default = vec!["any".to_owned()])]
     from: BTreeSet<String>,
+    /// Name of the program that listens on the port. It is an error if two rules claim one port for different programs.
+    service: Option<String>,
 }
 
 #[derive(AttributeType, Clone, serde::Serialize)]
@@ -73,7 +75,7 @@ trait Store {
     fn entry(&self, rule: &Rule, source: &str) -> Entry;
 
     /// Returns the call that adds or removes an entry.
-    fn call(&self, entry: &Entry, adds: bool) -> Call;
+    fn call(&self, entry: &Entry, adds: bool) -> Result<Call>;
 }
 
 impl Rule {
@@ -114,6 +116,51 @@ impl Rule {
         stores.iter().map(|store| of_store(store.entries())).collect()
     }
 
+    /// Returns a warning for each rule of somebody else that contradicts this one, which lets in `allowed`.
+    fn warnings(
+        &self,
+        provider: Provider,
+        entries: &[Entry],
+        allowed: &BTreeSet<String>,
+    ) -> Vec<String> {
+        let own = Entry::new(self, ANY, Vec::new());
+        let last_own = entries.iter().rposition(|entry| entry.belongs_to(self));
+        let warning = |(index, entry): (usize, &Entry)| {
+            let is_replaced = allowed
+                .iter()
+                .any(|source| entry.is_opposite_of(&Entry::new(self, source, Vec::new())));
+            // In ufw, the first matching rule decides.
+            let comes_first =
+                provider != Provider::Ufw || entry.is_marked || Some(index) < last_own;
+            let words = entry.words.join(" ");
+            let effect = match self.action {
+                _ if is_replaced && provider == Provider::Ufw => {
+                    return Some(format!("this rule replaces `{words}`"));
+                }
+                Action::Allow if entry.widens(self, allowed) => "opens this port to others",
+                Action::Allow if !allowed.is_empty() && comes_first && entry.closes(&own) => {
+                    "closes this port for everybody"
+                }
+                _ => return None,
+            };
+            Some(format!("another rule {effect}: `{words}`; delete that rule"))
+        };
+        entries.iter().enumerate().filter_map(warning).collect()
+    }
+
+    /// Returns the sources in each store, and warns of other rules.
+    fn read_stores(
+        &self,
+        provider: Provider,
+        allowed: &BTreeSet<String>,
+    ) -> Result<Vec<BTreeSet<String>>> {
+        let stores = self.stores(provider)?;
+        self.warnings(provider, stores[0].entries(), allowed)
+            .iter()
+            .for_each(|reason| log::warning(reason));
+        Ok(self.sources(&stores))
+    }
+
     /// Adds the missing entries before it removes the others, so that no allowed source is locked out in between.
     fn converge(&self, wanted: &BTreeSet<String>) -> Result<()> {
         let provider = self.provider()?;
@@ -138,8 +185,8 @@ impl Rule {
                 .chain(missing.iter().map(|it| (it, true)))
                 .chain(extra.map(|it| (it, false)))
             {
-                store.call(entry, !adds).on_undo()?;
-                store.call(entry, adds).run()?;
+                store.call(entry, !adds)?.on_undo()?;
+                store.call(entry, adds)?.run()?;
             }
         }
         if provider == Provider::Ufw { ufw::load() } else { Ok(()) }
@@ -158,7 +205,7 @@ impl Simple for Rule {
         Need::read("/usr/lib/firewalld/**"),
         // Each `firewall` named `filter` owns this file. So a plan knows that its change concerns the rules.
         Need::read("/etc/nftables.d/filter.nft"),
-        Need::shared_directory(firewalls::nftables::DIRECTORY),
+        Need::files_in(firewalls::nftables::RULES),
         Need::unit(FIREWALLD),
         Need::firewall(firewalls::nftables::TABLE, &["read", "write"]),
         Need::firewall("all.tables", &["read"]),
@@ -214,9 +261,10 @@ impl Simple for Rule {
     fn exists(&self) -> Result<bool> {
         match self.provider() {
             Ok(Provider::Nftables) | Err(Error::Skipped(_)) => nftables::is_stored(self),
-            provider => {
-                Ok(self.sources(&self.stores(provider?)?).iter().any(|sources| !sources.is_empty()))
-            }
+            provider => Ok(self
+                .read_stores(provider?, &BTreeSet::new())?
+                .iter()
+                .any(|sources| !sources.is_empty())),
         }
     }
 
@@ -231,13 +279,7 @@ impl Simple for Rule {
         let sources = match provider {
             Provider::Nftables => nftables::sources(self)?,
             _ => {
-                let stores = self.stores(provider)?;
-                stores[0]
-                    .entries()
-                    .iter()
-                    .filter_map(|entry| entry.defeats(self))
-                    .for_each(|reason| log::warning(&reason));
-                let mut sources = self.sources(&stores);
+                let mut sources = self.read_stores(provider, &self.from)?;
                 if provider == Provider::Ufw && !firewalls::ufw::is_loaded()? {
                     sources.push(BTreeSet::new());
                 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use firewalls::Provider;
-use firewalls::nftables::{self, CHAIN, DIRECTORY, INCLUDE, TABLE};
-use runtime_sdk::log;
+use firewalls::nftables::{self, CHAIN, INCLUDE, RULES, TABLE};
 use runtime_sdk::simple::*;
+use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::unstable::kernel;
+use runtime_sdk::{Progress, log, owned_files};
 
 use crate::entry::{ANY, range};
 use crate::{Action, Rule};
@@ -22,7 +23,7 @@ fn name(rule: &Rule) -> String {
 
 /// The files that deny sort before those that allow.
 pub fn path(rule: &Rule) -> String {
-    format!("{DIRECTORY}/{}-{}.rule", if rule.action == Action::Allow { 2 } else { 1 }, name(rule))
+    format!("{RULES}/{}-{}.rule", if rule.action == Action::Allow { 2 } else { 1 }, name(rule))
 }
 
 fn text(rule: &Rule, sources: &BTreeSet<String>) -> String {
@@ -68,6 +69,7 @@ pub fn sources(rule: &Rule) -> Result<Vec<BTreeSet<String>>> {
     let sources = BTreeSet::from_iter(
         stored.lines().filter_map(|line| Some(line.strip_prefix(SOURCE_PREFIX)?.to_owned())),
     );
+    warn_of_own_chains(rule, &table);
     let comment = format!("comment \"{}\"", name(rule));
     let own_lines = |rules: &str| {
         Vec::from_iter(rules.lines().filter(|line| line.ends_with(&comment)).map(str::to_owned))
@@ -84,7 +86,8 @@ pub fn set(rule: &Rule, sources: &BTreeSet<String>) -> Result<()> {
     if sources.is_empty() {
         remove_file(&path(rule))?;
     } else {
-        make_directory(DIRECTORY, "root")?;
+        owned_files::make_directory(RULES, UNCHANGED, &mut Progress::new())
+            .map_err(|_| Error::new(format!("cannot create `{RULES}`")))?;
         write_file(&path(rule), text(rule, sources))?;
     }
     let (before, _, after) = nftables::split_at_chain(&table)
@@ -102,6 +105,29 @@ fn names_port(table: &str, port: u16) -> bool {
         .filter_map(|line| line.split_once("dport "))
         .flat_map(|(_, rest)| rest.split([' ', ',']));
     words.filter_map(range).any(|(first, last)| (first..=last).contains(&port))
+}
+
+/// Warns of a hand-written rule in the table that lets in more than `rule` does.
+fn warn_of_own_chains(rule: &Rule, table: &str) {
+    let Some((before, _, after)) = nftables::split_at_chain(table) else { return };
+    let (others, jump) = (format!("{before}{after}"), format!("jump {CHAIN}"));
+    let (relevant, advice) = match rule.action {
+        Action::Allow if rule.from.contains(ANY) => return,
+        Action::Allow => (others.as_str(), "delete it".to_owned()),
+        _ => (others.split(&jump).next().unwrap_or_default(), format!("move `{jump}` above it")),
+    };
+    let port = rule.ports().and_then(|ports| range(&ports));
+    let opens = |line: &&str| match port {
+        _ if !line.contains(" accept") => false,
+        Some((port, _)) => line.contains(rule.protocol_name()) && names_port(line, port),
+        None => rule.action != Action::Allow && line.contains("dport "),
+    };
+    if let Some(line) = relevant.lines().find(opens) {
+        log::warning(&format!(
+            "another rule lets in more than this one: `{}`; {advice}",
+            line.trim()
+        ));
+    }
 }
 
 /// A packet must pass all tables, so a port that one firewall opens stays closed if another table drops it.

@@ -40,13 +40,14 @@ fn words(action: &str, entry: &Entry, target: &[(&str, &str)], comment: &str) ->
 }
 
 /// Parses `ACTION PROTOCOL PORTS DESTINATION SOURCE_PORTS SOURCE [APP SOURCE_APP] DIRECTION [comment=HEX]`. Returns
-/// `None` for a rule that no `firewall_rule` could declare.
+/// `None` for a rule about outgoing or routed packets.
 fn parse(tuple: &str) -> Option<Entry> {
     let (tuple, comment) = tuple
         .split_once(" comment=")
         .map_or((tuple, String::new()), |(tuple, hex)| (tuple, from_hex(hex)));
     let fields = Vec::from_iter(tuple.split(' '));
-    let [word, protocol, ports, ANY_V4 | ANY_V6, ANY, source, ref app @ .., direction] = fields[..]
+    let [word, protocol, ports, destination, source_ports, source, ref app @ .., direction] =
+        fields[..]
     else {
         return None;
     };
@@ -66,13 +67,59 @@ fn parse(tuple: &str) -> Option<Entry> {
         interface,
         source: source.to_owned(),
         is_marked: comment == MARK,
+        is_special: ![ANY_V4, ANY_V6].contains(&destination) || source_ports != ANY,
         words: Vec::new(),
     };
     let app = app.first().map(|name| name.replace("%20", " "));
     let target = app
         .as_ref()
         .map_or(vec![("port", ports), ("proto", protocol)], |name| vec![("app", name.as_str())]);
-    Some(Entry { words: words(word, &entry, &target, &comment), ..entry })
+    let mut words = words(word, &entry, &target, &comment);
+    if let Some(index) = words.iter().position(|word| word == "to").filter(|_| entry.is_special) {
+        destination.clone_into(&mut words[index + 1]);
+    }
+    Some(Entry { words, ..entry })
+}
+
+/// Returns the rules of one family as `ufw status numbered` counts them: the ports of an application are one rule.
+fn numbered(file: &str) -> Vec<Option<Entry>> {
+    let mut tuples =
+        Vec::from_iter(file.lines().filter_map(|line| line.strip_prefix("### tuple ### ")));
+    let application = |tuple: &str| {
+        let fields = Vec::from_iter(tuple.split(" comment=").next().unwrap_or(tuple).split(' '));
+        (fields.len() == 9).then(|| fields[3..].join(" "))
+    };
+    tuples.dedup_by(|later, earlier| {
+        application(later).is_some() && application(later) == application(earlier)
+    });
+    tuples.into_iter().map(parse).collect()
+}
+
+/// Returns the words before a rule that put it in its place. The first matching rule decides, so an existing entry returns
+/// to its own place, and a new one that allows comes before the rules of others that close its port.
+fn place(entry: &Entry, families: &[Vec<Option<Entry>>]) -> Vec<String> {
+    let family = usize::from(entry.source.contains(':')).min(families.len() - 1);
+    let (rules, earlier) = (&families[family], if family == 1 { families[0].len() } else { 0 });
+    let position = |test: &dyn Fn(&Entry) -> bool| {
+        rules.iter().position(|rule| rule.as_ref().is_some_and(test))
+    };
+    let same_words = Vec::from_iter(entry.words.iter().map(|word| word.replace(ANY_V4, ANY)));
+    let own = position(&|rule| {
+        rule.words.iter().map(|word| word.replace(ANY_V4, ANY)).eq(same_words.iter().cloned())
+    });
+    let index = match own {
+        Some(index) => (index + 1 < rules.len()).then_some(index),
+        None if entry.action == Action::Allow => {
+            // It must not pass the ban of an address. Behind the closing rule, it gets a warning instead.
+            let is_ban = |rule: &Entry| {
+                rule.action != Action::Allow && !rule.closes(entry) && rule.covers(entry)
+            };
+            position(&|rule| !rule.is_marked && rule.closes(entry))
+                .filter(|index| !rules[*index..].iter().flatten().any(is_ban))
+        }
+        None => return vec!["prepend".to_owned()],
+    };
+    index.map_or(Vec::new(), |index| vec!["insert".to_owned(), (earlier + index + 1).to_string()])
 }
 
 /// Joins the entries for all of IPv4 and all of IPv6, and the entries of one application.
@@ -138,19 +185,50 @@ impl Store for Rules {
         Entry { words: words(rule.action.word(), &entry, &target, MARK), ..entry }
     }
 
-    fn call(&self, entry: &Entry, adds: bool) -> Call {
-        let verb = match (adds, entry.action) {
-            (false, _) => Some("delete"),
-            (true, Action::Allow) => None,
-            (true, _) => Some("prepend"),
+    fn call(&self, entry: &Entry, adds: bool) -> Result<Call> {
+        let read = |family: &&str| Ok(numbered(&stored_rules(family)?));
+        let start = match adds {
+            true => place(entry, &families()?.iter().map(read).collect::<Result<Vec<_>>>()?),
+            false => vec!["delete".to_owned()],
         };
-        UFW.with(verb.into_iter().chain(entry.words.iter().map(String::as_str)))
+        Ok(UFW.with([start, entry.words.clone()].concat()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rules_get_their_place() {
+        let file = |tuples: &[&str]| {
+            numbered(&String::from_iter(tuples.iter().map(|it| format!("### tuple ### {it}\n"))))
+        };
+        let families = [
+            file(&[
+                "allow udp 137 0.0.0.0/0 any 0.0.0.0/0 Samba - in",
+                "allow tcp 445 0.0.0.0/0 any 0.0.0.0/0 Samba - in",
+                "allow tcp 22 0.0.0.0/0 any 10.0.0.2 in",
+                "deny tcp 22 0.0.0.0/0 any 0.0.0.0/0 in",
+            ]),
+            file(&[
+                "deny tcp 23 ::/0 any ::/0 in",
+                "deny any any ::/0 any fd00::9 in",
+                "deny tcp 22 ::/0 any ::/0 in",
+            ]),
+        ];
+        for (tuple, expected) in [
+            ("allow tcp 22 0.0.0.0/0 any 10.0.0.3 in", "insert 3"),
+            ("allow tcp 22 ::/0 any fd00::3 in", "insert 6"),
+            ("allow tcp 23 ::/0 any fd00::/64 in", ""),
+            ("allow tcp 22 0.0.0.0/0 any 10.0.0.2 in", "insert 2"),
+            ("allow tcp 80 0.0.0.0/0 any 10.0.0.3 in", ""),
+            ("deny tcp 22 0.0.0.0/0 any 0.0.0.0/0 in", ""),
+            ("deny any any 0.0.0.0/0 any 10.0.0.3 in", "prepend"),
+        ] {
+            assert_eq!(place(&parse(tuple).unwrap(), &families).join(" "), expected, "{tuple}");
+        }
+    }
 
     #[test]
     fn tuples_become_commands() {

@@ -10,6 +10,13 @@ use runtime_sdk::systemd::{self, ActiveState};
 /// Unit of firewalld.
 pub const FIREWALLD: &str = "firewalld.service";
 
+/// Returns the name of the default zone of firewalld.
+pub fn default_zone() -> Result<String> {
+    let settings = read_file("/etc/firewalld/firewalld.conf")?.unwrap_or_default();
+    let name = settings.lines().find_map(|line| line.strip_prefix("DefaultZone="));
+    Ok(name.unwrap_or("public").trim().to_owned())
+}
+
 /// Program that manages the firewall of a node.
 #[derive(AttributeType, Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Provider {
@@ -30,7 +37,9 @@ impl Provider {
     /// Returns the command that turns it off.
     pub fn off_switch(self) -> &'static str {
         match self {
-            Self::Nftables => "nft delete table inet filter; systemctl disable nftables",
+            Self::Nftables => {
+                "systemctl disable nftables; systemctl disable --now firewall-filter; nft delete table inet filter"
+            }
             Self::Ufw => "ufw disable",
             Self::Firewalld => "systemctl disable --now firewalld",
         }

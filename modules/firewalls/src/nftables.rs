@@ -1,6 +1,6 @@
 //! Tables of nftables, as `nft` lists them.
 //!
-//! Each `firewall_rule` is a file `*.rule` in [`DIRECTORY`]. The chain [`CHAIN`] of the table [`TABLE`] has the rules
+//! Each `firewall_rule` is a file `*.rule` in [`RULES`]. The chain [`CHAIN`] of the table [`TABLE`] has the rules
 //! of all these files.
 
 use runtime_sdk::HostError;
@@ -11,10 +11,12 @@ use runtime_sdk::unstable::kernel;
 pub const TABLE: &str = "filter";
 /// Its chain for them.
 pub const CHAIN: &str = "firewall_rules";
-/// Directory of tables and rules. Alpine loads all files `*.nft` in it at boot.
+/// Directory of rules.
+pub const RULES: &str = "/etc/nftables.rules";
+/// Directory of tables. Alpine loads all files `*.nft` in it at boot.
 pub const DIRECTORY: &str = "/etc/nftables.d";
 /// Body of the chain in a file that `nft` loads.
-pub const INCLUDE: &str = "include \"/etc/nftables.d/*.rule\"";
+pub const INCLUDE: &str = "include \"/etc/nftables.rules/*.rule\"";
 
 /// Returns the rules of a table, or `None` if the node lacks the table or `nft`.
 pub fn read(table: &str) -> Result<Option<String>> {
@@ -40,12 +42,12 @@ pub fn drops_incoming(rules: &str) -> bool {
 
 /// Returns the content of [`CHAIN`]: all files of rules, in the order in which `nft` includes them.
 pub fn stored_rules() -> Result<String> {
-    let mut names = list_directory(DIRECTORY)?.unwrap_or_default();
+    let mut names = list_directory(RULES)?.unwrap_or_default();
     names.retain(|name| name.ends_with(".rule") && !name.starts_with('.'));
     names.sort();
     names
         .iter()
-        .map(|name| Ok(read_file(&format!("{DIRECTORY}/{name}"))?.unwrap_or_default()))
+        .map(|name| Ok(read_file(&format!("{RULES}/{name}"))?.unwrap_or_default()))
         .collect()
 }
 

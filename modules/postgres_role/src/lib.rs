@@ -19,6 +19,9 @@ struct Role {
     port: u16,
     /// Password in plain text. The server gets only its hash. Without it, the password stays as it is.
     password: Option<Secret>,
+    /// If false, the role loses any password that it has.
+    #[attribute(default = true)]
+    allow_password: bool,
     /// Allows the role to log in.
     #[attribute(default = true)]
     login: bool,
@@ -53,6 +56,11 @@ impl Simple for Role {
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         check_name("name", &self.name)?;
         self.member_of.iter().flatten().try_for_each(|name| check_name("member_of", name))?;
+        require(
+            self.allow_password || self.password.is_none(),
+            "allow_password",
+            "must be true with a `password`",
+        )?;
         let keeps_administrator = self.name != "postgres" || (self.superuser && self.login);
         require(keeps_administrator, "superuser", "and `login` must be true for `postgres`")
     }
@@ -96,6 +104,7 @@ impl Simple for Role {
                 "the password has expired at {end}; `ALTER ROLE … VALID UNTIL` allows logins again"
             ));
         }
+        let allow_password = self.allow_password || hash.is_some();
         let password = self.password.if_matches(hash)?;
         Ok(Some(Self {
             login,
@@ -105,6 +114,7 @@ impl Simple for Role {
             replication,
             bypass_row_security,
             password,
+            allow_password,
             member_of,
             ..self.clone()
         }))
@@ -127,6 +137,9 @@ impl Simple for Role {
             self.password.as_ref().filter(|_| found.is_none_or(|it| it.password.is_none()))
         {
             script = script.plain(" PASSWORD ").sql(password.hash(Scheme::ScramSha256)?);
+        }
+        if !self.allow_password {
+            script = script.plain(" PASSWORD NULL");
         }
         let current = found.and_then(|found| found.member_of.clone()).unwrap_or_default();
         let declared = self.member_of.as_ref().unwrap_or(&current);

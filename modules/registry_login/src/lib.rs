@@ -16,6 +16,10 @@ has() {
     [ -e $file ] || return 1
     case $(tr -d ' \t\n' < $file) in *"\"$key\":{$1"* | *"\"$registry\":{$1"*) ;; *) return 1 ;; esac
 }
+# Any entry, also with a scheme, or in the file of `podman login`.
+has_any() {
+    has || grep -qsF -e "\"$registry\"" -e "://$registry\"" -e "://$registry/" $file /run/containers/0/auth.json
+}
 client() {
     verb=$1; shift
     if command -v docker > /dev/null; then docker $verb "$@"; else podman $verb --authfile $file "$@"; fi
@@ -44,6 +48,12 @@ impl Login {
 
     fn holds(&self, condition: Text) -> Result<bool> {
         Ok(self.script("read", condition).exit_code()? == 0)
+    }
+
+    fn is_stored(&self, username: &str, password: &Secret) -> Result<bool> {
+        self.holds(
+            Text::from("has '\"auth\":\"").secret(password, Encoding::Basic(username)).plain("\"'"),
+        )
     }
 
     fn account(&self) -> Result<(&String, &Secret)> {
@@ -84,7 +94,7 @@ impl Simple for Login {
     }
 
     fn exists(&self) -> Result<bool> {
-        self.holds("has".into())
+        self.holds("has_any".into())
     }
 
     fn get(&self) -> Result<Option<Self>> {
@@ -92,9 +102,7 @@ impl Simple for Login {
         let Ok((username, password)) = self.account() else {
             return Ok(self.exists()?.then(|| self.clone()));
         };
-        if self.holds(
-            Text::from("has '\"auth\":\"").secret(password, Encoding::Basic(username)).plain("\"'"),
-        )? {
+        if self.is_stored(username, password)? {
             return Ok(Some(self.clone()));
         }
         if !self.holds("command -v docker || command -v podman".into())? {
@@ -111,7 +119,10 @@ impl Simple for Login {
             shell_quoted(username)
         ));
         if self.script("login", script).try_run()?.status == Status::Exited(0) {
-            return Ok(());
+            let hint = "remove `credsStore` and `credHelpers` from /root/.docker/config.json, and a line break from the end of the password with `chomp`";
+            let other =
+                Diagnostic::new("the login works, but is not stored as declared").hint(hint);
+            return if self.is_stored(username, password)? { Ok(()) } else { Err(other.into()) };
         }
         Err(Diagnostic::new("the registry refuses the login, or cannot be reached")
             .hint("`--reveal` shows its answer")
@@ -120,6 +131,7 @@ impl Simple for Login {
 
     fn delete(&self) -> Result<()> {
         self.restore_on_undo()?;
-        self.script("logout", "client logout \"$registry\"".into()).run()
+        let script = "! command -v podman || podman logout \"$registry\" || true\n! has_any || client logout \"$registry\"";
+        self.script("logout", script.into()).run()
     }
 }

@@ -61,6 +61,11 @@ impl Definition for Service {
         Ok(semantics)
     }
 
+    /// A service has no deletion. One that leaves its manifest only takes a last refresh.
+    fn absent_state(recorded: Desired, _: &[String]) -> DefinitionResult<Desired> {
+        Ok(Desired { ensure: None, enabled: None, masked: None, ..recorded })
+    }
+
     fn relationships(
         id: &ResourceId,
         desired: Option<&Desired>,

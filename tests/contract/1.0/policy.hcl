@@ -1,16 +1,16 @@
   module "gadget" {
-    digest = "sha256:7c3081022e34eb63e3d4cbda79a1dbea2f437ff69c51cb72c231cd7b950679fd"
+    digest = "sha256:fd1abf059c51b9d01e9ce5178844c1e385b4871bf0802875b4c9f13f95c6c478"
     files { read = ["/srv/*"] }
     files { write = ["/srv/*"] }
   }
   module "gadget_shelf" {
-    digest = "sha256:c03bb9ecb4985fffeeed578e1b1ed13205b60ad2fb6e86f822f1e07d189f7753"
+    digest = "sha256:9205c0a4dc78c4952f04865de427c25bc19799c197928071bcf25e8f352bef30"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
   }
   module "hostile" {
-    digest = "sha256:3722bd256f868543dcec3580cfce8b6fcf414c79c4c22a9674c78544e8335b82"
+    digest = "sha256:c07928d1d8f02729e16f05a362659e457047ff58e6a626ca64dfe622abd37da1"
     files { read = ["/**"] }
     files { write = ["/**"] }
     files { code = true }
@@ -37,7 +37,7 @@
     }
   }
   module "errand" {
-    digest = "sha256:f32c0dff044e4a29c819b19250a28a9d156862805534782e0e25dffce70471fd"
+    digest = "sha256:90156e18c3794780198e4e2ae2606119a9af514900440986c919fe6769bdfe23"
     files { read = ["/srv/**"] }
     files { write = ["/srv/**"] }
     http { read = ["GET http://127.0.0.1:8080/api/**", "GET http://api.example.org:8080/api/**"] }

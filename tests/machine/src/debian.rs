@@ -138,24 +138,35 @@ const PACKAGES_13: &[&str] = &[
     "systemd-sysv",
 ];
 
-/// Packages in the repository of Debian 13: for containers, certificates and firewalls.
+/// Packages in the repository of Debian 13: for containers, certificates, firewalls and the built-in roles. Debian 12
+/// has all but the first.
 const OFFERED_13: &[&str] = &[
+    "docker-cli",
     "aardvark-dns",
     "apache2-utils",
+    "caddy",
     "certbot",
-    "docker-cli",
     "docker-compose",
     "docker-registry",
     "docker.io",
+    "fail2ban",
     "firewalld",
     "nftables",
     "nginx",
     "passt",
     "pebble",
     "podman",
+    "postgresql",
+    "prometheus-node-exporter",
     "python3-certbot-nginx",
+    "python3-systemd",
+    "restic",
+    "systemd-timesyncd",
     "ufw",
     "uidmap",
+    "unattended-upgrades",
+    "wireguard-go",
+    "wireguard-tools",
 ];
 
 /// Python packages in `SERVERS/wheels`, with their dependencies.
@@ -213,6 +224,7 @@ pub(crate) fn make(system: System, directory: &Path) {
     let parent = directory.parent().expect("a root has a parent directory");
     let (suite, packages, usual, offered) = match system {
         System::Debian13 => ("trixie", PACKAGES_13, &[][..], OFFERED_13),
+        System::Debian12Server => ("bookworm", PACKAGES_13, &[][..], &OFFERED_13[1..]),
         _ => ("bookworm", PACKAGES, &USUAL[..], OFFERED),
     };
     let include = format!("--include={}", packages.join(","));

@@ -104,6 +104,12 @@ impl Setup {
         self
     }
 
+    /// Uses another system.
+    #[must_use]
+    pub fn on(self, system: System) -> Self {
+        Self { system, ..self }
+    }
+
     /// Starts the machine without an init system.
     ///
     /// # Panics
@@ -117,7 +123,10 @@ impl Setup {
     /// # Panics
     /// If the machine cannot be started, or if the boot fails.
     pub fn boot(self) -> Machine {
-        assert!(matches!(self.system, System::Debian | System::Debian13), "it has no systemd");
+        assert!(
+            matches!(self.system, System::Debian | System::Debian13 | System::Debian12Server),
+            "it has no systemd"
+        );
         let init = ["/lib/systemd/systemd", "--system"].map(str::to_owned).into();
         // A rehearsal must cope with all of Debian's units, so its node keeps them.
         let files = if self.has_overlay { debian::masks() } else { Vec::new() };

@@ -13,8 +13,10 @@ pub enum System {
     ///
     /// No package source is configured: [`crate::repositories::offer_servers`] adds one.
     Debian,
-    /// Debian 13 with systemd, sshd and curl. Its repository has Docker, podman, certbot and firewalls.
+    /// Debian 13 with systemd, sshd and curl. Its repository has podman, and all that the built-in roles install.
     Debian13,
+    /// Like `Debian13`, but Debian 12. Only checks before a release use it.
+    Debian12Server,
     /// Alpine with apk, OpenRC and busybox. It also has the GNU C library, so that programs of
     /// this computer run.
     Alpine,
@@ -36,7 +38,8 @@ impl System {
     pub(crate) fn name(self) -> &'static str {
         match self {
             System::Debian => "debian-12-11",
-            System::Debian13 => "debian-13-2",
+            System::Debian13 => "debian-13-3",
+            System::Debian12Server => "debian-12-server-1",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",
         }
@@ -44,7 +47,9 @@ impl System {
 
     fn make(self, directory: &Path) {
         match self {
-            System::Debian | System::Debian13 => debian::make(self, directory),
+            System::Debian | System::Debian13 | System::Debian12Server => {
+                debian::make(self, directory)
+            }
             System::Alpine => alpine::make(directory),
             System::Emulator => emulator::make(directory),
         }

@@ -94,6 +94,7 @@ fn sample() -> Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
         skipped_roles: Vec::new(),
+        systems: Default::default(),
         language_version: LANGUAGE_VERSION,
         owner: "site".parse().unwrap(),
         serial: 1,

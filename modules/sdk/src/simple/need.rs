@@ -16,7 +16,7 @@ pub(super) enum NeedKind {
     Program(Tool),
     Path { scope: &'static str, attribute: &'static str, is_tree: bool },
     NamedFile { template: &'static str, attribute: &'static str },
-    Shared { directory: &'static str },
+    Shared { directory: &'static str, is_written: bool },
     Read { path: &'static str },
     Owners,
     SecretFiles { scope: &'static str },
@@ -86,7 +86,13 @@ impl Need {
     /// Lets [programs write](Tool::writes) this existing directory, which all resources of the type
     /// share.
     pub const fn shared_directory(directory: &'static str) -> Self {
-        Self::new(NeedKind::Shared { directory })
+        Self::new(NeedKind::Shared { directory, is_written: true })
+    }
+
+    /// Reads and writes files in a directory such as `conf.d`, in which each resource has files of its own. Several
+    /// manifests can have such resources.
+    pub const fn files_in(directory: &'static str) -> Self {
+        Self::new(NeedKind::Shared { directory, is_written: false })
     }
 
     /// Reads and writes the file whose path is in the identity attribute `attribute`. `scope` is the
@@ -135,7 +141,7 @@ impl Need {
             NeedKind::NamedFile { template, .. } => {
                 files(if template.starts_with('/') { template } else { "/**" })
             }
-            NeedKind::Shared { directory } => {
+            NeedKind::Shared { directory, .. } => {
                 [files(directory), files(&format!("{directory}/**"))].concat()
             }
             NeedKind::Read { path } => {
@@ -242,10 +248,14 @@ impl Need {
                 )?;
                 vec![file(affected(template.replacen('*', name, 1), attribute, template)?)]
             }
-            NeedKind::Shared { directory } => {
+            NeedKind::Shared { directory, is_written } => {
                 vec![
                     Effect::edit_path(format!("{directory}/**"), key),
-                    Effect::need_directory(directory),
+                    if is_written {
+                        Effect::need_directory(directory)
+                    } else {
+                        Effect::make_directory(directory)
+                    },
                 ]
             }
             NeedKind::Read { path } => vec![Effect::read_path(path)],

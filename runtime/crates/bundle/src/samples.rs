@@ -90,6 +90,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
         skipped_roles: Vec::new(),
+        systems: Default::default(),
         language_version: LANGUAGE_VERSION,
         owner: "site".parse().unwrap(),
         serial: 7,

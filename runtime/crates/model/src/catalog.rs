@@ -71,6 +71,9 @@ pub struct Catalog {
     /// Roles that were not evaluated, sorted. What a node has recorded in them counts as skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_roles: Vec<ResourceId>,
+    /// Supported systems, such as `debian-13`, by the name of the manifest or the address of the role that lists them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub systems: BTreeMap<String, Vec<String>>,
     /// Facts that were read under `--target`, by dotted path. A node with a different value
     /// refuses the bundle.
     pub target_facts: BTreeMap<String, Json>,

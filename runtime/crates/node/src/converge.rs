@@ -347,7 +347,7 @@ impl<'r> Convergence<'r> {
         })
     }
 
-    /// Fails if the manifest is for other nodes, or older than a release that the node has
+    /// Fails if the manifest is for other nodes or systems, or older than a release that the node has
     /// accepted.
     fn check_release(&self, context: &RunContext, view: &StateView) -> Result<(), NodeError> {
         let catalog = &self.admitted.catalog;
@@ -356,6 +356,24 @@ impl<'r> Convergence<'r> {
         if !catalog.audience.is_empty() && !catalog.audience.iter().any(|name| names.contains(name))
         {
             return Err(NodeError::OtherAudience { audience: catalog.audience.clone(), names });
+        }
+        let os = |name| {
+            context.node.facts().get(["os", name]).and_then(|fact| Some(fact.as_str()?.to_owned()))
+        };
+        let id = os("id").unwrap_or_default();
+        let system = os("version_id").map_or(id.clone(), |version| format!("{id}-{version}"));
+        // `rocky-9` stands for `rocky-9.4` too, and `debian` for all its releases.
+        let matches = |listed: &String| {
+            *listed == id || *listed == system || system.starts_with(&format!("{listed}."))
+        };
+        if let Some((part, supported)) =
+            catalog.systems.iter().find(|(_, listed)| !listed.iter().any(matches))
+        {
+            return Err(NodeError::OtherSystem {
+                part: part.clone(),
+                supported: supported.clone(),
+                system,
+            });
         }
         let newest = view.newest_receipt(&catalog.owner)?.map_or(0, |receipt| receipt.serial);
         if catalog.serial < newest && !self.request.allow_older {

@@ -126,6 +126,9 @@ pub enum NodeError {
         hostname_clause(names)
     )]
     OtherAudience { audience: Vec<String>, names: Vec<String> },
+    /// The manifest or one of its roles is for other systems.
+    #[error("`{part}` supports {}, and this node runs `{system}`", quoted_list(supported))]
+    OtherSystem { part: String, supported: Vec<String>, system: String },
     /// Another manifest or resource holds some of the objects.
     #[error("{0}")]
     Claims(ClaimConflicts),
@@ -278,6 +281,7 @@ impl NodeError {
             | Self::OlderSerial { .. }
             | Self::OlderModule { .. }
             | Self::OtherAudience { .. }
+            | Self::OtherSystem { .. }
             | Self::Claims(_)
             | Self::Conflicts(_)
             | Self::Secret(_) => ErrorKind::Refused,
@@ -321,6 +325,7 @@ impl NodeError {
             }
             Self::OlderSerial { .. } | Self::OlderModule { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
+            Self::OtherSystem { .. } => Some("adapt it, and add the system to `systems` in its `manifest` block; `runtime role copy NAME` copies a built-in role".into()),
             Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", quoted_list(known))),
             Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),
             Self::UnknownSelector { hint, .. } => hint.clone(),

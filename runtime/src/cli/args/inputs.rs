@@ -26,7 +26,7 @@ Examples:
   runtime compile site.hcl -o site.wasm.tar --module nginx_vhost=nginx_vhost.wasm")]
 pub struct CompileArgs {
     /// Manifest to compile
-    #[arg(value_name = "SITE.hcl")]
+    #[arg(value_name = "SITE.hcl", default_value = super::DEFAULT_MANIFEST)]
     pub manifest: PathBuf,
     /// Write the bundle to this file
     ///
@@ -157,7 +157,7 @@ Examples:
   runtime validate site.wasm.tar")]
 pub struct ValidateArgs {
     /// Manifest (`.hcl`) or bundle to check
-    #[arg(value_name = "SITE.hcl|BUNDLE")]
+    #[arg(value_name = "SITE.hcl|BUNDLE", default_value = super::DEFAULT_MANIFEST)]
     pub subject: PathBuf,
     /// Compile the manifest for each of these hosts, without connecting to them; can be repeated
     ///
@@ -182,7 +182,7 @@ Examples:
   runtime console site.hcl --host web1 host.labels file.motd.content")]
 pub struct ConsoleArgs {
     /// Manifest
-    #[arg(value_name = "SITE.hcl")]
+    #[arg(value_name = "SITE.hcl", default_value = super::DEFAULT_MANIFEST)]
     pub manifest: PathBuf,
     /// Expressions, or attributes of resources [default: each line of standard input]
     #[arg(value_name = "EXPRESSION")]
@@ -204,7 +204,7 @@ Examples:
   runtime test
   runtime test site.hcl --filter debian")]
 pub struct TestArgs {
-    /// Manifest to test, or a directory with test files
+    /// Manifest to test, or a directory with test files, which includes those in its `roles`
     #[arg(value_name = "SITE.hcl|DIR", default_value = ".")]
     pub subject: PathBuf,
     /// Run only tests whose names contain this text
@@ -254,7 +254,7 @@ Examples:
   runtime fetch site.hcl --update")]
 pub struct FetchArgs {
     /// Manifest, or a directory with one
-    #[arg(value_name = "SITE.hcl|DIR")]
+    #[arg(value_name = "SITE.hcl|DIR", default_value = super::DEFAULT_MANIFEST)]
     pub manifest: PathBuf,
     /// Use the newest commit of each branch or tag, the newest module of each tag and the current
     /// content of each URL, instead of those in `runtime.lock`

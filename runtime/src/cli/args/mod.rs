@@ -28,6 +28,7 @@ pub use node::{
     RehearsalOptions, RehearseArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
+pub use project::{InitArgs, RoleCommand, RoleCopyArgs};
 pub use publish::{
     BundleCommand, BundlePullArgs, BundlePushArgs, BundleRenewArgs, KeyCommand, KeyNewArgs,
     KeyShowArgs, ModulePushArgs, ModuleSignArgs, SigningOptions,
@@ -43,8 +44,12 @@ mod module;
 mod node;
 mod parse;
 mod policy;
+mod project;
 mod publish;
 mod record;
+
+/// Manifest of a command that names none.
+const DEFAULT_MANIFEST: &str = "site.hcl";
 
 /// Version of the program, with those of the contract that it serves.
 static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
@@ -59,7 +64,7 @@ static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
 /// `apply` corrects them. Everything that is not declared stays unchanged. Each resource type is a
 /// WebAssembly component, and the policy of the node limits what it can do.
 ///
-/// Commands for any computer: compile, validate, test, console, inspect, graph, hosts, key, bundle, fleet.
+/// Commands for any computer: init, role, compile, validate, test, console, inspect, graph, hosts, key, bundle, fleet.
 /// Commands for the node: plan, apply, run, accept, recover, history, show, why, release, facts, export,
 /// policy, agent. For authors of resource types: module.
 #[derive(Debug, Parser)]
@@ -130,6 +135,7 @@ pub enum Color {
 #[derive(Debug, Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "a run has one value of it")]
 pub enum CliCommand {
+    Init(InitArgs),
     Compile(CompileArgs),
     Validate(ValidateArgs),
     Test(TestArgs),
@@ -142,6 +148,9 @@ pub enum CliCommand {
     Graph(GraphArgs),
     Hosts(HostsArgs),
     Console(ConsoleArgs),
+    /// List and copy the built-in roles
+    #[command(subcommand)]
+    Role(RoleCommand),
     #[command(flatten)]
     Node(NodeCommand),
     /// Make and show the keys that sign modules and releases
@@ -313,6 +322,9 @@ impl CliCommand {
     /// Returns the command as it is typed, such as `module new`.
     pub fn name(&self) -> &'static str {
         match self {
+            Self::Init(_) => "init",
+            Self::Role(RoleCommand::List) => "role list",
+            Self::Role(RoleCommand::Copy(_)) => "role copy",
             Self::Compile(_) => "compile",
             Self::Validate(_) => "validate",
             Self::Test(_) => "test",

@@ -284,7 +284,7 @@ pub struct AcceptArgs {
 #[command(next_help_heading = "Run")]
 pub struct RunArgs {
     /// Manifest (`.hcl`) or bundle, or `-` for either on standard input
-    #[arg(value_name = "SITE.hcl|BUNDLE")]
+    #[arg(value_name = "SITE.hcl|BUNDLE", default_value = super::DEFAULT_MANIFEST)]
     pub subject: PathBuf,
     /// Process only these resources, and those that they require; can be repeated
     ///

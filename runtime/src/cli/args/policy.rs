@@ -24,7 +24,7 @@ Examples:
   runtime policy suggest site.hcl > policy.hcl")]
 pub struct PolicySuggestArgs {
     /// Manifest (`.hcl`) or bundle
-    #[arg(value_name = "SITE.hcl|BUNDLE")]
+    #[arg(value_name = "SITE.hcl|BUNDLE", default_value = super::DEFAULT_MANIFEST)]
     pub subject: PathBuf,
     #[command(flatten)]
     pub inputs: InputOptions,

@@ -8,7 +8,7 @@ use runtime_rollout::saved_plans::HostPlans;
 
 use super::args::{
     ApplyArgs, BundleCommand, CliCommand, HostOptions, KeyCommand, ModuleCommand, NodeCommand,
-    PlanArgs, RehearseArgs,
+    PlanArgs, RehearseArgs, RoleCommand,
 };
 
 mod bundle;
@@ -25,6 +25,7 @@ mod key;
 mod language_server;
 mod man;
 pub(super) mod module;
+mod project;
 mod test;
 mod validate;
 
@@ -35,6 +36,9 @@ pub fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     match command {
+        CliCommand::Init(args) => project::init(args),
+        CliCommand::Role(RoleCommand::List) => Ok(project::list_roles()),
+        CliCommand::Role(RoleCommand::Copy(args)) => project::copy_role(args),
         CliCommand::Compile(args) => compile::run(args, environment, output),
         CliCommand::Validate(args) if !args.on.is_empty() => {
             hosts::validate::run(args, environment, output)

@@ -119,7 +119,12 @@ fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CommandError> {
         let files = files::names(subject)?
             .into_iter()
             .filter_map(|name| Some((manifest_of(subject, &name)?, files::within(subject, &name))));
-        files.collect()
+        let mut files: Vec<_> = files.collect();
+        let roles = files::within(subject, "roles");
+        for role in if roles.is_dir() { files::names(&roles)? } else { Vec::new() } {
+            files.extend(test_files(&files::within(&roles, &role)).unwrap_or_default());
+        }
+        files
     } else if let Some(manifest) = subject.file_name().and_then(|name| {
         let directory = subject
             .parent()

@@ -22,7 +22,7 @@ const STRUCT_PLACEHOLDER: &str = "@STRUCT@";
 pub enum ScaffoldError {
     #[error("`{}` is not an empty directory", directory.display())]
     NotEmpty { directory: PathBuf },
-    #[error("cannot write the crate to `{}`", path.display())]
+    #[error("cannot write `{}`", path.display())]
     Io {
         path: PathBuf,
         #[source]
@@ -92,7 +92,7 @@ pub fn write(name: &TypeName, directory: &Path) -> Result<usize, ScaffoldError> 
     clippy::disallowed_methods,
     reason = "writes a crate to the directory of its author, never to a node"
 )]
-fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
+pub fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
     let error = |source| ScaffoldError::Io { path: path.to_owned(), source };
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent).map_err(error)?;

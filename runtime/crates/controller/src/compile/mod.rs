@@ -270,6 +270,7 @@ impl Compiler {
             audience: manifest.audience.clone(),
             host: None,
             skipped_roles: self.evaluation.skipped_roles(),
+            systems: self.evaluation.systems(),
             target_facts: self
                 .evaluation
                 .facts_read()

@@ -12,6 +12,7 @@ use runtime_language::value::{Taint, Value, ValueData};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{CatalogState, Control, Footprint, Resource, SourcePosition};
 use runtime_model::expression::{Expression, ExpressionKind, Operator};
+use runtime_model::health::Health;
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
 
 use super::Compiler;
@@ -99,11 +100,46 @@ impl Compiler {
             self.report_remaining_errors(&self.attributes(declaration));
             return None;
         };
+        if compiled.resource.state != CatalogState::Skipped {
+            let checks = declaration.meta.health.iter();
+            let checks = checks.map(|(health, command)| self.health(declaration, health, command));
+            compiled.resource.health = Vec::from_iter(checks).into_iter().collect::<Option<_>>()?;
+        }
         compiled.resource.control = control?.map(Box::new);
         compiled.origins.join(&origins);
         compiled.is_guarded_by_facts =
             is_repeated_by_facts || (taint != Taint::None && !self.is_guarded_by_host(declaration));
         Some(compiled)
+    }
+
+    /// Returns a health check with its command. The command must be known here, so that a policy can judge it.
+    fn health(
+        self: &Arc<Self>,
+        declaration: &Declaration,
+        health: &Health,
+        command: &Expression,
+    ) -> Option<Health> {
+        let value = self
+            .evaluation
+            .expression(declaration, command, &ExportScope(Arc::clone(self)))
+            .ok()?;
+        let problem = match value.json().map(serde_json::from_value) {
+            _ if value.marks().is_sensitive() => {
+                "the `command` of a health check cannot be sensitive".to_owned()
+            }
+            _ if !value.is_known() => {
+                "the `command` of a health check cannot depend on the node".to_owned()
+            }
+            Some(Ok(command)) => {
+                let health = Health { command, ..health.clone() };
+                let Some(problem) = health.problem() else { return Some(health) };
+                problem.to_string()
+            }
+            _ => "`command` must be a list of strings".to_owned(),
+        };
+        let hint = "write `command = [\"/usr/bin/curl\", \"-fsS\", \"http://127.0.0.1/\"]`";
+        self.evaluation.add(Diagnostic::error(&command.span, problem).hint(hint.to_owned()));
+        None
     }
 
     /// Returns true if one condition that must hold reads the file of hosts, and nothing about
@@ -159,11 +195,7 @@ impl Compiler {
             affected_paths,
             timeout_ms: declaration.meta.timeout_ms,
             control: None,
-            health: if state == CatalogState::Skipped {
-                Vec::new()
-            } else {
-                declaration.meta.health.clone()
-            },
+            health: Vec::new(),
             forbids_replacement: declaration.meta.replace == Some(false),
             adopts: declaration.meta.adopt == Some(true),
             needs: declaration.meta.needs.clone(),

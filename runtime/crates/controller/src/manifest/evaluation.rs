@@ -125,6 +125,8 @@ struct EvaluationState {
     empty_roles: Vec<Declaration>,
     /// Roles whose `control` is false, or whose `on` names other hosts.
     skipped_roles: BTreeSet<ResourceId>,
+    /// Systems that each role supports, if the node certainly gets the role.
+    systems: BTreeMap<String, Vec<String>>,
     /// Places where `require` or a similar list names a whole role.
     role_orders: BTreeSet<runtime_model::catalog::SourcePosition>,
     /// Time that Jinja templates have taken.
@@ -265,6 +267,14 @@ impl Evaluation {
     /// Returns the roles that are not evaluated, because their `control` is false.
     pub fn skipped_roles(&self) -> Vec<ResourceId> {
         self.state().skipped_roles.iter().cloned().collect()
+    }
+
+    /// Returns the supported systems, by the name of the manifest or the address of the role that lists them.
+    pub fn systems(&self) -> BTreeMap<String, Vec<String>> {
+        let mut systems = self.state().systems.clone();
+        systems.insert(self.manifest.name.to_string(), self.manifest.systems.clone());
+        systems.retain(|_, supported| !supported.is_empty());
+        systems
     }
 
     /// Returns the places where `require` or a similar list names a whole role.

@@ -1,7 +1,7 @@
-//! `health` blocks. They allow only constants, so that readers of a manifest see the exact
-//! command.
+//! `health` blocks. The command can read variables, and all other values are constants.
 
 use hcl_edit::Span;
+use hcl_edit::expr::Expression;
 use hcl_edit::structure::Block;
 use runtime_language::blocks::{AllowedNames, BlockContent};
 use runtime_model::health::{Health, HealthFormat};
@@ -24,11 +24,11 @@ const DEFAULT_TIMEOUT_MS: u64 = 10_000;
 const DEFAULT_SLEEP_MS: u64 = 1_000;
 
 impl ManifestReader<'_> {
-    /// Parses a health check. Returns `None` if it has errors, which are reported.
-    pub(super) fn health(&mut self, block: &Block) -> Option<Health> {
+    /// Parses a health check, and returns its command separately. Returns `None` if it has errors, which are reported.
+    pub(super) fn health<'b>(&mut self, block: &'b Block) -> Option<(Health, &'b Expression)> {
         let found = self.content(&block.body, &HEALTH_NAMES);
-        let command = self.constant_as(&found, "command", "a list of strings", texts);
-        if !found.attributes.contains_key("command") {
+        let command = block.body.get_attribute("command");
+        if command.is_none() {
             let span = self.header(block);
             self.error(&span, "a `health` block needs `command`");
         }
@@ -49,25 +49,14 @@ impl ManifestReader<'_> {
             let error = self.error(&span, "`sleep` has no effect without `tries`");
             error.hint = Some("set `tries`, or remove `sleep`".to_owned());
         }
-        let (command, span) = command?;
         let health = Health {
-            command,
+            command: Vec::new(),
             format: format.map_or(HealthFormat::Exit, |(format, _)| format),
             tries: tries.map_or(1, |(tries, _)| tries),
             sleep_ms: sleep.unwrap_or(DEFAULT_SLEEP_MS),
             timeout_ms: timeout.unwrap_or(DEFAULT_TIMEOUT_MS),
         };
-        match health.problem() {
-            None => Some(health),
-            Some(problem) => {
-                let error = self.error(&span, problem);
-                error.hint = Some(
-                    "write `command = [\"/usr/bin/curl\", \"-fsS\", \"http://127.0.0.1/\"]`"
-                        .to_owned(),
-                );
-                None
-            }
-        }
+        Some((health, &command?.value))
     }
 
     pub(super) fn duration(&mut self, found: &BlockContent<'_>, name: &str) -> Option<u64> {
@@ -80,8 +69,4 @@ impl ManifestReader<'_> {
         }
         parsed
     }
-}
-
-fn texts(json: &Json) -> Option<Vec<String>> {
-    json.as_array()?.iter().map(|text| text.as_str().map(str::to_owned)).collect()
 }

@@ -8,6 +8,7 @@
 //! compiled.
 
 mod ansible;
+mod builtin_roles;
 mod evaluation;
 mod files;
 mod git;
@@ -28,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 pub use ansible::hosts_of_inventory;
+pub use builtin_roles::BuiltinRole;
 pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
 pub use files::{FileError, Files, MAX_FILE_BYTES, ManifestDirectory, NoFiles};
 pub use git::{COPIES_DIRECTORY, LOCK_FILE, Lock, Locked, Repository, digest};
@@ -64,6 +66,8 @@ pub struct Manifest {
     pub serial: u64,
     /// Nodes that the manifest is for, as free text by the author.
     pub audience: Vec<String>,
+    /// Systems that it supports, such as `debian-13`. Empty for all.
+    pub systems: Vec<String>,
     /// Default of `removed` for the resources.
     pub removed: Removed,
     /// `variable` blocks by name.
@@ -316,8 +320,8 @@ pub struct MetaBlock {
     pub control: Option<Arc<Gate>>,
     /// Provider that replaces the node's selection.
     pub provider: Option<(ProviderName, SourceSpan)>,
-    /// Health checks to run after the resource was applied.
-    pub health: Vec<Health>,
+    /// Health checks to run after the resource was applied, each with the expression for its command.
+    pub health: Vec<(Health, Expression)>,
     /// False if no run may replace the object.
     pub replace: Option<bool>,
     /// True if an object that no run has created counts as created.

@@ -53,7 +53,7 @@ const TOP_LEVEL_NAMES: AllowedNames = AllowedNames {
 
 const MANIFEST_NAMES: AllowedNames = AllowedNames {
     block: "a `manifest` block",
-    attributes: &["name", "serial", "audience", "removed"],
+    attributes: &["name", "serial", "audience", "systems", "removed"],
     blocks: &[],
     later: &[],
 };
@@ -570,7 +570,11 @@ impl<'s> ManifestReader<'s> {
         hosts: &[Host],
     ) -> Manifest {
         let header = blocks.manifest.map(|block| self.enter_source(block));
-        let (name, serial, audience) = self.header_block(file, header);
+        let found =
+            header.map(|block| self.content(&block.body, &MANIFEST_NAMES)).unwrap_or_default();
+        let (name, serial) = self.name_and_serial(file, &found);
+        let [audience, systems] =
+            ["audience", "systems"].map(|name| self.list_of_texts(&found, name));
         let removed = self.removed_by_default(header);
         let mut variables = BTreeMap::new();
         for (name, block) in &blocks.variables {
@@ -632,11 +636,6 @@ impl<'s> ManifestReader<'s> {
             self.rollout(block, &names)
         });
         let rollouts = rollouts.collect();
-        let deletes =
-            resources.iter().find(|resource| resource.meta.removed == Some(Removed::Delete));
-        if let Some(resource) = deletes.filter(|_| !has_name(header)) {
-            self.report_missing_name(&resource.span);
-        }
         let parameters =
             variables.iter().map(|(name, variable)| (parameter(name), variable.clone())).collect();
         let indices = resources
@@ -649,6 +648,7 @@ impl<'s> ManifestReader<'s> {
             name,
             serial,
             audience,
+            systems,
             removed,
             variables,
             locals,
@@ -702,22 +702,24 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn header_block(&mut self, file: &str, block: Option<&Block>) -> (OwnerName, u64, Vec<String>) {
-        let found =
-            block.map(|block| self.content(&block.body, &MANIFEST_NAMES)).unwrap_or_default();
+    fn list_of_texts(&mut self, found: &BlockContent<'_>, name: &str) -> Vec<String> {
+        let texts = self.constant_as(found, name, "a list of strings", |json| {
+            json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
+        });
+        texts.map(|(texts, _)| texts).unwrap_or_default()
+    }
+
+    fn name_and_serial(&mut self, file: &str, found: &BlockContent<'_>) -> (OwnerName, u64) {
         let serial = self.constant_as(
-            &found,
+            found,
             "serial",
             "a whole number from 0 to 2^53",
             serde_json::Value::as_u64,
         );
-        let audience = self.constant_as(&found, "audience", "a list of strings", |json| {
-            json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
-        });
-        let name = match (self.text(&found, "name"), found.attributes.contains_key("name")) {
+        let name = match (self.text(found, "name"), found.attributes.contains_key("name")) {
             (Some((text, span)), _) => text.parse().map_err(|error: NameError| (error, span)),
             // The value is invalid, and its error is already reported.
-            (None, true) => return (placeholder_name(), 0, Vec::new()),
+            (None, true) => return (placeholder_name(), 0),
             (None, false) => stem(file).parse().map_err(|error| (error, self.source.span(0..0))),
         };
         let name = match name {
@@ -729,11 +731,7 @@ impl<'s> ManifestReader<'s> {
                 placeholder_name()
             }
         };
-        (
-            name,
-            serial.map_or(0, |(serial, _)| serial),
-            audience.map(|(audience, _)| audience).unwrap_or_default(),
-        )
+        (name, serial.map_or(0, |(serial, _)| serial))
     }
 
     fn removed_by_default(&mut self, block: Option<&Block>) -> Removed {
@@ -745,18 +743,14 @@ impl<'s> ManifestReader<'s> {
         let removed = self.removed(&found).unwrap_or_default();
         if removed == Removed::Delete && !has_name(block) {
             let span = self.span(attribute.key.span());
-            self.report_missing_name(&span);
+            // Deletions need a fixed owner. Otherwise, renaming the file would change it.
+            let error = self.error(&span, "`removed = \"delete\"` needs a name for the manifest");
+            error.hint = Some(
+                "write `manifest { name = \"site\" }`, and keep the name when you rename the file"
+                    .to_owned(),
+            );
         }
         removed
-    }
-
-    /// Reports that deletions need a fixed owner. Otherwise, renaming the file would change it.
-    fn report_missing_name(&mut self, span: &SourceSpan) {
-        let error = self.error(span, "`removed = \"delete\"` needs a name for the manifest");
-        error.hint = Some(
-            "write `manifest { name = \"site\" }`, and keep the name when you rename the file"
-                .to_owned(),
-        );
     }
 
     fn variable(&mut self, block: &Block) -> ManifestVariable {

@@ -235,7 +235,10 @@ impl ManifestReader<'_> {
             health: block
                 .body
                 .get_blocks("health")
-                .filter_map(|health| self.health(health))
+                .filter_map(|block| {
+                    let (health, command) = self.health(block)?;
+                    Some((health, self.expression(command, id, names)))
+                })
                 .collect(),
             replace: self.flag(&found, "replace"),
             adopt: self.flag(&found, "adopt"),

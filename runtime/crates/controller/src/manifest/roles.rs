@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::source::SourceTexts;
+use runtime_language::suggest;
 use runtime_model::expression::{ExpressionKind, SourceSpan};
 use serde_json::{Map, Value as Json};
 
 use super::files::split_sibling;
 use super::git::split_copy;
 use super::read::read_role;
-use super::{Declaration, FileError, Files, Lock, Manifest, Repository};
+use super::{BuiltinRole, Declaration, FileError, Files, Lock, Manifest, Repository};
 
 /// Maximum number of roles within each other.
 const MAX_NESTING: usize = 32;
@@ -155,11 +156,14 @@ impl RoleLoader<'_> {
         if self.size > MAX_TOTAL_ROLE_BYTES {
             return Ok(());
         }
-        let texts = self
-            .files
-            .add_role(&directory)
-            .and_then(|()| texts_of(&directory, self.files))
-            .map_err(unreadable)?;
+        let texts = match BuiltinRole::in_directory(&directory) {
+            Some(builtin) => vec![(join(&directory, "main.hcl"), builtin.text.to_owned())],
+            None => self
+                .files
+                .add_role(&directory)
+                .and_then(|()| texts_of(&directory, self.files))
+                .map_err(unreadable)?,
+        };
         self.size +=
             texts.iter().map(|(_, text)| text.len()).sum::<usize>().max(MIN_COUNTED_ROLE_BYTES);
         if self.size > MAX_TOTAL_ROLE_BYTES {
@@ -244,7 +248,7 @@ fn repository_of(role: &Declaration) -> Result<Option<(Repository, String)>, Box
 /// Returns the directory of a role, relative to that of the manifest.
 ///
 /// # Errors
-/// If `source` is missing or is not a constant path.
+/// If `source` is neither a constant path nor the name of a built-in role.
 pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>> {
     if let Some((repository, directory)) = repository_of(role)? {
         return Ok(join(&repository.copy_directory(), &directory));
@@ -269,14 +273,10 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
                 error.hint("write the path or address without references and templates".to_owned()),
             ));
         }
-        _ => {
-            let error = Diagnostic::error(
-                source_span(role),
-                format!("the role `{}` needs the path of a directory", role.id),
-            );
-            let hint = "write `source = \"./roles/NAME\"`, or `\"git::URL//DIRECTORY?ref=NAME\"`";
-            return Err(Box::new(error.hint(hint.to_owned())));
+        Some(ExpressionKind::Literal(name)) => {
+            return builtin_directory(role, name.as_str().unwrap_or_default());
         }
+        _ => return builtin_directory(role, own_name(role)),
     };
     let file = &role.span.file;
     let directory = join(file.rsplit_once('/').map_or("", |(directory, _)| directory), path);
@@ -284,6 +284,19 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
         let error =
             Diagnostic::error(source_span(role), format!("cannot read the role `{}`", role.id));
         Box::new(error.label("the path leads out of the git repository"))
+    })
+}
+
+/// Returns the label of the block, without the names of the roles around it.
+fn own_name(role: &Declaration) -> &str {
+    role.id.name.as_str().rsplit('/').next().unwrap_or_default()
+}
+
+fn builtin_directory(role: &Declaration, name: &str) -> Result<String, Box<Diagnostic>> {
+    BuiltinRole::named(name).map(BuiltinRole::directory).ok_or_else(|| {
+        let error = Diagnostic::error(source_span(role), format!("there is no built-in role `{name}`"));
+        let own = "for your own role, write `source = \"./roles/NAME\"` or `\"git::URL//DIRECTORY?ref=NAME\"`";
+        Box::new(error.note(own.to_owned()).hint(suggest::one_of(name, BuiltinRole::ALL.map(|role| role.name))))
     })
 }
 

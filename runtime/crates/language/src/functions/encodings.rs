@@ -98,6 +98,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
         }
         text(percent_decode_str(&escaped.replace('+', " ")).collect())
     }),
+    Function::new("shellquote", &["string"], "Quotes the string as one word for a shell.", |a| {
+        Ok(Value::text(format!("'{}'", a.text(0)?.replace('\'', r"'\''")))?)
+    }),
 ];
 
 /// A Unicode encoding.
@@ -231,6 +234,7 @@ mod tests {
             ("textencodebase64", json!(["test", "UTF-16LE"]), json!("dABlAHMAdAA=")),
             ("textdecodebase64", json!(["dABlAHMAdAA=", "utf-16le"]), json!("test")),
             ("urlencode", json!(["a b:@é~"]), json!("a+b%3A%40%C3%A9~")),
+            ("shellquote", json!(["it's $x"]), json!(r"'it'\''s $x'")),
             ("urldecode", json!(["a+b%3A%40%C3%A9~"]), json!("a b:@é~")),
         ] {
             assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name}");

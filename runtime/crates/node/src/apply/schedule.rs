@@ -185,6 +185,7 @@ mod tests {
             catalog_version: CATALOG_VERSION,
             has_rollout: false,
             skipped_roles: Vec::new(),
+            systems: Default::default(),
             language_version: LANGUAGE_VERSION,
             owner: "m".parse().unwrap(),
             serial: 0,

@@ -43,7 +43,7 @@ use crate::admission::{
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
 use crate::error::NodeError;
-use crate::resolve::{TypeModules, denial, drop_exclusions, removal};
+use crate::resolve::{TypeModules, denial, drop_exclusions, last_refresh, removal};
 
 /// Objects that stay although their manifest wants them deleted.
 #[derive(Default)]
@@ -120,8 +120,10 @@ pub(crate) fn add(
     let (deletions, notes) = planner.plan(&inventory, &mut kept)?;
     admitted.notes.extend(notes);
     if !deletions.is_empty() {
+        let leaving = deletions.iter().map(|deletion| deletion.resource.id.clone()).collect();
         deletions.into_iter().for_each(|deletion| add_to_catalog(admitted, deletion));
-        Arc::make_mut(&mut admitted.catalog).edges = order::edges(admitted, &inventory.recorded);
+        Arc::make_mut(&mut admitted.catalog).edges =
+            order::edges(admitted, &inventory.recorded, &leaving);
     }
     Ok(kept)
 }
@@ -252,12 +254,29 @@ impl Planner<'_> {
         // A service whose unit goes needs no note of its own.
         let claims = deletions.iter().flat_map(|deletion| &deletion.resource.claims);
         let retirement = Retirement::new(node, "", &[]);
-        let units = BTreeSet::from_iter(claims.flat_map(|claim| retirement.units_of(&claim.key.0)));
+        // A package usually has a unit of its own name.
+        let units_of = |claim: &Claim| match claim.domain == Domain::Package.as_str() {
+            true => vec![format!("{}.service", claim.key)],
+            false => Vec::from_iter(retirement.units_of(&claim.key.0)),
+        };
+        let units = BTreeSet::from_iter(claims.flat_map(units_of));
         let loses_unit = |claim: &Claim| {
             claim.domain == Domain::Unit.as_str() && units.contains(&claim.key.to_string())
         };
         let services = inventory.own.iter().filter(|(_, claims)| claims.iter().any(loses_unit));
         kept.noted.extend(services.map(|(id, _)| id.clone()));
+        // A service that leaves together with its files would otherwise go on serving them.
+        let declared = undeclared::declared_ids(admitted);
+        let subscribers =
+            BTreeSet::from_iter(deleted.iter().flat_map(|it| &it.recorded.removal.subscribers));
+        let keeps_unit = |id: &ResourceId| {
+            inventory.own.get(id).is_none_or(|claims| !claims.iter().any(loses_unit))
+        };
+        let leaving = subscribers.into_iter().filter(|id| !declared.contains(id) && keeps_unit(id));
+        deletions.splice(
+            ..0,
+            leaving.filter_map(|id| self.last_refresh(id, inventory.recorded.get(id)?)),
+        );
         kept.too_many = self.limit_count(inventory, &kept.old.parts, &deleted).err();
         kept.last_way_in = access::keep_way_in(admitted, node, &inventory.recorded, &deleted).err();
         Ok((deletions, notes))
@@ -346,6 +365,14 @@ impl Planner<'_> {
             format!("neither the bundle nor the node has a module `{name}` that the policy allows")
         })?;
         Ok(TypeModules { module, providers: builtins.providers.get(name) })
+    }
+
+    fn last_refresh(&self, id: &ResourceId, recorded: &ResourceRecord) -> Option<Deletion> {
+        let modules = self.modules(id).ok()?;
+        let (module, resource) = (modules.module, last_refresh(id, recorded, modules)?);
+        let is_allowed = module.grant.builtin && denial(module, &resource).is_none();
+        let providers = modules.providers.cloned().unwrap_or_default();
+        is_allowed.then(|| Deletion { module: module.clone(), providers, resource })
     }
 
     /// Returns the resource that deletes the object, or the reason why none can.

@@ -22,17 +22,20 @@ struct Orders<'r> {
     declared: BTreeMap<&'r ResourceId, &'r Resource>,
     deletions: BTreeMap<&'r ResourceId, &'r Resource>,
     deleted_paths: BTreeMap<&'r [u8], &'r ResourceId>,
+    /// The deletions, and the resources that only take a last refresh.
+    leaving: &'r BTreeSet<ResourceId>,
 }
 
 /// Returns the edges of a catalog that has its deletions, sorted.
 pub(super) fn edges(
     admitted: &AdmittedBundle,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
+    leaving: &BTreeSet<ResourceId>,
 ) -> Vec<Edge> {
     let resources = admitted.catalog.resources.iter().map(|resource| (&resource.id, resource));
     let (deletions, declared): (BTreeMap<_, _>, _) = resources.partition(|(_, it)| it.is_removal);
     let deleted_paths = deletions.values().filter_map(|it| Some((path_of(it)?, &it.id))).collect();
-    let orders = Orders { admitted, recorded, declared, deletions, deleted_paths };
+    let orders = Orders { admitted, recorded, declared, deletions, deleted_paths, leaving };
     let mut edges = admitted.catalog.edges.clone();
     for deletion in orders.deletions.values() {
         let required = [
@@ -56,6 +59,7 @@ pub(super) fn edges(
             orders.after_units(deletion),
             orders.after_users_of_successor(deletion),
             orders.undo_first(deletion),
+            orders.last_refresh_first(deletion),
         ];
         for (first, later) in guessed.concat() {
             if !is_reachable(&edges, first, later) && !is_reachable(&edges, later, first) {
@@ -107,10 +111,32 @@ impl<'r> Orders<'r> {
         let path = path_of(deletion).unwrap_or_default();
         let ends = (0..path.len()).filter(|end| path[*end] == b'/');
         let directories = ends.filter_map(|end| self.deleted_paths.get(&path[..end]).copied());
-        let required =
-            self.removal(deletion).requires.iter().filter(|id| self.deletions.contains_key(id));
-        let later: BTreeSet<&ResourceId> = required.chain(directories).collect();
+        let later: BTreeSet<&ResourceId> =
+            self.leaving_requirements(deletion).chain(directories).collect();
         later.into_iter().map(|later| (&deletion.id, later)).collect()
+    }
+
+    /// Also follows the resources that leave without a step, such as the service between a container and its package.
+    fn leaving_requirements(&self, deletion: &Resource) -> impl Iterator<Item = &'r ResourceId> {
+        let (mut open, mut found) =
+            (Vec::from_iter(&self.removal(deletion).requires), BTreeSet::new());
+        while let Some(id) = open.pop() {
+            let is_kept = self.declared.contains_key(id) && !self.leaving.contains(id);
+            if !is_kept && found.insert(id) && !self.deletions.contains_key(id) {
+                open.extend(self.recorded.get(id).into_iter().flat_map(|it| &it.removal.requires));
+            }
+        }
+        found.into_iter().filter(|id| self.leaving.contains(*id) && **id != deletion.id)
+    }
+
+    /// A service gets its last refresh while the package of its file is still there.
+    fn last_refresh_first(&self, deletion: &'r Resource) -> Vec<Order<'r>> {
+        let subscribers = self.removal(deletion).subscribers.iter();
+        let refreshed =
+            subscribers.filter(|id| self.leaving.contains(*id) && self.declared.contains_key(id));
+        refreshed
+            .flat_map(|id| self.leaving_requirements(deletion).map(move |later| (id, later)))
+            .collect()
     }
 
     /// Declared resources that have required the object stop using it first.

@@ -40,14 +40,38 @@ pub fn removal(
     modules: TypeModules<'_>,
     lost_secrets: &[String],
 ) -> Result<Resource, String> {
-    let module = &modules.module.module;
-    let description = module.description();
+    let description = modules.module.module.description();
     if !description.can_delete() {
         return Err(format!("`{}` resources cannot be deleted", id.type_name));
     }
     if description.holds_data {
         return Err("it holds data; only `ensure = \"absent\"` deletes it".to_owned());
     }
+    in_absent_state(id, recorded, modules, lost_secrets)
+}
+
+/// Returns a resource that manages nothing, and only takes the last refresh of a resource that has left its manifest.
+/// `None` unless its type has no deletion, and states such a resource.
+pub fn last_refresh(
+    id: &ResourceId,
+    recorded: &ResourceRecord,
+    modules: TypeModules<'_>,
+) -> Option<Resource> {
+    if modules.module.module.description().can_delete() {
+        return None;
+    }
+    let resource = in_absent_state(id, recorded, modules, &[]).ok()?;
+    Some(Resource { is_removal: false, removed: Removed::Keep, ..resource })
+}
+
+fn in_absent_state(
+    id: &ResourceId,
+    recorded: &ResourceRecord,
+    modules: TypeModules<'_>,
+    lost_secrets: &[String],
+) -> Result<Resource, String> {
+    let module = &modules.module.module;
+    let description = module.description();
     if description.schema_version != recorded.schema_version {
         return Err(format!("another version of `{}` managed it", id.type_name));
     }

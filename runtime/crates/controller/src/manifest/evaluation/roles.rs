@@ -104,6 +104,10 @@ impl Evaluation {
         });
         let skipped: Vec<ResourceId> = skipped.map(|(id, _)| id).collect();
         self.state().skipped_roles.extend(skipped);
+        let is_certain = |(_, member): &RoleInstance| self.is_certain(role, member.as_ref());
+        if !body.systems.is_empty() && instances.iter().any(is_certain) {
+            self.state().systems.insert(role.id.to_string(), body.systems.clone());
+        }
         // A host that chooses the instances also decides if their resources exist, and what the
         // outputs are.
         let host_decides = (taint != Taint::None).then(|| {
@@ -188,24 +192,38 @@ impl Evaluation {
     /// Returns true if the `control` of a role is certainly false. Its resources report any error in it.
     fn is_skipped(&self, role: &Declaration, member: Option<&ForEachMember>) -> bool {
         let Some(gate) = &role.meta.control else { return false };
-        let has_value = |condition: &Option<Expression>, wanted: bool| {
-            let Some(condition) = condition else { return false };
-            let reported = self.state().diagnostics.len();
-            let value = self.early_value(&with_member(condition, member));
-            let mut state = self.state();
-            // The condition may read an output of a role that is not added yet.
-            if value.is_err() || state.diagnostics.len() > reported {
-                state.diagnostics.truncate(reported);
-                state.locals.clear();
-                state.groups.clear();
-                return false;
-            }
-            value.is_ok_and(|value| {
-                matches!(value.data(), ValueData::Bool(it) if *it == wanted)
-                    && !value.marks().is_sensitive()
-            })
+        let has_value = |condition: &Option<Expression>, wanted| {
+            condition
+                .as_ref()
+                .is_some_and(|condition| self.early_truth(condition, member) == Some(wanted))
         };
         has_value(&gate.if_, false) || has_value(&gate.unless, true)
+    }
+
+    /// Returns true unless only the node can decide the `control` of a role that is not skipped.
+    fn is_certain(&self, role: &Declaration, member: Option<&ForEachMember>) -> bool {
+        let mut conditions =
+            role.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless));
+        conditions.all(|condition| self.early_truth(condition, member).is_some())
+    }
+
+    /// Returns the value of a condition, if it is already known.
+    fn early_truth(&self, condition: &Expression, member: Option<&ForEachMember>) -> Option<bool> {
+        let reported = self.state().diagnostics.len();
+        let value = self.early_value(&with_member(condition, member));
+        let mut state = self.state();
+        // The condition may read an output of a role that is not added yet.
+        if value.is_err() || state.diagnostics.len() > reported {
+            state.diagnostics.truncate(reported);
+            state.locals.clear();
+            state.groups.clear();
+            return None;
+        }
+        let value = value.ok()?;
+        match value.data() {
+            ValueData::Bool(truth) if !value.marks().is_sensitive() => Some(*truth),
+            _ => None,
+        }
     }
 
     /// Returns false if the role has `on`, and that names neither this host nor one of its labels.
@@ -521,6 +539,11 @@ fn meta_in_role(
             &[outer.subscribe.as_slice(), &outer.subscribe_role].concat(),
         ),
         computed: Arc::new(computed.chain(outer_computed).collect()),
+        health: own
+            .health
+            .iter()
+            .map(|(health, command)| (health.clone(), qualify_role_names(command, id)))
+            .collect(),
         timeout_ms: own.timeout_ms.or(outer.timeout_ms),
         control: (if_.is_some() || unless.is_some()).then(|| Arc::new(Gate { if_, unless })),
         removed: own.removed.or(outer.removed),

@@ -168,16 +168,21 @@ impl ResourceTurn<'_> {
         })
     }
 
-    /// Reports an object that should have gone. An account is locked instead.
-    fn report_stuck(&mut self, why: &str) {
-        let lock = self.account_to_delete().map(|name| match self.run.mode {
+    /// Locks an account that cannot be deleted, and returns a line for the report.
+    fn lock_account(&self, name: &str) -> String {
+        match self.run.mode {
             RunMode::Noop => "an apply locks the account, unless it is root or the login of that run".to_owned(),
-            RunMode::Apply => match self.retirement().lock_account(&name) {
+            RunMode::Apply => match self.retirement().lock_account(name) {
                 Ok(true) => "the account is locked".to_owned(),
                 Ok(false) => "warning: the account is not locked, because it is root or the login of this run".to_owned(),
                 Err(error) => format!("warning: the account cannot be locked: {error}"),
             },
-        });
+        }
+    }
+
+    /// Reports an object that should have gone. An account is locked instead.
+    fn report_stuck(&mut self, why: &str) {
+        let lock = self.account_to_delete().map(|name| self.lock_account(&name));
         let claim = self
             .resolved
             .claims()
@@ -301,6 +306,14 @@ impl ResourceTurn<'_> {
     /// it was before.
     pub(super) fn finish_deletion(&mut self, departing_user: Option<User>) {
         if !self.is_undeclared() {
+            // An account that is declared absent must not stay open because its user is logged in.
+            let has_failed =
+                self.report.outcome == Outcome::Failed && self.report.action == Action::Delete;
+            if let Some(name) =
+                self.user_name().filter(|_| has_failed && self.run.mode == RunMode::Apply)
+            {
+                self.report.log.push(self.lock_account(&name));
+            }
             return;
         }
         let failure = self.report.failure.as_ref();

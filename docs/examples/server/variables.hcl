@@ -1,0 +1,1 @@
+backup_password = "correct-horse"

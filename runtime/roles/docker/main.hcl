@@ -1,0 +1,81 @@
+# Docker, with limits for the logs of containers.
+#
+# ```hcl
+# role "docker" {}
+#
+# resource "container" "web" {
+#   name  = "web"
+#   image = "docker.io/library/nginx:1.27"
+#   ports = ["127.0.0.1:8080:80"]
+# }
+# ```
+#
+# - Declare containers with the types `container` and `compose`. They come after this role by themselves.
+# - The role installs Debian's Docker. If Docker's own packages are installed, the role keeps them.
+# - Containers keep running while Docker restarts. In a swarm, set `extra_config = { live-restore = false }`.
+# - The limit for logs applies to new containers. Other values in `daemon.json` stay.
+# - Members of the group `docker` are as powerful as root.
+# - **Published ports bypass the firewall.** Publish them on `127.0.0.1`, behind the role `nginx` or `caddy`.
+# - The Docker of Debian 12 cannot check `daemon.json` before it uses the file.
+# - Debian 12 lacks Compose 2, so the type `compose` needs Debian 13, or Docker's own packages.
+
+manifest {
+  systems = ["debian-12", "debian-13"]
+}
+
+variable "log_size" {
+  type        = string
+  default     = "50m"
+  description = "Size of a container's log file. Docker keeps three files."
+}
+
+variable "extra_config" {
+  type        = map(any)
+  default     = {}
+  description = "Values for `daemon.json`, such as `{ registry-mirrors = [\"https://mirror.example.org\"] }`. They replace those of the role."
+}
+
+resource "package" "docker" {
+  for_each = ["docker.io", "docker-cli", "docker-compose"]
+  name     = each.key
+  meta {
+    control {
+      if     = each.key == "docker.io" || facts.os.version_id != "12"
+      unless = package_version("docker-ce") != null
+    }
+  }
+}
+
+resource "group" "docker" {
+  name   = "docker"
+  system = true
+}
+
+resource "setting" "daemon" {
+  path     = "/etc/docker/daemon.json"
+  create   = true
+  validate = ["/bin/sh", "-c", "! dockerd --help | grep -qe --validate || dockerd --validate --config-file $0", "{}"]
+  values = merge({
+    live-restore = true
+    log-opts     = { max-size = var.log_size, max-file = "3" }
+  }, var.extra_config)
+  meta { require = [package.docker] }
+}
+
+# The reload turns on `live-restore`, so that the restart below stops no container.
+resource "service" "reload" {
+  name       = "docker"
+  on_refresh = "reload"
+  meta { subscribe = [setting.daemon] }
+}
+
+resource "service" "docker" {
+  name    = "docker"
+  ensure  = "running"
+  enabled = true
+  meta {
+    require   = [group.docker, service.reload]
+    subscribe = [setting.daemon]
+    health { command = ["/usr/bin/docker", "version"] }
+  }
+}

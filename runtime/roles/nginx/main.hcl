@@ -1,0 +1,160 @@
+# nginx with static sites and reverse proxies, and certificates from Let's Encrypt.
+#
+# ```hcl
+# role "nginx" {
+#   email = "admin@example.org"
+#   sites = {
+#     "example.org"      = { root = "/srv/www", aliases = ["www.example.org"] }
+#     "shop.example.org" = { proxy = "http://127.0.0.1:8080" }
+#   }
+# }
+# ```
+#
+# - **Each name must point to the server in the DNS before the first run.** If a request for a certificate fails, no site is changed.
+# - By using the role, you accept the terms of the authority. certbot renews the certificates without a run.
+# - HTTP is redirected to HTTPS. A proxy passes on WebSockets, and the headers `Host` and `X-Forwarded-*`.
+# - Put the files of a static site there with the type `tree`, or in any other way.
+# - Each site is a file in `/etc/nginx/conf.d`, which nginx checks first. Other sites stay. If one has the same name, the site of the role wins.
+# - A request for an unknown name gets Debian's default page over HTTP, and the first site over HTTPS.
+# - A proxy site already has `location /`, so `extra_config` can only add other locations.
+# - A site that leaves `sites` is deleted, with its certificate.
+
+manifest {
+  systems = ["debian-12", "debian-13"]
+}
+
+variable "sites" {
+  type = map(object({
+    root          = optional(string)           # Directory with the files of a static site.
+    proxy         = optional(string)           # Instead of `root`: address of the application.
+    aliases       = optional(list(string), []) # Further names.
+    https         = optional(bool, true)       # If false, the site has only HTTP.
+    certificate   = optional(string)           # Path of your own certificate, in place of one by ACME.
+    key           = optional(string)           # Path of its private key.
+    max_body_size = optional(string, "16m")    # Limit for uploads.
+    extra_config  = optional(string, "")       # Lines for the `server` block.
+  }))
+  description = "The sites, by their name in the DNS."
+
+  validation {
+    condition     = alltrue([for site in values(var.sites) : (site.root == null) != (site.proxy == null)])
+    error_message = "each site needs either `root` or `proxy`"
+  }
+  validation {
+    condition     = alltrue([for site in values(var.sites) : (site.certificate == null) == (site.key == null)])
+    error_message = "`certificate` and `key` belong together"
+  }
+}
+
+variable "email" {
+  type        = string
+  default     = null
+  description = "Address for the account at the authority."
+}
+
+variable "acme_server" {
+  type        = string
+  default     = null
+  description = "Directory of another authority than Let's Encrypt."
+}
+
+locals {
+  acme_sites = { for name, site in var.sites : name => site if site.https && site.certificate == null }
+}
+
+resource "package" "nginx" {
+  for_each = concat(["curl", "nginx"], length(local.acme_sites) > 0 ? ["certbot", "python3-certbot-nginx"] : [])
+  name     = each.key
+}
+
+resource "firewall_rule" "web" {
+  for_each = { http = 80, https = 443 }
+  service  = "nginx"
+  port     = each.value
+  meta { removed = "delete" }
+}
+
+resource "acme_certificate" "site" {
+  for_each = local.acme_sites
+  name     = each.key
+  names    = concat([each.key], each.value.aliases)
+  plugin   = "nginx"
+  email    = var.email
+  server   = var.acme_server
+  meta { removed = "delete" }
+}
+
+# Of two sites with the same name, nginx takes the one in the first file.
+resource "file" "site" {
+  for_each = var.sites
+  path     = "/etc/nginx/conf.d/00-${each.key}.conf"
+  validate = ["/usr/sbin/nginx", "-t"]
+  content  = <<-EOT
+    server {
+      listen 80;
+      listen [::]:80;
+      server_name ${join(" ", [each.key], each.value.aliases)};
+    %{ if each.value.https ~}
+      location / {
+        return 301 https://$host$request_uri;
+      }
+    }
+
+    server {
+      listen 443 ssl;
+      listen [::]:443 ssl;
+      server_name ${join(" ", [each.key], each.value.aliases)};
+      ssl_certificate ${coalesce(each.value.certificate, "/etc/letsencrypt/live/${each.key}/fullchain.pem")};
+      ssl_certificate_key ${coalesce(each.value.key, "/etc/letsencrypt/live/${each.key}/privkey.pem")};
+      ssl_protocols TLSv1.2 TLSv1.3;
+    %{ if facts.os.version_id != "12" ~}
+      http2 on;
+    %{ endif ~}
+    %{ endif ~}
+      server_tokens off;
+      client_max_body_size ${each.value.max_body_size};
+    %{ if each.value.proxy == null ~}
+      root ${each.value.root};
+      location ~ /\.(?!well-known/) {
+        return 404;
+      }
+    %{ else ~}
+      proxy_http_version 1.1;
+      proxy_set_header Host $host;
+      proxy_set_header X-Real-IP $remote_addr;
+      proxy_set_header X-Forwarded-For $remote_addr;
+      proxy_set_header X-Forwarded-Proto $scheme;
+      proxy_set_header Upgrade $http_upgrade;
+      proxy_set_header Connection $http_connection;
+      location / {
+        proxy_pass ${each.value.proxy};
+      }
+    %{ endif ~}
+      ${indent(2, each.value.extra_config)}
+    }
+  EOT
+  meta {
+    require = [package.nginx, acme_certificate.site]
+    removed = "delete"
+  }
+}
+
+resource "service" "nginx" {
+  name       = "nginx"
+  ensure     = "running"
+  enabled    = true
+  on_refresh = "reload"
+  meta {
+    require   = [package.nginx]
+    subscribe = [file.site]
+    # Any answer will do, since an application behind a proxy may start later.
+    health {
+      command = concat(
+        ["/usr/bin/curl", "--silent", "--show-error", "--head", "--insecure", "--noproxy", "*", "--connect-to", "::127.0.0.1:"],
+        coalescelist([for name, site in var.sites : "http${site.https ? "s" : ""}://${name}/.well-known/health"], ["http://localhost/"]),
+        ["--fail-early"],
+      )
+      tries = 5
+    }
+  }
+}

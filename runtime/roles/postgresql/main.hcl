@@ -1,0 +1,129 @@
+# PostgreSQL, with a database and a login for each application.
+#
+# ```hcl
+# variable "shop_password" { sensitive = true }
+#
+# role "postgresql" {
+#   databases = { shop = { password = var.shop_password } }
+#   from      = ["10.0.0.0/24"]
+# }
+# ```
+#
+# - Each database belongs to a login of the same name. Without a password, the login loses any that it has,
+#   and only the Unix user of that name can use it.
+# - Before you change an `owner`, hand its tables over with `REASSIGN OWNED BY old TO new`.
+# - Without `from`, the role opens nothing. With it, those networks can reach the databases of the role, with TLS and a password.
+#   For containers on this server, use `172.16.0.0/12`.
+# - A change of `extra_config`, and the first or last network in `from`, restart the server.
+# - **No database is ever deleted.** If one leaves `databases`, its login is turned off, and each run fails until you drop the database by hand.
+# - Debian 12 has version 15, and Debian 13 has 17. `validate` and `compile` do not know the system, so they need `version` or `--target`.
+# - For backups, see `prepare` in the role `backup`.
+
+manifest {
+  systems = ["debian-12", "debian-13"]
+}
+
+variable "databases" {
+  type = map(object({
+    password   = optional(string)           # Password of the login.
+    owner      = optional(string)           # Name of the login, if it differs from that of the database.
+    extensions = optional(list(string), []) # Such as "pg_trgm".
+  }))
+  default     = {}
+  description = "The databases, by name."
+}
+
+variable "from" {
+  type        = list(string)
+  default     = []
+  description = "Addresses and networks that may connect, such as `10.0.0.0/24`."
+}
+
+variable "version" {
+  type        = integer
+  default     = facts.os.version_id == "12" ? 15 : 17
+  description = "Major version. Set it if the server has another one, from PostgreSQL's own repository. The role upgrades no data."
+}
+
+variable "extra_config" {
+  type        = string
+  default     = ""
+  description = "Lines for `postgresql.conf`, such as `shared_buffers = 1GB`."
+}
+
+locals {
+  directory = "/etc/postgresql/${var.version}/main"
+  owners    = { for name, database in var.databases : name => coalesce(database.owner, name) }
+  networks  = [for source in var.from : source == "any" ? "all" : strcontains(source, "/") ? source : "${source}/${strcontains(source, ":") ? 128 : 32}"]
+  is_open   = length(var.from) > 0
+  settings  = trimspace("${local.is_open ? "listen_addresses = '*'" : ""}\n${var.extra_config}")
+}
+
+resource "package" "postgresql" {
+  name = "postgresql-${var.version}"
+}
+
+resource "file" "settings" {
+  for_each = local.settings == "" ? [] : ["role"]
+  path     = "${local.directory}/conf.d/role.conf"
+  content  = "${local.settings}\n"
+  validate = ["/usr/lib/postgresql/${var.version}/bin/postgres", "-C", "port", "-D", local.directory]
+  meta {
+    require = [package.postgresql]
+    removed = "delete"
+  }
+}
+
+resource "block" "access" {
+  path    = "${local.directory}/pg_hba.conf"
+  name    = "role postgresql"
+  content = <<-EOT
+    %{ for pair in setproduct(keys(var.databases), local.networks) ~}
+    hostssl "${pair[0]}" "${local.owners[pair[0]]}" ${pair[1]} scram-sha-256
+    %{ endfor ~}
+  EOT
+  meta {
+    require = [package.postgresql]
+    removed = "delete"
+  }
+}
+
+resource "firewall_rule" "postgresql" {
+  for_each = local.is_open ? ["clients"] : []
+  service  = "postgresql"
+  port     = 5432
+  from     = var.from
+  meta { removed = "delete" }
+}
+
+resource "service" "postgresql" {
+  name      = "postgresql"
+  ensure    = "running"
+  enabled   = true
+  reload_on = [block.access]
+  meta {
+    subscribe = [file.settings]
+    health {
+      command = ["/usr/bin/pg_isready"]
+      tries   = 30
+    }
+  }
+}
+
+resource "postgres_role" "owner" {
+  for_each       = var.databases
+  name           = local.owners[each.key]
+  password       = each.value.password
+  allow_password = nonsensitive(each.value.password != null)
+  meta {
+    require = [package.postgresql, service.postgresql]
+    removed = "delete"
+  }
+}
+
+resource "postgres_database" "database" {
+  for_each   = var.databases
+  name       = each.key
+  owner      = local.owners[each.key]
+  extensions = each.value.extensions
+}

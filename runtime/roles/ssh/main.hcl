@@ -1,0 +1,94 @@
+# An SSH server that accepts only keys.
+#
+# ```hcl
+# role "ssh" {
+#   root_login = "no"
+# }
+# ```
+#
+# - sshd checks the new configuration first. Open connections stay.
+# - Other files stay, and their `AllowUsers` adds to yours. Their `Match` blocks can no longer allow passwords: move such a block to `extra_config`.
+#   If another file opens a second port, the run fails and names it.
+# - With `--on`, the run is rolled back unless a new login works. That login may use the new port, and a user that the run has set up.
+#   Afterwards, write them into `hosts.hcl`.
+# - If you set `port` or `from`, and use the role `firewall`, give that role `ssh_port = null`.
+
+manifest {
+  systems = ["debian-12", "debian-13"]
+}
+
+variable "port" {
+  type        = integer
+  default     = 22
+  description = "Port on which sshd listens."
+}
+
+variable "from" {
+  type        = list(string)
+  default     = ["any"]
+  description = "Addresses and networks that the firewall lets in."
+}
+
+variable "root_login" {
+  type        = string
+  default     = "prohibit-password"
+  description = "`prohibit-password` lets root log in with a key, and `no` not at all."
+}
+
+variable "passwords" {
+  type        = bool
+  default     = false
+  description = "If true, users can log in with a password."
+}
+
+variable "extra_config" {
+  type        = string
+  default     = ""
+  description = "Lines for `sshd_config`, such as `AllowUsers ada`. `Match` blocks work too."
+}
+
+resource "package" "ssh" {
+  for_each = ["iproute2", "openssh-server"]
+  name     = each.key
+}
+
+# sshd takes the first value that it reads, so this file comes before those of cloud images.
+# Only a `Match` block of its own comes before the `Match` blocks in other files.
+resource "file" "config" {
+  path    = "/etc/ssh/sshd_config.d/00-role.conf"
+  content = <<-EOT
+    Port ${var.port}
+    PermitRootLogin ${var.root_login}
+    PasswordAuthentication ${var.passwords ? "yes" : "no"}
+    KbdInteractiveAuthentication no
+    ${var.extra_config}
+    %{ if !var.passwords ~}
+    Match all
+    PasswordAuthentication no
+    KbdInteractiveAuthentication no
+    %{ endif ~}
+  EOT
+  meta { require = [package.ssh] }
+}
+
+resource "firewall_rule" "ssh" {
+  service = "ssh"
+  port    = var.port
+  from    = var.from
+}
+
+resource "service" "ssh" {
+  name    = "ssh"
+  ensure  = "running"
+  enabled = true
+  meta {
+    subscribe = [file.config]
+    health {
+      command = ["/bin/sh", "-c", "ss -Hltnp sport = :${var.port} | grep sshd"]
+      tries   = 5
+    }
+    health {
+      command = ["/bin/sh", "-c", "! grep -siE '^ *Port ' /etc/ssh/sshd_config /etc/ssh/sshd_config.d/*.conf | grep -v -e ^${file.config.path} -e ' ${var.port} *$' | sed 's/$/ opens another port: delete that line/' | grep ."]
+    }
+  }
+}

@@ -1,0 +1,26 @@
+mkdir -p '/srv/my data'; echo first > '/srv/my data/file'
+settle << 'END'
+role "ssh" {}
+role "backup" {
+  repository = "/var/backups/restic"
+  password   = "it's $ecret"
+  paths      = ["/srv/my data"]
+  prepare    = "echo dumped > dump"
+}
+END
+systemctl is-active restic-backup.timer
+for time in 1 2; do restic-backup backup --time "2001-01-0$time 00:00:00" /etc/hosts; done
+systemctl start restic-backup
+RESTIC_PASSWORD="it's \$ecret" restic -r /var/backups/restic restore latest --target /root/restored
+test "$(cat '/root/restored/srv/my data/file' /root/restored/var/lib/restic-backup/dump)" = "first
+dumped"
+
+change '"/srv/my data"' '"/srv/my data", "/missing"'
+not systemctl start restic-backup; exits 1 apply; grep 'last backup has failed' output; not grep blocked output
+mkdir /missing; systemctl start restic-backup; exits 0 apply
+test "$(restic-backup snapshots | grep -c 2001-01)" = 2
+
+cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; cp right.hcl site.hcl; exits 2 apply
+
+remove
+not systemctl is-active restic-backup.timer; not test -e /etc/restic/backup.env; test -e /var/backups/restic/config

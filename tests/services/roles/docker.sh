@@ -1,0 +1,16 @@
+echo 'role "docker" {}' | settle
+tar -c -C /usr bin/busybox | docker import - busybox
+start() { docker run -d --name "$1" --stop-timeout 0 busybox /bin/busybox sleep 999; }
+start old; docker inspect old | grep '"max-size": "50m"'
+
+# As on a server that has had Docker without the role.
+echo '{"debug": false}' > /etc/docker/daemon.json; docker rm -f old; systemctl reset-failed; systemctl restart docker; start old
+before=$(docker inspect -f '{{.State.Pid}}' old)
+change '{}' '{ log_size = "9m" }'
+start new; docker inspect new | grep '"max-size": "9m"'
+test "$(docker inspect -f '{{.State.Pid}}' old)" = "$before"; grep debug /etc/docker/daemon.json
+
+docker rm -f old new
+change 'role "docker"' 'resource "container" "app" {\nname = "app"\nimage = "busybox"\ncommand = ["/bin/busybox", "sleep", "999"]\noptions = ["--stop-timeout=0"]\n}\n&'
+remove
+not pgrep dockerd

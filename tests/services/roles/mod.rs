@@ -1,0 +1,132 @@
+//! The built-in roles, on new servers. Each script in this directory applies a role, changes it and removes it.
+
+#![allow(clippy::disallowed_methods, reason = "tests read files and run programs")]
+
+use testkit::machine::{Setup, System};
+
+use crate::services::acme::PEBBLE;
+use crate::services::fixture::ServiceTestMachine;
+use crate::services::hosts::Hosts;
+
+const SERVER: &str = include_str!("../../../docs/examples/server/site.hcl");
+
+/// Prints the open TCP ports of the server, among the first 10,000.
+const PORT_SCAN: &str = "import select, socket
+for first in range(1, 10001, 1000):
+    tries = {socket.socket(): port for port in range(first, first + 1000)}
+    for one, port in tries.items():
+        one.setblocking(False)
+        one.connect_ex(('10.0.0.2', port))
+    select.select([], [], [], 0.1)
+    for one, port in tries.items():
+        if one.connect_ex(('10.0.0.2', port)) in (0, 106): print(port)
+        one.close()";
+
+#[test]
+fn production_server_takes_25_lines_and_one_apply() {
+    assert!(SERVER.lines().count() <= 25);
+    let start =
+        |setup: Setup| setup.on(System::Debian13).with_packages("pebble docker-registry").boot();
+    let mut hosts = Hosts::with(&["web1"], start);
+    let node = ServiceTestMachine::with_neighbour(hosts.machines.remove(0).1);
+    let shell = |script: &str| node.machine.shell(script);
+    shell(PEBBLE);
+    shell(include_str!("registry.sh"));
+    shell("mkdir /srv/shop; echo welcome > /srv/shop/index.html");
+    let outside = node.machine.path("/run/netns/outside");
+    hosts.ssh = format!(
+        "nsenter --net={} {} -o ProxyCommand=none -o HostName=10.0.0.2",
+        outside.display(),
+        hosts.ssh
+    );
+    hosts.write("ada.pub", std::fs::read(hosts.path("key.pub")).unwrap());
+    hosts.write("secrets.hcl", "backup_password = \"correct-horse\"\n");
+    let site = SERVER
+        .replace("registry.example.org", "localhost:5000")
+        .replace("shop.example.org", "shop.test");
+    hosts.write(
+        "site.hcl",
+        site.replace(
+            "email = \"ada@example.org\"",
+            "acme_server = \"https://acme.test:14000/dir\"",
+        ),
+    );
+
+    for expected in [2, 0] {
+        let (code, output) =
+            hosts.typed("apply --on web1 --var-file secrets.hcl --detailed-exitcode");
+        assert_eq!(code, Some(expected), "{output}");
+    }
+
+    assert_eq!(
+        node.neighbour("-L --cacert /root/root.pem --retry 3 --retry-all-errors shop.test"),
+        "welcome"
+    );
+    let ssh = |arguments: &str| {
+        let script = format!("{} {arguments} 2>&1", hosts.ssh);
+        String::from_utf8(
+            std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout,
+        )
+        .unwrap()
+    };
+    assert_eq!(ssh("ada@web1 sudo whoami"), "root\n");
+    assert!(ssh("-o PubkeyAuthentication=no ada@web1").contains("Permission denied (publickey)."));
+    let scan =
+        node.machine.run(&["nsenter", "--net=/run/netns/outside", "python3", "-c", PORT_SCAN]);
+    assert_eq!(scan.success().stdout, "22\n80\n443\n");
+    let restored = shell(
+        "systemctl -q is-active restic-backup.timer; systemctl start restic-backup; rm -r /srv/shop
+        RESTIC_PASSWORD=correct-horse restic -q -r /var/backups/restic restore latest --target / --include /srv > /dev/null; cat /srv/shop/index.html",
+    );
+    assert_eq!(restored, "welcome\n");
+}
+
+fn run_script(system: System, role: &str, script: &str) {
+    let node = ServiceTestMachine::with_neighbour(
+        crate::with_runtime(system).with_packages("pebble").boot(),
+    );
+    node.machine.shell(PEBBLE);
+    let read = |name| {
+        std::fs::read_to_string(format!(
+            "{}/../tests/services/roles/{name}",
+            env!("CARGO_MANIFEST_DIR")
+        ))
+        .unwrap()
+    };
+    node.machine.shell(&format!("ROLE={role}\n{}\n{}", read("common.sh"), read(script)));
+}
+
+macro_rules! roles {
+    ($($role:ident: $script:literal,)*) => {$(
+        mod $role {
+            use super::*;
+
+            #[test]
+            #[ignore = "installs a server: `cargo xtask prerelease slow`"]
+            fn on_debian_12() {
+                run_script(System::Debian12Server, stringify!($role), $script);
+            }
+
+            #[test]
+            #[ignore = "installs a server: `cargo xtask prerelease slow`"]
+            fn on_debian_13() {
+                run_script(System::Debian13, stringify!($role), $script);
+            }
+        }
+    )*};
+}
+
+roles! {
+    backup: "backup.sh",
+    baseline: "baseline.sh",
+    caddy: "web.sh",
+    docker: "docker.sh",
+    fail2ban: "fail2ban.sh",
+    firewall: "firewall.sh",
+    nginx: "web.sh",
+    node_exporter: "node_exporter.sh",
+    postgresql: "postgresql.sh",
+    ssh: "ssh.sh",
+    users: "users.sh",
+    wireguard: "wireguard.sh",
+}

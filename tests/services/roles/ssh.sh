@@ -1,0 +1,24 @@
+install -D /root/key.pub /root/.ssh/authorized_keys
+echo 'PasswordAuthentication yes' > /etc/ssh/sshd_config.d/50-cloud-init.conf
+printf 'Match User nobody\nPasswordAuthentication yes\n' >> /etc/ssh/sshd_config
+settle << 'END'
+role "ssh" {}
+role "firewall" {}
+END
+login 10.0.0.2 true
+login nobody@10.0.0.2 2>&1 | grep 'denied (publickey)\.'
+
+settle << 'END'
+role "ssh" {
+  port         = 2222
+  from         = ["10.0.0.1"]
+  extra_config = "Match User nobody\nPasswordAuthentication yes"
+}
+role "firewall" { ssh_port = null }
+END
+login -p 2222 10.0.0.2 true; not login -p 2222 -b 10.0.0.9 10.0.0.2 true; not is_open 22
+login -p 2222 nobody@10.0.0.2 2>&1 | grep 'publickey,password'
+echo 'Port 2200' > /etc/ssh/sshd_config.d/old.conf; exits 1 apply; grep 'opens another port' output; rm /etc/ssh/sshd_config.d/old.conf
+
+remove
+login 10.0.0.2 true

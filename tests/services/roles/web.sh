@@ -1,0 +1,31 @@
+# For nginx and Caddy, as $ROLE says.
+mkdir -p /srv/www/.git /srv/app; echo static | tee /srv/www/index.html > /srv/www/.git/config; echo app > /srv/app/index.html
+systemd-run busybox httpd -f -p 127.0.0.1:8080 -h /srv/app
+settle << END
+role "firewall" {}
+role "$ROLE" {
+  acme_server = "https://acme.test:14000/dir"
+  sites = {
+    "www.test"   = { root = "/srv/www" }
+    "plain.test" = { root = "/srv/www", https = false }
+  }
+}
+END
+test "$(get -L www.test)" = static; test "$(get -H 'Host: plain.test' 10.0.0.2)" = static
+not outside curl -sfk https://www.test/.git/config
+
+change '"plain.test".*' '"shop.test" = { proxy = "http://127.0.0.1:8080" }'
+test "$(get https://shop.test)" = app; test "$(get https://www.test)" = static
+test "$(outside curl -s -H 'Host: plain.test' 10.0.0.2)" != static
+
+cp site.hcl right.hcl; sed -i 's|root = |extra_config = "wrong", &|' site.hcl
+exits 1 apply; systemctl restart "$ROLE"; test "$(get https://www.test)" = static
+cp right.hcl site.hcl
+
+# The sites go, also if the server stays.
+sed -i /^removed/d site.hcl; runtime apply; sed -i '4,$d' site.hcl; exits 2 apply --allow-removals; sleep 1
+not outside curl -sfk --max-time 3 https://www.test; pgrep -x "$ROLE"
+
+apt-get purge -qq "$ROLE"; echo "role \"$ROLE\" { sites = {} }" | settle
+remove
+not pgrep -x "$ROLE"
