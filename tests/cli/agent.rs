@@ -180,9 +180,6 @@ fn hostile_carrier_only_delays() {
 
     agent.write("stable/release.json", &first);
     refuses("release 1 of `stable` is older than release 2");
-    agent.write("stable/release.json", &first);
-    agent.push(&motd("evil"));
-    refuses("differs from release 2");
 
     agent.push(&motd("evil"));
     let mut pack = fs::read(agent.blob("pack")).unwrap();
@@ -215,7 +212,7 @@ fn hostile_carrier_only_delays() {
 
     agent.write("stable/release.json", &first);
     let _ = [0; 2].map(|_| agent.typed("bundle renew ./stable --key ops.key").success());
-    refuses("has bundles that were pushed before those of release 2");
+    refuses("release 1 of `stable` is older than release 2");
     agent.push(&motd("evil"));
     agent.forge(|it| it["expires"] = 1.into());
     refuses("has expired");
@@ -537,6 +534,51 @@ fn repair_respects_what_a_person_has_done() {
     agent.write("site.hcl", "manifest { serial = 5 }\n".to_owned() + &motd("hotfix"));
     let _ = agent.typed("apply site.hcl --policy policy.hcl").success();
     agent.assert_keeps("drift", 4, "--allow-older");
+}
+
+#[test]
+fn release_that_cuts_the_node_off_is_undone() {
+    let agent = Agent::new();
+    let link = |target: &str| {
+        format!(
+            "resource \"file\" \"source\" {{\n path = \"/stable\"\n ensure = \"symlink\"\n target = \"{target}\"\n}}\n"
+        )
+    };
+    std::os::unix::fs::symlink("../stable", agent.path("root/stable")).unwrap();
+    agent.write("agent.hcl", format!("from = {:?}", agent.path("root/stable")));
+    agent.push(&(motd("one") + &link("../stable")));
+    let _ = agent.pass().success();
+    agent.push(&(motd("two") + &link("../nowhere")));
+    assert!(agent.pass().exits_with(3).stderr.contains("has cut this node off"));
+    agent.assert_keeps("one", 3, "was taken back on this node");
+}
+
+#[test]
+fn signer_brings_builtins_of_another_version_only_to_a_node_without_limits() {
+    let agent = Agent::new();
+    agent.push(&motd("one"));
+    let _ = agent.pass().success();
+    agent.push(&motd("two"));
+    let bundle = runtime_bundle::Bundle::open(&agent.path("site.tar")).unwrap();
+    let own = bundle.component(bundle.components().next().unwrap()).unwrap();
+    // A custom section with the name `v`.
+    let other = [&own[..], &[0, 2, 1, b'v']].concat();
+    testkit::replace_component(&agent.path("site.tar"), &agent.path("other.tar"), &own, &other);
+    let _ = agent.typed("bundle push other.tar ./stable --key ops.key").success();
+    agent.assert_keeps("one", 4, "differs from the built-in module");
+    agent.forge(|it| {
+        it["builtins"] = serde_json::json!([runtime_model::digest::ComponentDigest::of(&other)]);
+        (it["pushed_at"], it["member_of_a_later_version"]) =
+            ((it["pushed_at"].as_i64().unwrap() + 1).into(), true.into());
+    });
+    for limit in ["deny { files = [\"/srv/**\"] }", "module \"exec\" {}"] {
+        agent.trust("ops", limit);
+        agent.assert_keeps("one", 4, "differs from the built-in module");
+    }
+    agent.trust("ops", "");
+    for _ in 0..2 {
+        agent.assert_keeps("two", 0, "");
+    }
 }
 
 #[test]

@@ -11,30 +11,7 @@ use runtime_signing::{SecretKey, SignedDocument as _};
 use serde_json::{Value as Json, json};
 use test_fleet::{Fleet, Outcome, site};
 
-use super::{PUBLISH, converged};
-
-fn put_secret(fleet: &Fleet, value: &str) {
-    Outcome::of(&mut fleet.command("fleet secret put token --to all --key ops.key"), value)
-        .expect(0, "");
-}
-
-/// Sends a request with all rights, as the broker itself could.
-fn as_broker(fleet: &Fleet, subject: &str, body: &str) -> String {
-    let answer = block_on(async {
-        Ok(fleet
-            .directory()
-            .connect()
-            .await?
-            .client
-            .request(subject.to_owned(), body.to_owned().into())
-            .await)
-    });
-    String::from_utf8(answer.unwrap().unwrap().payload.into()).unwrap()
-}
-
-fn stored(fleet: &Fleet, bucket: &str, key: &str) -> String {
-    as_broker(fleet, &format!("$JS.API.DIRECT.GET.KV_{bucket}.$KV.{bucket}.{key}"), "")
-}
+use super::{PUBLISH, as_broker, converged, put_secret, stored};
 
 /// Returns a fleet without listeners, whose rollout has halted before any node.
 fn halted() -> Fleet {
@@ -61,8 +38,7 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
             .unwrap()["state"]["last_seq"]
                 .clone()
         };
-        let report =
-            as_broker(&fleet, &format!("$JS.API.DIRECT.GET.RT_REPORTS.rt.report.{other}"), "");
+        let report = stored(&fleet, "rt_reports", other);
         (["KV_rt_rollout", "KV_rt_secrets"].map(of_stream), report)
     };
     let before = state();
@@ -73,10 +49,10 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
         "$KV.rt_rollout.hold".to_owned(),
         format!("$KV.rt_secrets.{other}"),
         format!("$KV.rt_secrets.{own}"),
-        format!("rt.report.{other}"),
+        format!("$KV.rt_reports.{other}"),
         format!("rt.get.secrets.{other}"),
         format!("$JS.API.DIRECT.GET.KV_rt_secrets.$KV.rt_secrets.{other}"),
-        "$JS.API.STREAM.PURGE.RT_REPORTS".to_owned(),
+        "$JS.API.STREAM.PURGE.KV_rt_reports".to_owned(),
         "$JS.API.STREAM.DELETE.KV_rt_rollout".to_owned(),
     ];
     let heard = block_on(async {
@@ -87,7 +63,7 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
             ">",
             "$KV.rt_secrets.*",
             &targets[2],
-            "rt.report.*",
+            "$KV.rt_reports.*",
             "_INBOX.>",
             &format!("_INBOX_{other}.>"),
             &inbox,
@@ -103,7 +79,7 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
             for allowed in [
                 "rt.get.rollout.gate".to_owned(),
                 format!("rt.get.secrets.{own}"),
-                format!("rt.report.{own}"),
+                format!("$KV.rt_reports.{own}"),
             ] {
                 client
                     .publish_with_reply(allowed.clone(), target.clone(), "".into())
@@ -145,7 +121,7 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
             .connect()
             .await?
             .client
-            .request_with_headers(format!("rt.report.{own}"), headers, "x".into())
+            .request_with_headers(format!("$KV.rt_reports.{own}"), headers, "x".into())
             .await
             .unwrap();
         let (broker, failed) = (
@@ -161,7 +137,7 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
     .unwrap();
 
     // Not even the broker can report for another node.
-    as_broker(&fleet, &format!("rt.report.{other}"), std::str::from_utf8(&forged).unwrap());
+    as_broker(&fleet, &format!("$KV.rt_reports.{other}"), std::str::from_utf8(&forged).unwrap());
     let view = block_on(async {
         FleetView::load(fleet.directory(), &fleet.directory().connect().await?).await
     })
@@ -182,7 +158,7 @@ fn withheld_secret_shows_in_the_status() {
         Outcome::of(&mut fleet.command(&command), "new").expect(0, "");
         let new = stored(&fleet, "rt_secrets", &id);
         for (offered, code, text) in [
-            (old, 3, "stale: has not taken the last change of the secret `token`"),
+            (old, 3, "warning: has not taken the last change of the secret `token`"),
             (new, 0, "1 ok"),
         ] {
             as_broker(&fleet, &format!("$KV.rt_secrets.{id}"), &offered);
@@ -215,7 +191,7 @@ fn hostile_broker_only_delays() {
         (stored(&fleet, "rt_secrets", &other), "for another node or name"),
         (new.replacen("token", "other", 1), "for another node or name"),
         (new.replace(r#"number\":1"#, r#"number\":2"#), "is forged"),
-        (json!({ "token": stolen.sign(&thief) }).to_string(), "no `signer` row"),
+        (json!({ "token": stolen.sign(&thief) }).to_string(), "which the node does not trust"),
         (json!({ "../a": signed }).to_string(), "no valid list"),
     ] {
         as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), &value);
@@ -257,12 +233,13 @@ fn hostile_broker_only_delays() {
     );
     as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), "{}");
 
-    as_broker(&fleet, "$KV.rt_rollout.hold", "null");
     let closed = stored(&fleet, "rt_rollout", "gate");
-    let open = Gate { threshold: 1 << 32, ..Gate::verified(closed.as_bytes()).unwrap() };
+    let open =
+        Gate { threshold: 1 << 32, halted: None, ..Gate::verified(closed.as_bytes()).unwrap() };
     let earlier = runtime_distribution::ReleaseId { pushed_at: 1, ..open.release };
     for (gate, motd) in [
         (closed.replace(r#""threshold":0"#, r#""threshold":4294967296"#), "one"),
+        (Gate { halted: Some(String::new()), ..open.clone() }.sign(&ops), "one"),
         (Gate { signer: thief.public_key(), ..open.clone() }.sign(&thief), "one"),
         (Gate { expires: unix_time() - 1, ..open.clone() }.sign(&ops), "one"),
         (Gate { release: earlier, ..open.clone() }.sign(&ops), "one"),
@@ -271,7 +248,7 @@ fn hostile_broker_only_delays() {
     ] {
         as_broker(&fleet, "$KV.rt_rollout.gate", &gate);
         if gate.contains(&thief.public_key().to_string()) {
-            fleet.run("fleet resume --key ops.key").expect(4, "no signer of the fleet");
+            fleet.run("fleet resume --key ops.key").expect(64, "no rollout is open");
         }
         let outcome = fleet.pass(1);
         assert_eq!(

@@ -84,18 +84,18 @@ fn survive(kills: usize) {
             let mut reports = Vec::new();
             while reports
                 .first()
-                .is_none_or(|it: &runtime_fleet::NodeReport| it.count <= *passes as u64)
+                .is_none_or(|it: &runtime_fleet::NodeReport| it.count < *passes as u64)
             {
                 reports = broker.timeline(node).await?;
             }
             assert_eq!(
                 Vec::from_iter(reports.iter().rev().map(|it| it.count as usize)),
-                Vec::from_iter(1..=passes + 1)
+                Vec::from_iter(1..=*passes)
             );
         }
         let answer =
-            broker.client.request("$JS.API.STREAM.INFO.RT_REPORTS", "".into()).await.unwrap();
+            broker.client.request("$JS.API.STREAM.INFO.KV_rt_history", "".into()).await.unwrap();
         Ok(serde_json::from_slice::<Json>(&answer.payload).unwrap()["state"]["messages"].clone())
     });
-    assert_eq!(stored.unwrap(), passes.iter().sum::<usize>() + NODES, "none is doubled");
+    assert_eq!(stored.unwrap(), passes.iter().sum::<usize>(), "none is doubled");
 }

@@ -24,7 +24,7 @@ fn enrolled_machines_take_releases_and_secrets() {
     let [web1, web2] = [0, 1].map(|index: usize| machines[index].1);
     fleet.write(
         "hosts.hcl",
-        "host \"web1\" { labels = [\"web\"] }\nhost \"web2\" { labels = [\"web\"] }\n",
+        "host \"web1\" { labels = [\"web\", \"canary\"] }\nhost \"web2\" { labels = [\"web\"] }\n",
     );
     let page = include_str!("../../docs/fleet.md");
     let policy = testkit::markdown::blocks(page).into_iter().find(|it| it.info == "hcl").unwrap();
@@ -35,9 +35,7 @@ fn enrolled_machines_take_releases_and_secrets() {
             "",
         )
     };
-    enrol("all --policy policy.hcl").expect(0, "web1, web2: enrolled as web\n");
-    enrol("web1 --label canary").expect(0, "web1: enrolled as canary, web\n");
-    enrol("web1").expect(4, "would drop its label `canary`");
+    enrol("all --policy policy.hcl").expect(0, "web1, web2: enrolled\n");
     wait_until(|| fleet.run("fleet status never").text == "0 nodes\n");
 
     // The first release of a node cannot be taken back, and a repair must not hide that it does not last.
@@ -64,20 +62,30 @@ fn enrolled_machines_take_releases_and_secrets() {
     // Another enrolment keeps the numbers that show a withheld secret.
     let numbers = || fleet.directory().node("web2").unwrap().unwrap().secrets;
     let before = numbers();
-    enrol("web2").expect(0, "web2: enrolled as web\n");
+    std::fs::rename(fleet.path("fleet/root.key"), fleet.path("offline")).unwrap();
+    enrol("web2").expect(0, "web2: enrolled\n");
     assert_eq!((before.len(), numbers()), (1, before.clone()));
 
-    // A canary whose health check fails during the soak takes the release back, even if a repair would help.
-    let check = r#"path = "/srv/b"; content = "b"; meta {; health { command = ["/usr/bin/test", "-s", "/srv/b"] }; }"#;
-    fleet.compile(&resource("file", "b", check));
-    let mut publish =
-        test_fleet::Process(fleet.command(&PUBLISH.replace("1s", "10m")).spawn().unwrap());
-    wait_until(|| fleet.run("fleet status").text.contains("1 good"));
-    web1.shell(": > /srv/b; ! /usr/local/bin/runtime agent run --health-only");
-    assert_eq!(publish.0.wait().unwrap().code(), Some(1));
-    web1.shell("/usr/local/bin/runtime agent status | grep 'keeps to release 2'");
+    web2.shell(
+        "touch /run/reboot-required; /usr/local/bin/runtime agent run; rm /run/reboot-required",
+    );
+    fleet.run("fleet status name=web2").expect(3, "the node needs a reboot");
 
-    // A release that cuts the canary off halts the rollout.
+    // The listener returns with the agent.
+    let (from, program) = (fleet.releases(), "/usr/local/bin/runtime");
+    web2.shell(&format!("{program} agent disable; ! systemctl is-active runtime-listen; {program} agent enable --from {from} --host web2"));
+    wait_until(|| web2.run(&["systemctl", "is-active", "runtime-listen"]).stdout == "active\n");
+
+    // A canary that a release cuts off undoes it, and says so.
+    let cut = r#"shell = "touch /srv/down && ip link set eth0 down"; creates = "/srv/down""#;
+    fleet.compile(&resource(
+        "exec",
+        "down",
+        &format!(r#"{cut}; undo = ["/usr/bin/ip", "link", "set", "eth0", "up"]"#),
+    ));
+    fleet.run(PUBLISH).expect(1, "(web1): release 3 of `acme/site:stable` has cut this node off");
+
+    // If the undo does not help, the node stays with the release, and the rollout halts.
     let cut = resource(
         "exec",
         "cut",
@@ -91,7 +99,4 @@ fn enrolled_machines_take_releases_and_secrets() {
     web1.shell("ip link set eth0 up");
     wait_until(|| fleet.run("fleet show web1").text.contains("exec.cut"));
     assert!(!web2.has("/srv/cut"));
-    fleet.write("hosts.hcl", "");
-    enrol("web2 --replace").expect(0, "web2: enrolled\n");
-    web2.shell("/usr/local/bin/runtime agent disable; ! systemctl is-active runtime-listen");
 }

@@ -1,15 +1,16 @@
 //! Fleets on real NATS servers and a real registry.
 #![allow(clippy::disallowed_methods, reason = "tests write files and run programs")]
 
-use test_fleet::{Fleet, FleetSetup};
+use test_fleet::{Fleet, FleetSetup, Outcome};
 
 mod attacks;
 mod cluster;
 mod enrolment;
+mod operations;
 mod page;
 mod rollouts;
 
-const PUBLISH: &str = "fleet publish site.tar --key ops.key --soak 1s";
+const PUBLISH: &str = "fleet publish site.hcl --key ops.key --soak 1s";
 
 fn fleet(servers: usize) -> Fleet {
     let (program, cache) =
@@ -25,4 +26,33 @@ fn converged(nodes: usize) -> Fleet {
     fleet.add_nodes(nodes, |index| if index == 0 { vec!["canary", "db"] } else { vec!["web"] });
     assert_eq!(fleet.count_with("/etc/motd", "one"), nodes);
     fleet
+}
+
+fn put_secret(fleet: &Fleet, value: &str) {
+    Outcome::of(&mut fleet.command("fleet secret put token --to all --key ops.key"), value)
+        .expect(0, "");
+}
+
+/// Sends a request with the login of an operator, who can write all that the broker stores.
+fn as_broker(fleet: &Fleet, subject: &str, body: &str) -> String {
+    let answer = runtime_fleet::block_on(async {
+        let client = fleet.directory().connect().await?.client;
+        Ok(client.request(subject.to_owned(), body.to_owned().into()).await)
+    });
+    answer
+        .unwrap()
+        .map_or_else(|error| error.to_string(), |it| String::from_utf8(it.payload.into()).unwrap())
+}
+
+fn stored(fleet: &Fleet, bucket: &str, key: &str) -> String {
+    as_broker(fleet, &format!("$JS.API.DIRECT.GET.KV_{bucket}.$KV.{bucket}.{key}"), "")
+}
+
+/// Hides what depends on the time.
+fn stable(text: &str) -> String {
+    let lines = text
+        .lines()
+        .filter(|it| !it.starts_with("  ") || it.contains("soak") || it.contains("node"));
+    let lines = lines.filter(|it| !it.contains(" UTC, "));
+    Vec::from_iter(lines.map(|it| it.split(", valid until").next().unwrap())).join("\n")
 }

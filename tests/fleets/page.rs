@@ -21,8 +21,7 @@ fn report(fleet: &Fleet, index: usize, state: NodeState) {
 }
 
 fn report_markup(fleet: &Fleet, index: usize) {
-    let [failures, source_errors, summaries, changes] =
-        std::array::from_fn(|_| vec![MARKUP.to_owned()]);
+    let [failures, warnings, summaries, changes] = std::array::from_fn(|_| vec![MARKUP.to_owned()]);
     let (version, system) = (MARKUP.to_owned(), MARKUP.to_owned());
     report(
         fleet,
@@ -31,7 +30,7 @@ fn report_markup(fleet: &Fleet, index: usize) {
             version,
             system,
             failures,
-            source_errors,
+            warnings,
             summaries,
             changes,
             ..NodeState::default()
@@ -43,7 +42,7 @@ fn report_markup(fleet: &Fleet, index: usize) {
 fn start_rollout(fleet: &Fleet) -> Process {
     fleet.compile(&site("two", 0, false));
     let publish = fleet
-        .command("fleet publish site.tar --key ops.key --soak 15m")
+        .command("fleet publish site.hcl --key ops.key --soak 15m")
         .stdout(Stdio::null())
         .spawn();
     let publish = Process(publish.unwrap());
@@ -71,33 +70,26 @@ fn page_resists_nodes_and_other_sites() {
     }
     assert!(!fleet.run("fleet status").text.contains('\u{1b}'));
 
-    let overview = get("/");
-    let field = |name: &str| {
-        overview
-            .split(&format!(r#"name="{name}" value=""#))
-            .nth(1)
-            .unwrap()
-            .split('"')
-            .next()
-            .unwrap()
-    };
-    let form = format!("token={}&release={}", field("token"), field("release"));
+    assert!(get("/").contains("by ops"), "it has the history");
+    let token = get("/hold").split(r#"name="token" value=""#).nth(1).unwrap()[..32].to_owned();
+    let form = format!("token={token}&reason=lunch");
     for (line, host, body, status) in [
         ("GET /", "evil.example", "", 421),
         ("POST /stop", "evil.example", &form, 421),
         ("POST /stop", "localhost", &form.replace("token=", "token=0"), 403),
         ("POST /stop", "localhost", "", 403),
         (&format!("GET /stop?{form}"), "localhost", "", 404),
-        ("POST /stop", "localhost", &format!("{form}0"), 409),
         ("POST /stop", &address, &form, 303),
     ] {
-        assert!(!fleet.run("fleet status").text.contains("stopped"));
+        assert!(!fleet.run("fleet status").text.contains("on hold"));
         assert!(
             request(&address, line, host, body).starts_with(&format!("HTTP/1.1 {status}")),
             "{line} {host} {body}"
         );
     }
     assert_eq!(publish.0.wait().unwrap().code(), Some(1));
+    wait_until(|| get("/").contains("release 2 has stopped"));
+    assert!(get("/").contains("UTC: lunch"));
 }
 
 /// A session of WebDriver.
@@ -212,8 +204,14 @@ fn browser_finds_a_cause_and_stops_a_rollout() {
     assert_eq!(browser.call("GET", "/title", &json!({})), "Nodes · runtime fleet");
 
     browser.click("runtime fleet");
-    browser.click("Stop");
-    browser.wait_for("somebody has pressed Stop");
+    browser.click("Stop all rollouts");
+    browser.with_element(
+        "//input[@name='reason']",
+        "POST",
+        "value",
+        &json!({ "text": "Ann: errors\n" }),
+    );
+    browser.wait_for("UTC: Ann: errors");
     assert_eq!(publish.0.wait().unwrap().code(), Some(1));
     assert_eq!(fleet.count_with("/etc/motd", "two"), 1);
 }

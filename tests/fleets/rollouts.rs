@@ -6,25 +6,18 @@ use std::process::Stdio;
 use insta::assert_snapshot;
 use test_fleet::{Fleet, Outcome, Process, site, wait_until};
 
-use super::{PUBLISH, converged};
-
-/// Leaves out what depends on time.
-fn stable(text: &str) -> String {
-    let lines = text
-        .lines()
-        .filter(|it| !it.starts_with("  ") || it.contains("soak") || it.contains("node"));
-    Vec::from_iter(lines.map(|it| it.split(", valid until").next().unwrap())).join("\n")
-}
+use super::{PUBLISH, converged, stable};
 
 #[test]
 fn good_release_reaches_all_and_bad_one_halts() {
     let mut fleet = converged(12);
     fleet.compile(&site("two", 0, false));
     assert_snapshot!(stable(&fleet.run(PUBLISH).expect(0, "")), @r"
+    compiled 1 bundle for 12 nodes
     pushed release 2 of `acme/site:stable`
     wave 1 of 4 (canaries): open for 1 node
       1 good; the soak of 1 s begins
-    wave 2 of 4 (10 %): open for 2 nodes
+    wave 2 of 4 (1 %): open for 2 nodes
       2 good; the soak of 1 s begins
     wave 3 of 4 (50 %): open for 6 nodes
       6 good; the soak of 1 s begins
@@ -32,35 +25,35 @@ fn good_release_reaches_all_and_bad_one_halts() {
     release 2 is complete: 12 good
     ");
     assert_eq!(fleet.count_with("/etc/motd", "two"), 12);
-    assert_snapshot!(fleet.run("fleet status").expect(0, ""), @r"
-    the rollout of release 2 is complete
+    assert_snapshot!(stable(&fleet.run("fleet status").expect(0, "")), @r"
     12 nodes: 12 ok
     ");
 
     fleet.compile(&site("bad", 0, true));
     fleet.run(PUBLISH).expect(
         1,
-        "has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed: `file.config`",
+        "has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed (n000): `file.config`",
     );
     // Neither a timer nor a new node gets past the halt.
     let new = fleet.enrol(&["canary"]);
     fleet.pass_all();
-    assert_eq!(fleet.count_with("/etc/motd", "two"), 13);
-    assert_snapshot!(fleet.run("fleet status").expect(3, ""), @r"
+    assert_eq!(fleet.count_with("/etc/motd", "two"), 12);
+    assert_snapshot!(stable(&fleet.run("fleet status").expect(3, "")), @r"
+    release 3 has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed (n000): `file.config` failed: the parent directory does not exist
     failed: `file.config` failed: the parent directory does not exist
       1 node: n000
-    release 4 has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed: `file.config` failed: the parent directory does not exist
-    release 4 on 1, release 2 on 12
-    13 nodes: 1 failed, 12 ok
+    warning: release 2 of `acme/site:stable` was not compiled for this node; publish again
+      1 node: n012
+    release 3 on 1, release 2 on 11
+    13 nodes: 1 failed, 1 warning, 11 ok
     ");
-    fleet.run("fleet status release=4").expect(3, "\n1 node\n");
+    fleet.run("fleet status release=3").expect(3, "\n1 node\n");
     fleet.run("fleet show n000").expect(0, "~ file.motd");
     fleet.run("fleet resume --key ops.key").expect(4, "--accept-failures");
 
     fleet.listen(new);
     fleet.compile(&site("three", 0, false));
     fleet.run(&format!("{PUBLISH} --waves 100")).expect(0, "is complete: 13 good");
-    fleet.run("fleet hold").expect(64, "no rollout is open");
 }
 
 #[test]
@@ -71,13 +64,17 @@ fn silent_canary_halts() {
     fleet
         .run(&format!("{PUBLISH} --timeout 2s"))
         .expect(1, "has not reported since its wave has opened");
+    fleet
+        .run("fleet status")
+        .expect(3, "silent: has not reported since its wave has opened\n  1 node: n000");
     fleet.pass_all();
     assert_eq!(fleet.count_with("/etc/motd", "one"), 3);
 
     // A node that has lost the broker takes the release once it is complete.
-    fleet.run("fleet remove n000").expect(0, "");
-    fleet.run("fleet resume --key ops.key").expect(4, "no node of the wave works");
-    fleet.run(PUBLISH).expect(0, "is complete: 2 good");
+    fleet.write("hosts.hcl", &fleet.read("hosts.hcl").replace("canary", "old"));
+    fleet
+        .run(&format!("{PUBLISH} --timeout 5s --max-failed 100 --waves 100"))
+        .expect(0, "these nodes have failed: n000");
     fleet.kill_server(0);
     fleet.pass(0).expect(74, "the report waits on this node");
     assert_eq!(fleet.count_with("/etc/motd", "two"), 3);
@@ -97,9 +94,12 @@ fn held_rollout_goes_on_from_another_process() {
     wait_until(|| fleet.count_with("/etc/motd", "two") == 1);
     fleet.run("fleet hold lunch").expect(0, "");
     assert_eq!(publish.0.wait().unwrap().code(), Some(1));
-    fleet.run("fleet status").expect(3, "(canaries): lunch");
+    fleet.run("fleet status").expect(3, "UTC: lunch");
+    fleet.run("fleet resume --key ops.key").expect(4, "lunch");
     fleet.run("key new other").expect(0, "");
-    fleet.run("fleet resume --key other.key").expect(4, "no signer of this fleet");
+    fleet.run("fleet lift --key other.key").expect(4, "not the key of an operator");
+    fleet.run("fleet lift --key ops.key").expect(0, "lunch");
+    fleet.run("fleet status").expect(3, "no `publish` is running");
     fleet.run("fleet resume --key ops.key").expect(0, "is complete: 3 good");
 }
 
@@ -125,8 +125,9 @@ fn secret_reaches_only_its_nodes() {
     fleet.pass(2).expect(4, "somebody else has put there");
 
     fleet.write("db.hcl", "manifest { name = \"site\" }\nresource \"file\" \"token\" {\n path = \"/etc/token\"\n content = secret(\"token\")\n mode = \"0600\"\n}\n");
-    fleet.run("compile db.hcl -o db.tar").expect(0, "");
-    fleet.run(&PUBLISH.replace("site.tar", "site.tar db=db.tar")).expect(0, "");
+    fleet.run(&PUBLISH.replace("site.hcl", "site.hcl db=db.hcl")).expect(64, "two manifests");
+    fleet.run(&PUBLISH.replace("site.hcl", "db=db.hcl")).expect(64, "no manifest: n001, n002");
+    fleet.run(&PUBLISH.replace("site.hcl", "web=site.tar db=db.hcl")).expect(0, "");
     put("rotated", "db").expect(0, "");
     wait_until(|| fleet.count_with("/etc/token", "rotated") == 1);
     assert!(!fleet.path("n001/secrets").exists());
@@ -139,11 +140,12 @@ fn secret_reaches_only_its_nodes() {
     fleet
         .run("fleet secret remove token --to db --key ops.key")
         .expect(0, "keep the `token` that they have: n002");
-    fleet.run("fleet remove n000").expect(0, "");
     fleet.listen(0);
     wait_until(|| !fleet.path("n000/secrets/token").exists());
     fleet.enrol(&["n001"]);
-    fleet.run("fleet secret put token --to n001 --key ops.key").expect(64, "and a label of others");
+    fleet
+        .run("fleet secret remove token --to n001 --key ops.key")
+        .expect(64, "and a label of others");
 }
 
 #[test]
@@ -170,60 +172,23 @@ fn canary_that_fails_during_its_soak_halts() {
 }
 
 #[test]
-fn only_a_release_in_its_rollout_is_taken_back() {
-    let fleet = converged(2);
-    let break_motd = |name: &str| {
-        let motd = fleet.path(&format!("{name}/root/etc/motd"));
-        std::fs::remove_file(&motd).and_then(|()| std::fs::create_dir_all(motd.join("a"))).unwrap();
-    };
-    let add = |name: &str| {
-        fleet.write(
-            &format!("{name}.hcl"),
-            &site(name, 0, false).replace("/etc/motd", &format!("/etc/{name}")),
-        );
-        fleet.run(&format!("compile {name}.hcl -o {name}.tar")).expect(0, "");
-        PUBLISH.replace("site.tar", &format!("site.tar {name}.tar"))
-    };
-    fleet.run(&add("first")).expect(0, "");
-
-    // The same release is published twice. It drops one manifest, and adds another.
-    let mut publish = None;
-    for release in [4, 5] {
-        drop(publish.take());
-        publish =
-            Some(Process(fleet.command(&add("second").replace("1s", "10m")).spawn().unwrap()));
-        wait_until(|| fleet.run(&format!("fleet status release={release}")).text.contains("n000"));
-    }
-    ["n000", "n001"].into_iter().for_each(break_motd);
-    fleet.pass_all();
-    assert_eq!(publish.unwrap().0.wait().unwrap().code(), Some(1));
-    assert_eq!(
-        [fleet.count_with("/etc/first", "first"), fleet.count_with("/etc/second", "second")],
-        [2, 0]
-    );
-}
-
-#[test]
 fn node_that_differs_is_not_ok() {
     let mut fleet = converged(3);
     fleet.listeners.fill_with(|| None);
     fleet.compile(&site("two", 0, false));
     fleet.run(&format!("bundle push site.tar {} --key ops.key", fleet.releases())).expect(0, "");
     fleet.write("n000/agent.hcl", &(fleet.read("n000/agent.hcl") + "report_only = true\n"));
-    fleet.write(
-        "fleet/nodes/n001.json",
-        &fleet.read("fleet/nodes/n001.json").replace("\"web\"", "\"db\""),
-    );
+    fleet.write("hosts.hcl", &fleet.read("hosts.hcl").replace("n001", "other"));
     fleet.pass(0).expect(2, "");
     fleet.pass(1).expect(0, "");
-    assert_snapshot!(fleet.run("fleet status").expect(3, ""), @r"
-    stale: has not taken the last complete release
+    assert_snapshot!(stable(&fleet.run("fleet status").expect(3, "")), @r"
+    warning: has not taken the last complete release
       1 node: n002
-    stale: has other labels than its file in `nodes`; enrol it again
+    warning: is not in the file of hosts; add it, or run `runtime fleet remove`
       1 node: n001
-    stale: only reports, and its plan has changes
+    warning: only reports, and its plan has changes
       1 node: n000
     release 2 on 2, release 1 on 1
-    3 nodes: 3 stale, 0 ok
+    3 nodes: 3 warning, 0 ok
     ");
 }

@@ -58,6 +58,7 @@ fn request() -> NodeRequest {
         author: None,
         run_id: None,
         rebuilt_modules: Vec::new(),
+        released_builtins: Default::default(),
         without_policy: false,
         interrupt: Arc::default(),
     }

@@ -125,12 +125,11 @@ fn one_push_reaches_five_machines() {
             .contains("=>")
     };
     wait_until(|| {
-        has_sample("runtime_assignment_number == 2")
-            && has_sample("runtime_last_pass_exit_code == 0")
+        has_sample("runtime_release_number == 2") && has_sample("runtime_agent_run_exit_code == 0")
     });
     assert!(
         has_sample("runtime_open_intents")
-            && has_sample("runtime_assignment_expires_timestamp_seconds > time()")
+            && has_sample("runtime_release_expires_timestamp_seconds > time()")
     );
 
     server.shell("systemctl stop docker-registry");
@@ -277,7 +276,7 @@ fn firewall_that_cuts_the_source_off_is_taken_back() {
     );
     let _ = typed(&node, &enable).success();
     let output = typed(&node, "touch /run/cut; runtime agent run").exits_with(3);
-    assert!(output.stderr.contains("the source is out of reach"), "{output}");
+    assert!(output.stderr.contains("has cut this node off"), "{output}");
     wait_until(|| node.shell("nft list ruleset").contains("dport 9 "));
 
     // No open policy takes the place of a lost one.

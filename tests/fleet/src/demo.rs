@@ -22,7 +22,7 @@ fn main() {
     };
     for (motd, is_broken) in [("good", false), ("bad", true)] {
         fleet.compile(&site(motd, 3, is_broken));
-        show("fleet publish site.tar --key ops.key --soak 2s", i32::from(is_broken));
+        show("fleet publish site.hcl --key ops.key --soak 2s", i32::from(is_broken));
     }
     show("fleet status", 3);
     assert_eq!(fleet.count_with("/etc/motd", "good"), 50);

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use runtime_fleet::{Enrolment, FleetDirectory, Member};
+use runtime_fleet::{FleetDirectory, Member};
 
 use crate::link::Link;
 
@@ -121,11 +121,7 @@ impl Fleet {
             (0..setup.servers).map(|it| format!("tls://{}:{} ", fleet.address, CLIENT_PORT + it)),
         );
         fleet
-            .run(&format!(
-                "fleet init {servers} --from {} --signer {}",
-                fleet.releases(),
-                fleet.signer
-            ))
+            .run(&format!("fleet init {servers} --from {} --operator ops.pub", fleet.releases()))
             .expect(0, "");
         fleet.link_servers();
         (0..setup.servers).for_each(|index| fleet.start_server(index));
@@ -188,6 +184,10 @@ impl Fleet {
         self.servers[index] = None;
     }
 
+    pub fn kill_registry(&mut self) {
+        self.registry = None;
+    }
+
     pub fn server_pid(&self, index: usize) -> u32 {
         self.servers[index].as_ref().unwrap().0.id()
     }
@@ -243,7 +243,7 @@ impl Fleet {
     }
 
     pub fn directory(&self) -> FleetDirectory {
-        FleetDirectory::open(&self.path("fleet")).unwrap()
+        FleetDirectory::open(&self.path("fleet"), Default::default()).unwrap()
     }
 
     /// Compiles a manifest to `site.tar`.
@@ -260,22 +260,24 @@ impl Fleet {
     /// Enrols the next node without `ssh`, and returns its index. It runs nothing yet.
     pub fn enrol(&mut self, labels: &[&str]) -> usize {
         let (index, fleet) = (self.listeners.len(), self.directory());
-        let (name, labels) =
-            (Self::name(index), Vec::from_iter(labels.iter().map(|&it| it.to_owned())));
+        let name = Self::name(index);
         let directory = self.path(&format!("{name}/state/agent/fleet"));
         let keys = Member::keys(&directory).unwrap();
-        let node = Enrolment::new(name.clone(), labels.iter().cloned().collect(), keys);
+        let node = fleet.new_enrolment(&name, keys).unwrap();
+        let mut hosts =
+            fs::File::options().create(true).append(true).open(self.path("hosts.hcl")).unwrap();
+        writeln!(hosts, "host \"{name}\" {{ labels = {labels:?} }}").unwrap();
         Member::join(&directory, &fleet.membership(&node).unwrap())
-            .and_then(|()| fleet.add(&node))
+            .and_then(|_| fleet.add(&node))
             .unwrap();
         self.write(
             &format!("{name}/agent.hcl"),
-            &format!("from = {:?}\nlabels = {labels:?}\n", self.releases()),
+            &format!("from = {:?}\nhost = {name:?}\n", self.releases()),
         );
         self.write(&format!("{name}/root/etc/os-release"), "ID=debian\nVERSION_ID=12\n");
         let signer = format!(
-            "signer \"ops\" {{\n key = {:?}\n may = [\"assign\", \"secrets\"]\n owners = [\"*\"]\n}}\n",
-            self.signer
+            "signer \"fleet\" {{\n key = {:?}\n may = [\"assign\", \"secrets\", \"keys\"]\n owners = [\"*\"]\n}}\n",
+            fleet.keys.signer.to_string()
         );
         let secret = "secret \"token\" {\n owners = [\"site\"]\n modules = [\"file\"]\n}\n";
         self.write(

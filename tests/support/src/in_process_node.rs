@@ -268,6 +268,7 @@ impl InProcessNode {
             author: None,
             run_id: None,
             rebuilt_modules: Vec::new(),
+            released_builtins: Default::default(),
             without_policy: false,
             interrupt: Arc::default(),
         }

@@ -31,7 +31,6 @@ impl Pass<'_> {
         let manifest = &mut self.state.manifests[index];
         if self.args.again {
             (manifest.is_held, manifest.is_current_undone) = (false, false);
-            self.state.taken.iter_mut().for_each(|it| it.soak_failure = None);
         }
         let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
         // A failure from before a release says nothing about it.
@@ -43,7 +42,8 @@ impl Pass<'_> {
             let current = current.as_ref().filter(|_| !manifest.is_current_undone);
             let Some(cause) = current.and_then(|it| self.health_failure(it)) else { return };
             self.had_source = self.reaches_source();
-            had_failed || !self.fail_soak(index, cause)
+            self.fail_soak(Some(cause), had_failed);
+            true
         } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
             for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
                 self.undo(run.as_str());
@@ -52,41 +52,30 @@ impl Pass<'_> {
             let is_on_trial = !had_failed && self.state.is_soaking();
             let cause =
                 current.as_ref().filter(|_| is_on_trial).and_then(|it| self.health_failure(it));
-            !cause.is_some_and(|it| self.fail_soak(index, it))
+            self.fail_soak(cause, had_failed);
+            true
         } else {
             // Only the source can confirm that a revision still holds, unless its apply has begun.
             let may_try =
                 self.is_wanted_confirmed || manifest.is_held || !manifest.unfinished.is_empty();
             !may_try || self.try_new(index, &wanted)
         };
-        if let Some(current) = current
-            .filter(|_| needs_repair && !self.is_cut_off && !self.request.interrupt.is_requested())
+        if let Some(current) =
+            current.filter(|_| needs_repair && !self.request.interrupt.is_requested())
         {
             self.repair(index, &current);
-            let manifest = &self.state.manifests[index];
-            let has_failed = manifest.last_run.as_ref().is_some_and(|it| it.has_failed);
-            if let Some(cause) =
-                manifest.failure.clone().filter(|_| has_failed && !had_failed && !self.is_cut_off)
-            {
-                self.fail_soak(index, cause);
-            }
         }
     }
 
-    /// Blames a failure on a release whose rollout is open. Returns true if that has taken the manifest back.
-    fn fail_soak(&mut self, index: usize, cause: String) -> bool {
-        let is_new = self.state.taken.as_ref().is_some_and(|it| it.has_changes);
-        if !is_new || !self.state.is_settled() || !self.is_still_soaking() {
-            return false;
+    /// Counts a failed health check against a release whose rollout is open.
+    fn fail_soak(&mut self, cause: Option<String>, had_failed: bool) {
+        let is_on_trial = !had_failed && self.state.is_settled() && self.state.is_soaking();
+        if let Some(taken) =
+            self.state.taken.as_mut().filter(|it| it.has_changes && is_on_trial && cause.is_some())
+        {
+            taken.soak_failure = cause;
+            self.log.exits.push(Exit::Failed);
         }
-        self.log.exits.push(Exit::Failed);
-        self.state.taken.iter_mut().for_each(|it| it.soak_failure = Some(cause.clone()));
-        self.request.keeps_undo_logs = true;
-        self.abandon_release(false);
-        let manifest = &mut self.state.manifests[index];
-        let is_undone = !manifest.keeps_to_wanted();
-        manifest.failure = if is_undone { Some(cause) } else { manifest.failure.take() };
-        is_undone
     }
 
     /// Applies a revision that the node does not keep to yet. Returns true if it stays with the earlier one.
@@ -110,12 +99,13 @@ impl Pass<'_> {
         let had_tried_other =
             std::mem::replace(&mut self.state.manifests[index].has_tried_other, true);
         self.save();
-        let report = self.converge(index, wanted, |request| {
+        let (report, is_cut_off) = self.converge_keeping_source(index, wanted, |request| {
             (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
             request.allow_older |= allow_older;
             request.allow_removals |= allow_removals;
         });
-        let is_abandoned = report.as_ref().is_none_or(|it| undo_on_failure && has_failed(it));
+        let is_abandoned =
+            is_cut_off || report.as_ref().is_none_or(|it| undo_on_failure && has_failed(it));
         if self.request.interrupt.is_requested() && !is_abandoned {
             return false;
         }
@@ -127,25 +117,26 @@ impl Pass<'_> {
             }
             return true;
         };
-        let mut is_undone = report.notes.iter().any(|note| note.kind == Some(NoteKind::Undone));
+        let mut is_undone = is_cut_off || is_undone(&report);
         let unfinished = std::mem::take(&mut self.state.manifests[index].unfinished);
         for run in unfinished.iter().rev().filter(|_| is_abandoned) {
             is_undone |= self.undo(run.as_str());
         }
-        self.confirm_unless_cut_off(&report, wanted);
         let manifest = &mut self.state.manifests[index];
-        manifest.is_held = self.is_cut_off || is_undone;
-        if !self.is_cut_off && !is_abandoned {
+        manifest.is_held = is_undone;
+        if !is_abandoned {
             let earlier = manifest.current.replace(wanted.clone());
             (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
-            let (manifest, run) =
-                (manifest.name.clone(), (report.summary().changed > 0).then_some(run));
+            let (manifest, run) = (
+                manifest.name.clone(),
+                report.run.clone().filter(|_| report.summary().changed > 0),
+            );
             self.state.unsettled.extend(undo_on_failure.then_some(UnsettledRun {
                 manifest,
                 earlier,
                 run,
             }));
-        } else if !self.is_cut_off {
+        } else {
             self.abandon_release(is_undone);
         }
         is_abandoned
@@ -174,25 +165,50 @@ impl Pass<'_> {
         }
     }
 
-    /// Confirms a run that asks for it. If a firewall has cut the node off, it takes the run back by itself
-    /// after this pass.
-    fn confirm_unless_cut_off(&mut self, report: &Report, revision: &Revision) {
-        if !report.awaits_confirmation {
-            return;
+    /// Applies a revision, and undoes the run if it has cut the node off from its source. Returns true in that case.
+    fn converge_keeping_source(
+        &mut self,
+        index: usize,
+        revision: &Revision,
+        adjust: impl Fn(&mut NodeRequest),
+    ) -> (Option<Report>, bool) {
+        let Some(report) = self.converge(index, revision, &adjust) else { return (None, false) };
+        // A node that had no source before the run must still repair its firewall.
+        let is_lost = self.had_source
+            && report.summary().changed > 0
+            && !is_undone(&report)
+            && !self.awaits_source();
+        let has_undone = is_lost && report.run.as_ref().is_some_and(|run| self.undo(run.as_str()));
+        // Until here, the node would undo a change of its firewall even if this process died.
+        self.confirm(&report);
+        if has_undone && self.awaits_source() {
+            let failure = format!(
+                "{} has cut this node off from its source, so the node has undone it",
+                revision.title()
+            );
+            self.note_failure(index, revision, Some(failure.clone()));
+            self.log.not_converged(failure);
+            return (Some(report), true);
         }
-        let mut tries = (0..SOURCE_TRIES).map(|number| {
+        self.had_source &= !is_lost;
+        if !has_undone {
+            return (Some(report), false);
+        }
+        self.log.output.text(
+            "the source does not answer after the undo either, so the release was not the cause\n",
+        );
+        let report = self.converge(index, revision, |request| {
+            adjust(request);
+            (request.again, request.run_id) = (true, None);
+        });
+        (report.inspect(|it| self.confirm(it)), false)
+    }
+
+    fn awaits_source(&self) -> bool {
+        (0..SOURCE_TRIES).any(|number| {
             std::thread::sleep(Duration::from_secs(2 * number));
             self.reaches_source()
-        });
-        // A node without its source must still repair its firewall.
-        let has_lost_source = self.had_source && !tries.any(|is_reached| is_reached);
-        self.is_cut_off = has_lost_source || !self.confirm(report);
-        if self.is_cut_off {
-            self.log.not_converged(format!(
-                "the source is out of reach after {}, so the node takes it back",
-                revision.title()
-            ));
-        }
+        })
     }
 
     /// Returns true if the node is better off as it is than with a new revision that fails. If the current
@@ -226,15 +242,22 @@ impl Pass<'_> {
 
     /// Takes a run back. Returns false if it has changed nothing.
     fn undo(&mut self, run: &str) -> bool {
-        match runtime_node::undo_run(
-            &self.request,
-            &UndoRequest { run: Some(run.to_owned()), packages: false },
-        ) {
+        self.state.runs.retain(|it| it.run.as_str() != run);
+        match self.undo_with_report(run) {
             Err(NodeError::NoLog { .. }) => return false,
             Err(error) => self.log.error(&error.into()),
-            Ok((_, report)) => self.show(&report),
+            Ok(_) => {}
         }
         true
+    }
+
+    pub(crate) fn undo_with_report(&self, run: &str) -> Result<Report, NodeError> {
+        let (_, report) = runtime_node::undo_run(
+            &self.request,
+            &UndoRequest { run: Some(run.to_owned()), packages: false },
+        )?;
+        self.show(&report);
+        Ok(report)
     }
 
     fn show(&self, report: &Report) {
@@ -246,7 +269,7 @@ impl Pass<'_> {
 
     fn report_undone(&mut self, index: usize, revision: &Revision) {
         let (name, title) = (&self.state.manifests[index].name, revision.title());
-        self.log.not_converged(format!("`{name}` of {title} was taken back on this node; publish a mend, or run `runtime agent run --again`"));
+        self.log.not_converged(format!("`{name}` of {title} was taken back on this node; publish a correction, or run `runtime agent run --again`"));
     }
 
     /// Applies the revision that the node keeps to.
@@ -258,17 +281,18 @@ impl Pass<'_> {
         if manifest.is_current_undone {
             return self.report_undone(index, current);
         }
-        let report =
-            self.converge(index, current, |request| request.allow_older |= has_tried_other);
+        let (report, _) = self.converge_keeping_source(index, current, |request| {
+            request.allow_older |= has_tried_other
+        });
         self.state.manifests[index].has_tried_other &= report.is_none();
-        report.iter().for_each(|it| self.confirm_unless_cut_off(it, current));
     }
 
-    fn confirm(&mut self, report: &Report) -> bool {
-        let run = report.run.as_ref().map(ToString::to_string).unwrap_or_default();
-        let confirmed = runtime_node::confirm_run(&self.request, &run)
-            .map_err(|error| self.log.error(&error.into()));
-        confirmed.inspect(|_| self.log.output.text(&format!("run {run} is confirmed\n"))).is_ok()
+    fn confirm(&mut self, report: &Report) {
+        let Some(run) = report.run.as_ref().filter(|_| report.awaits_confirmation) else { return };
+        match runtime_node::confirm_run(&self.request, run.as_str()) {
+            Ok(_) => self.log.output.text(&format!("run {run} is confirmed\n")),
+            Err(error) => self.log.error(&error.into()),
+        }
     }
 
     fn health_failure(&mut self, current: &Revision) -> Option<String> {
@@ -317,6 +341,7 @@ impl Pass<'_> {
         self.log.has_drift |= report.summary().drifted > 0;
         let cause = runtime_report::cause(&report).map(|it| it.message);
         self.note_failure(index, revision, cause);
+        self.note_run(index, revision, &report);
         // A manifest in git may get another name. Nothing repairs the objects of the old one.
         let manifest = &mut self.state.manifests[index];
         if let Some(last_run) = manifest.last_run.take_if(|it| it.owner != report.owner) {
@@ -339,6 +364,11 @@ impl Pass<'_> {
             seconds: started.elapsed().as_secs_f64(),
             counts: report.summary(),
             summary: runtime_report::summary(&report),
+            reboot: report
+                .notes
+                .iter()
+                .find(|it| it.kind == Some(NoteKind::Reboot))
+                .map(|it| it.message.clone()),
         });
         Some(report)
     }
@@ -368,8 +398,11 @@ impl Pass<'_> {
             NodeError::TooManyRemovals { .. } | NodeError::LastWayIn { .. } => "--allow-removals",
             _ => return self.log.error(&error),
         };
-        let command =
-            if matches!(revision, Revision::Bundle { .. }) { "bundle push" } else { "agent run" };
+        let command = if matches!(revision, Revision::Bundle { .. }) {
+            if self.member.is_some() { "fleet publish" } else { "bundle push" }
+        } else {
+            "agent run"
+        };
         let hint = format!("if that is right, run `runtime {command}` with `{option}`");
         self.log.error(&DistributionError::refused(cause.to_string()).with_hint(hint).into());
     }
@@ -381,7 +414,6 @@ impl Pass<'_> {
             match runtime_node::apply(request, &RunProgress::new(&silent, "apply"), None) {
                 Err(error)
                     if error.kind() == ErrorKind::Locked
-                        && !self.is_cut_off
                         && Instant::now() < deadline
                         && !request.interrupt.is_requested() =>
                 {
@@ -406,8 +438,9 @@ impl Pass<'_> {
         };
         let mut author = RunAuthor { user: "agent".to_owned(), commit: None };
         match revision {
-            Revision::Bundle { pushed_as, .. } => {
-                author.user = format!("agent (release {pushed_as})");
+            Revision::Bundle { release, builtins, .. } => {
+                author.user = format!("agent (release {})", release.number);
+                request.released_builtins.clone_from(builtins);
                 request.bundle = Some(path.into());
             }
             Revision::Commit { id, manifest, .. } => {
@@ -436,6 +469,10 @@ impl Pass<'_> {
         }
         Ok(NodeRequest { author: Some(author), ..request })
     }
+}
+
+pub(crate) fn is_undone(report: &Report) -> bool {
+    report.notes.iter().any(|note| note.kind == Some(NoteKind::Undone))
 }
 
 fn has_failed(report: &Report) -> bool {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use runtime_distribution::{Assignment, DistributionError};
 use runtime_fleet::{Member, NodeState, block_on};
 
 use crate::AgentSettings;
@@ -9,23 +10,47 @@ use crate::pass::{Pass, PassLog, unassigned_message};
 use crate::state::AgentState;
 
 impl Pass<'_> {
-    /// Reads the gate, and installs the secrets. Without the broker, the node keeps to what it has.
-    pub(crate) fn ask_broker(&mut self, member: &Member) {
+    /// Lets the operators on the node's list of keys sign.
+    pub(crate) fn trust_operators(&mut self) {
+        self.policy = self.own_policy.clone();
+        if let Some(list) = self.member.and_then(Member::key_list) {
+            self.policy.delegate(&list.signer, list.keys());
+        }
+    }
+
+    /// Takes the list of keys from a release, whoever has signed the release.
+    pub(crate) fn learn_keys(&mut self, assignment: &Assignment) -> Result<(), DistributionError> {
+        if let Some((member, signed)) = self.member.zip(assignment.keys.as_ref())
+            && member.learn_keys(signed, |key| self.own_policy.may_sign_keys(key))?
+        {
+            self.trust_operators();
+        }
+        Ok(())
+    }
+
+    /// Reads the gate, and returns the sealed secrets. Without the broker, the node keeps to what it has.
+    pub(crate) fn ask_broker(&mut self) -> Vec<u8> {
         let mut secrets = Vec::new();
+        let Some(member) = self.member else { return secrets };
         let gate = block_on(async {
             let broker = member.connect().await?;
             secrets = member.fetch_secrets(&broker).await?;
             member.open_gate(&broker).await
         });
         self.gate = gate.map_err(|error| self.log.error(&error.into())).ok().flatten();
+        secrets
+    }
+
+    pub(crate) fn install_secrets(&mut self, secrets: &[u8]) {
+        let Some(member) = self.member else { return };
         if !self.settings.report_only {
             let may_sign = |key: &_| self.policy.may_sign_secrets(key);
-            let errors = member.install_secrets(&secrets, &self.request.secrets_dir, may_sign);
+            let errors = member.install_secrets(secrets, &self.request.secrets_dir, may_sign);
             errors
                 .unwrap_or_else(|it| vec![it])
                 .into_iter()
                 .for_each(|it| self.log.error(&it.into()));
-        } else if member.has_other_secrets(&secrets) {
+        } else if member.has_other_secrets(secrets) {
             self.log.not_converged("this node only reports, so it takes no new secret".to_owned());
         }
     }
@@ -47,7 +72,9 @@ pub(crate) fn node_state(
     let has_plan =
         manifests().any(|it| it.last_run.as_ref().is_some_and(|it| it.counts.would_change > 0));
     source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
+    source_errors.extend(manifests().find_map(|it| it.last_run.as_ref()?.reboot.clone()));
     let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
+    failures.extend(state.not_undone().cloned());
     let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
     failures.extend(soak_failure.filter(|it| state.is_soaking() && !failures.contains(it)));
     if failures.is_empty() {
@@ -69,15 +96,16 @@ pub(crate) fn node_state(
         answered_gate: state.taken.as_ref().and_then(|it| it.answered_gate),
         is_affected: state.taken.as_ref().is_some_and(|it| it.has_changes),
         failures,
-        source_errors,
+        warnings: source_errors,
+        restored_access: state.taken.iter().flat_map(|it| it.restored_access.clone()).collect(),
         summaries: manifests()
             .filter_map(|it| Some(format!("{}: {}", it.name, it.last_run.as_ref()?.summary)))
             .collect(),
         changes: log.changes.clone(),
         has_drift: log.has_drift,
-        labels_digest: Some(runtime_fleet::labels_digest(
-            &settings.labels.iter().cloned().collect(),
-        )),
+        key_list: member.key_list().map_or(0, |it| it.number),
+        pause: state.pause.clone(),
+        facts: facts.as_ref().and_then(|it| serde_json::value::to_raw_value(&it.all()).ok()),
         secrets: member.secret_numbers(),
         is_report_only: settings.report_only,
     }
@@ -86,7 +114,11 @@ pub(crate) fn node_state(
 /// Sends the report of a pass, or keeps it for later.
 pub(crate) fn report(member: &Member, state: NodeState, log: &mut PassLog<'_>) {
     member.queue_report(state).unwrap_or_else(|error| log.error(&error.into()));
-    if let Err(error) = block_on(async { member.send_reports(&member.connect().await?).await }) {
-        log.output.remark(&format!("warning: the report waits on this node: {error}\n"));
-    }
+    send_reports(member).iter().for_each(|warning| log.output.remark(warning));
+}
+
+/// Returns a warning if the reports still wait.
+pub(crate) fn send_reports(member: &Member) -> Option<String> {
+    let sent = block_on(async { member.send_reports(&member.connect().await?).await });
+    sent.err().map(|error| format!("warning: the report waits on this node: {error}\n"))
 }

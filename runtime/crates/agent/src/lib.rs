@@ -15,6 +15,10 @@ mod metrics;
 #[cfg(target_os = "linux")]
 mod pass;
 #[cfg(target_os = "linux")]
+mod pause;
+#[cfg(target_os = "linux")]
+mod rollback;
+#[cfg(target_os = "linux")]
 mod settings;
 #[cfg(target_os = "linux")]
 mod source;
@@ -31,6 +35,7 @@ use serde::{Deserialize, Serialize};
 #[cfg(target_os = "linux")]
 pub use self::{
     pass::{PassRequest, run as run_pass},
+    pause::{pause, will_revert},
     settings::{SETTINGS_PATH, Source},
     state::fleet_directory,
     status::status,
@@ -62,7 +67,7 @@ pub struct AgentSettings {
     /// Trust the certificates in this file, in addition to those of the system
     #[arg(long, value_name = "FILE.pem")]
     pub ca_file: Option<PathBuf>,
-    /// With git: the entry of this machine in the repository's `hosts.hcl` [default: its hostname]
+    /// Name of this machine in `hosts.hcl` [default: its hostname]
     #[arg(long, value_name = "NAME")]
     pub host: Option<String>,
     /// With git: allow downloads from this `https` URL and everything below it; can be repeated

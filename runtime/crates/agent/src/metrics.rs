@@ -64,28 +64,33 @@ fn render(state: &AgentState, unsent_reports: usize) -> String {
     );
     let pass = state.last_pass.as_ref();
     all.gauge(
-        "last_pass_timestamp_seconds",
-        "End of the last pass of the agent.",
+        "agent_run_timestamp_seconds",
+        "End of the last run of the agent.",
         pass.map(|it| (none(), it.ended)),
     );
     all.gauge(
-        "last_pass_exit_code",
-        "Exit code of the last pass.",
+        "agent_run_exit_code",
+        "Exit code of the last run of the agent.",
         pass.map(|it| (none(), it.exit)),
     );
     all.gauge(
         "source_ok",
-        "1 if the last pass has read and accepted its source.",
+        "1 if the last run of the agent has read and accepted its source.",
         pass.map(|it| (none(), u8::from(it.is_source_ok))),
+    );
+    all.gauge(
+        "paused",
+        "1 while the agent is paused.",
+        [(none(), u8::from(state.pause.is_some()))],
     );
     let accepted = state.accepted.as_ref().map(|(_, it)| (label("channel", &it.channel), it));
     all.gauge(
-        "assignment_number",
+        "release_number",
         "Number of the accepted release.",
         accepted.clone().map(|(labels, it)| (labels, it.number)),
     );
     all.gauge(
-        "assignment_expires_timestamp_seconds",
+        "release_expires_timestamp_seconds",
         "End of its validity.",
         accepted.map(|(labels, it)| (labels, it.expires)),
     );

@@ -1,7 +1,7 @@
 //! One pass of the agent: fetch, apply each manifest, and record.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
@@ -11,7 +11,7 @@ use runtime_command::printer;
 use runtime_command::signals::Interruptions;
 use runtime_controller::CompileRequest;
 use runtime_distribution::unix_time;
-use runtime_fleet::{Gate, Member};
+use runtime_fleet::{Gate, Member, Pause};
 use runtime_model::ids::OwnerName;
 use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest, ReleaseRequest, StateRequest};
@@ -49,20 +49,20 @@ pub(crate) struct Pass<'a> {
     pub(crate) source: &'a Source,
     pub(crate) directory: &'a AgentDirectory,
     pub(crate) state: AgentState,
+    pub(crate) member: Option<&'a Member>,
+    /// The policy as its file has it.
+    pub(crate) own_policy: Policy,
+    /// That policy with the operators of the fleet.
     pub(crate) policy: Policy,
     /// A request without a bundle.
     pub(crate) request: NodeRequest,
     pub(crate) log: PassLog<'a>,
     /// True if the source has named the wanted revisions in this pass.
     pub(crate) is_wanted_confirmed: bool,
-    /// True if the source has answered before the first change.
+    /// True if the source has answered before the next change.
     pub(crate) had_source: bool,
-    /// True once a run stays unconfirmed. Its undo waits for the end of the pass.
-    pub(crate) is_cut_off: bool,
     /// The gate of the node's fleet, if it lets the node pass.
     pub(crate) gate: Option<Gate>,
-    /// The last gate with which the listener has seen a rollout end.
-    pub(crate) complete_gate: Option<Gate>,
     /// True if the node has kept to a revision before this pass.
     pub(crate) had_revision: bool,
 }
@@ -106,15 +106,8 @@ pub fn run(
     let (settings, source) = AgentSettings::read(args.config)?;
     let mode = if settings.report_only { RunMode::Noop } else { RunMode::Apply };
     let request = NodeRequest { mode, ..args.node.clone() };
-    let (directory, deadline) =
-        (AgentDirectory::of(&request.state_dir), Instant::now() + LOCK_TIMEOUT);
-    let _lock = loop {
-        match directory.try_lock()? {
-            Some(lock) => break lock,
-            None if Instant::now() < deadline => std::thread::sleep(LOCK_RETRY_INTERVAL),
-            None => return Err(CommandError::OtherPass),
-        }
-    };
+    let directory = AgentDirectory::of(&request.state_dir);
+    let _lock = directory.lock()?;
     let mut state = directory.read_state().inspect_err(|error| {
         let last_pass = Some(PassRecord {
             exit: error.exit().code(),
@@ -136,7 +129,14 @@ pub fn run(
             Policy::load(path, request.builtins)
         });
     let (mut is_source_ok, mut source_errors) = (false, None);
+    state.pause.take_if(|it| it.is_over() && !args.health_only);
     match policy {
+        _ if state.pause.is_some() => {
+            output.text(&format!(
+                "the agent {}\n",
+                state.pause.as_ref().map(Pause::message).unwrap_or_default()
+            ));
+        }
         Err(error) => log.error(&NodeError::from(error).into()),
         Ok(policy) => {
             let (settings, source, directory) = (&settings, &source, &directory);
@@ -148,19 +148,22 @@ pub fn run(
                 source,
                 directory,
                 state,
+                member: member.as_ref(),
+                own_policy: policy.clone(),
                 policy,
                 request,
                 log,
                 is_wanted_confirmed: false,
                 had_source: false,
-                is_cut_off: false,
                 gate: None,
-                complete_gate: member.as_ref().and_then(Member::complete_gate),
                 had_revision,
             };
+            pass.trust_operators();
             if !args.health_only {
-                member.iter().for_each(|it| pass.ask_broker(it));
+                let secrets = pass.ask_broker();
+                // The release has the list of the keys that may sign secrets.
                 is_source_ok = pass.update();
+                pass.install_secrets(&secrets);
                 source_errors = Some(pass.log.errors.clone());
             }
             pass.apply_all().unwrap_or_else(|error| pass.log.error(&error));
@@ -229,16 +232,30 @@ impl Pass<'_> {
     fn apply_all(&mut self) -> Result<(), CommandError> {
         let signals =
             Interruptions::forward_to(&self.request.interrupt).map_err(NodeError::Thread)?;
+        if self.args.again {
+            self.state
+                .taken
+                .iter_mut()
+                .for_each(|it| (it.soak_failure, it.not_undone) = (None, Vec::new()));
+        }
+        if self.is_wanted_confirmed && !self.settings.report_only {
+            self.roll_back()?;
+        }
+        for problem in self.state.not_undone().filter(|_| !self.args.health_only) {
+            self.log.not_converged(format!(
+                "{problem}; clean up by hand, and run `runtime agent run --again`"
+            ));
+        }
         for index in 0..self.state.manifests.len() {
             // Those that leave come last.
             let is_settled = self.state.is_settled() || self.settings.report_only;
             let manifest = &mut self.state.manifests[index];
             manifest.is_assigned &= !(manifest.is_leaving && is_settled);
-            if manifest.is_assigned && !self.is_cut_off {
+            if manifest.is_assigned {
                 self.request.keeps_undo_logs = !self.state.unsettled.is_empty() && !is_settled;
                 self.apply_manifest(index);
             }
-            if self.state.is_settled() && !self.state.is_soaking() {
+            if self.state.is_settled() {
                 self.state.unsettled.clear();
             }
             if let Some(exit) = signals.exit() {

@@ -34,10 +34,8 @@ impl AgentSettings {
         if !self.from.starts_with("git+") {
             let address: Address = self.from.parse()?;
             let channel = self.channel.clone().unwrap_or_else(|| address.channel());
-            return match self.host.is_some() || !self.allow_urls.is_empty() {
-                true => {
-                    Err("a host and URLs for downloads have an effect only with git".to_owned())
-                }
+            return match !self.allow_urls.is_empty() {
+                true => Err("URLs for downloads have an effect only with git".to_owned()),
                 false => Ok(Source::Releases { address, channel }),
             };
         }

@@ -1,7 +1,5 @@
 //! Finds out what the node should run, and brings it onto the node. Nothing is accepted in part.
 
-use std::cmp::Ordering;
-
 use runtime_bundle::{Bundle, PartSource};
 use runtime_command::error::CommandError;
 use runtime_distribution::{AssignedBundle, Assignment, Carrier, DistributionError, NodeIdentity};
@@ -52,7 +50,10 @@ impl Pass<'_> {
     /// Returns true if the source answers.
     pub(crate) fn reaches_source(&self) -> bool {
         match self.source {
-            Source::Releases { address, .. } => self.carrier(address).assignment(None).is_ok(),
+            Source::Releases { address, .. } => self
+                .carrier(address)
+                .assignment(self.state.accepted.as_ref().map(|(digest, _)| *digest))
+                .is_ok(),
             Source::Git(git) => git.resolve(self).is_ok(),
         }
     }
@@ -70,6 +71,7 @@ impl Pass<'_> {
         let is_new = newer.is_some();
         let (digest, assignment) =
             newer.or_else(|| self.state.accepted.clone()).expect("only a known one is left out");
+        self.learn_keys(&assignment)?;
         self.policy
             .assigning_signer(&assignment.signer, None)
             .map_err(|it| refused(&assignment.title(), &it))?;
@@ -91,9 +93,15 @@ impl Pass<'_> {
         };
         let due = self.due_release(&assignment);
         let release = due.unwrap_or(&assignment);
-        let bundles =
-            release.bundles_for(&NodeIdentity { labels: &self.settings.labels, fact: &fact })?;
-        let Assignment { pushed_as, allow_older, allow_removals, .. } = *release;
+        let (host, labels) = (self.settings.host.as_ref(), &self.settings.labels);
+        let bundles = release.bundles_for(&NodeIdentity { host, labels, fact: &fact })?;
+        // Whoever has published it did not know this node, and so did not mean to take its manifests away.
+        if bundles.is_empty() && release.bundles.iter().any(|it| !it.hosts.is_empty()) {
+            let message =
+                format!("{} was not compiled for this node; publish again", release.title());
+            return Err(DistributionError::refused(message).into());
+        }
+        let Assignment { allow_older, allow_removals, .. } = *release;
         let signer = assignment.signer.clone();
         let revisions = Vec::from_iter(bundles.iter().map(|it| {
             let (owner, signer, channel) = (it.owner.clone(), signer.clone(), channel.to_owned());
@@ -102,7 +110,8 @@ impl Pass<'_> {
                 owner,
                 signer,
                 channel,
-                pushed_as,
+                release: release.release(),
+                builtins: release.builtins.clone(),
                 allow_older,
                 allow_removals,
             }
@@ -128,7 +137,7 @@ impl Pass<'_> {
         for (bundle, revision) in bundles.iter().zip(&revisions).filter(|_| due.is_some()) {
             let path = self.directory.path_of(revision);
             if !path.exists() {
-                carrier.pull_bundle(bundle, &path, self.request.builtins, &earlier)?;
+                carrier.pull_bundle(release, bundle, &path, self.request.builtins, &earlier)?;
             }
         }
         let is_known = |new: &Revision| {
@@ -146,20 +155,19 @@ impl Pass<'_> {
                 || (it.rollout.is_some() && !bundles.iter().all(is_proven)),
             answered_gate: None,
             soak_failure: None,
+            not_undone: Vec::new(),
+            restored_access: Vec::new(),
         });
         let wanted =
             due.map(|_| bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect());
         drop(earlier);
         if taken.as_ref().is_some_and(|new| Some(new.id) != self.state.taken_release()) {
-            if self.state.is_settled() && !self.is_unproven(&assignment) {
-                self.state.unsettled.clear();
-            }
             self.state.taken = taken;
         }
         let opened = self.open_gate(&assignment).map(|it| it.opened);
         self.state.taken.iter_mut().for_each(|it| it.answered_gate = it.answered_gate.max(opened));
         let position =
-            AssignmentPosition { number: assignment.number, pushed_at: assignment.pushed_at };
+            AssignmentPosition { release: assignment.release(), signed_at: assignment.signed_at };
         self.state.positions.entry(channel.to_owned()).or_default().insert(signer, position);
         self.state.accepted = Some((digest, assignment));
         Ok(wanted)
@@ -189,29 +197,6 @@ impl Pass<'_> {
             && (gate.signer == assignment.signer || self.check_key(&gate.signer, &owners).is_ok())
     }
 
-    /// Returns true if the release of the node may still lack the end of its rollout.
-    pub(crate) fn is_still_soaking(&self) -> bool {
-        let (Source::Releases { address, .. }, Some((_, accepted))) =
-            (self.source, &self.state.accepted)
-        else {
-            return false;
-        };
-        let is_complete =
-            || self.complete_gate.as_ref().is_some_and(|gate| self.is_gate_of(gate, accepted));
-        let newest = || self.carrier(address).assignment(None).ok().flatten();
-        self.state.is_soaking()
-            && !is_complete()
-            && newest().is_none_or(|(_, it)| self.is_unproven(&it))
-    }
-
-    /// Returns true if an assignment shows that no rollout has completed the release of the node.
-    fn is_unproven(&self, assignment: &Assignment) -> bool {
-        let complete =
-            assignment.rollout.as_ref().map(|it| it.earlier.as_ref().map(|it| it.pushed_at));
-        complete
-            .is_some_and(|complete| complete < self.state.taken_release().map(|it| it.pushed_at))
-    }
-
     fn check_key(&self, key: &PublicKey, owners: &[&OwnerName]) -> Result<(), Refusal> {
         self.policy.assigning_signer(key, None)?;
         owners.iter().try_for_each(|owner| self.policy.assigning_signer(key, Some(owner)).map(drop))
@@ -225,28 +210,21 @@ impl Pass<'_> {
         owners: &[&OwnerName],
     ) -> Result<(), DistributionError> {
         let positions = self.state.positions.get(&assignment.channel).into_iter().flatten();
-        for (_, last) in positions.filter(|(key, _)| self.check_key(key, owners).is_ok()) {
-            let relation = match assignment.number.cmp(&last.number) {
-                Ordering::Less => "is older than",
-                Ordering::Equal => "differs from",
-                // A carrier has kept it back, or has had an old one renewed.
-                Ordering::Greater if assignment.pushed_at < last.pushed_at => {
-                    "has bundles that were pushed before those of"
-                }
-                Ordering::Greater => continue,
-            };
-            let message = format!(
-                "{} {relation} release {}, which this node has accepted",
-                assignment.title(),
-                last.number
-            );
-            let hint = format!(
-                "to go back, push the earlier bundles as a new release, with a number above {}",
-                last.number
-            );
-            return Err(DistributionError::refused(message).with_hint(hint));
-        }
-        Ok(())
+        let mut positions =
+            positions.filter(|(key, _)| self.check_key(key, owners).is_ok()).map(|(_, it)| it);
+        // A later signature does not help an earlier push: a carrier may have had it renewed.
+        let Some(last) = positions.find(|it| {
+            (it.release.pushed_at, it.signed_at) > (assignment.pushed_at, assignment.signed_at)
+        }) else {
+            return Ok(());
+        };
+        let message = format!(
+            "{} is older than release {}, which this node has accepted",
+            assignment.title(),
+            last.release.number
+        );
+        Err(DistributionError::refused(message)
+            .with_hint("to go back, push the earlier bundles as a new release"))
     }
 
     fn stored_parts(&self) -> Vec<PartSource> {

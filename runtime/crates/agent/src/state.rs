@@ -4,16 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use runtime_command::error::CommandError;
 use runtime_distribution::{Assignment, AssignmentDigest, ReleaseId};
-use runtime_model::digest::BundleDigest;
+use runtime_fleet::Pause;
+use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::Summary;
 use runtime_node::NodeError;
 use runtime_signing::PublicKey;
 use runtime_state::StoreError;
 use serde::{Deserialize, Serialize};
+
+use crate::pass::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT};
 
 /// Returns the directory with the keys and the membership of a node in its fleet.
 pub fn fleet_directory(state_dir: &Path) -> PathBuf {
@@ -29,10 +33,23 @@ pub(crate) struct AgentState {
     pub(crate) taken: Option<TakenRelease>,
     /// In the order in which they are applied.
     pub(crate) manifests: Vec<ManifestState>,
-    /// Manifests that have their new revision, while others of the release do not, or its rollout is open.
+    /// Manifests that have their new revision, while others of the release do not.
     #[serde(default)]
     pub(crate) unsettled: Vec<UnsettledRun>,
+    /// The runs that a rollback may have to undo, the newest last.
+    #[serde(default)]
+    pub(crate) runs: Vec<ReleaseRun>,
+    pub(crate) pause: Option<Pause>,
     pub(crate) last_pass: Option<PassRecord>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct ReleaseRun {
+    pub(crate) manifest: String,
+    pub(crate) release: ReleaseId,
+    /// [`Revision::file_name`] of its bundle.
+    pub(crate) content: String,
+    pub(crate) run: RunId,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -53,13 +70,16 @@ pub(crate) struct TakenRelease {
     pub(crate) answered_gate: Option<i64>,
     /// A failure during its rollout. It counts even if a repair has mended it.
     pub(crate) soak_failure: Option<String>,
+    /// What a rollback has left of earlier releases.
+    pub(crate) not_undone: Vec<String>,
+    pub(crate) restored_access: Vec<String>,
 }
 
 /// The members of an assignment that give it its place in a channel.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct AssignmentPosition {
-    pub(crate) number: u64,
-    pub(crate) pushed_at: i64,
+    pub(crate) release: ReleaseId,
+    pub(crate) signed_at: i64,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -139,6 +159,8 @@ pub(crate) struct RunRecord {
     pub(crate) seconds: f64,
     pub(crate) counts: Summary,
     pub(crate) summary: String,
+    /// The note about a reboot that the node needs.
+    pub(crate) reboot: Option<String>,
 }
 
 /// A version of a manifest that lies on the node.
@@ -150,7 +172,8 @@ pub(crate) enum Revision {
         owner: OwnerName,
         signer: PublicKey,
         channel: String,
-        pushed_as: u64,
+        release: ReleaseId,
+        builtins: BTreeSet<ComponentDigest>,
         allow_older: bool,
         allow_removals: bool,
     },
@@ -185,14 +208,15 @@ impl Revision {
 
     /// Returns true if `other` is this one, or a renewal of it.
     fn is_same_push(&self, other: &Self) -> bool {
-        let push = |it: &Self| if let Self::Bundle { pushed_as, .. } = it { *pushed_as } else { 0 };
+        let push =
+            |it: &Self| if let Self::Bundle { release, .. } = it { release.pushed_at } else { 0 };
         self.has_same_content(other) && push(self) == push(other)
     }
 
     pub(crate) fn title(&self) -> String {
         host_access::terminal::line(&match self {
-            Self::Bundle { channel, pushed_as, .. } => {
-                format!("release {pushed_as} of `{channel}`")
+            Self::Bundle { channel, release, .. } => {
+                format!("release {} of `{channel}`", release.number)
             }
             Self::Commit { id, .. } => format!("commit {}", &id[..id.len().min(12)]),
         })
@@ -243,6 +267,10 @@ impl AgentState {
         self.taken.as_ref().map(|it| it.id)
     }
 
+    pub(crate) fn not_undone(&self) -> impl Iterator<Item = &String> {
+        self.taken.iter().flat_map(|it| &it.not_undone)
+    }
+
     /// Returns true if the node has taken a release whose rollout was open at the last pass.
     pub(crate) fn is_soaking(&self) -> bool {
         let open = self.accepted.as_ref().filter(|(_, it)| it.rollout.is_some());
@@ -281,17 +309,23 @@ impl AgentDirectory {
         self.revisions().join(revision.file_name())
     }
 
-    /// Creates the directory, and keeps other passes out while the file is open. `None` if another one runs.
-    pub(crate) fn try_lock(&self) -> Result<Option<File>, CommandError> {
+    /// Creates the directory, and keeps other passes out while the file is open. Waits for one that runs.
+    pub(crate) fn lock(&self) -> Result<File, CommandError> {
         private_directory::create_private(&self.revisions())
             .map_err(|it| NodeError::from(StoreError::from(it)))?;
         let path = self.0.join("lock");
         let failed = |source| CommandError::Write { path: path.clone(), source };
         let file = File::create(&path).map_err(failed)?;
-        match file.try_lock() {
-            Ok(()) => Ok(Some(file)),
-            Err(fs::TryLockError::WouldBlock) => Ok(None),
-            Err(fs::TryLockError::Error(error)) => Err(failed(error)),
+        let deadline = Instant::now() + LOCK_TIMEOUT;
+        loop {
+            match file.try_lock() {
+                Ok(()) => return Ok(file),
+                Err(fs::TryLockError::WouldBlock) if Instant::now() < deadline => {
+                    std::thread::sleep(LOCK_RETRY_INTERVAL)
+                }
+                Err(fs::TryLockError::WouldBlock) => return Err(CommandError::OtherPass),
+                Err(fs::TryLockError::Error(error)) => return Err(failed(error)),
+            }
         }
     }
 

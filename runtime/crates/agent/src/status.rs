@@ -17,13 +17,14 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
             .unwrap_or_default()
             .replace(".000", "")
     };
-    let mut lines = Vec::new();
+    let mut lines =
+        Vec::from_iter(state.pause.iter().map(|it| format!("the agent {}", it.message())));
     match &state.last_pass {
-        None => lines.push("the agent has not finished a pass".to_owned()),
+        None => lines.push("the agent has not finished a run".to_owned()),
         Some(pass) => {
             let exit = Exit::of_code(Some(pass.exit.into()));
             lines.push(format!(
-                "last pass: {}, exit code {} ({})",
+                "last run of the agent: {}, exit code {} ({})",
                 time(pass.ended),
                 pass.exit,
                 exit.as_str()

@@ -87,7 +87,7 @@ pub enum CommandError {
     /// A check of the controller keeps a host from changing.
     #[error("{0}")]
     Refused(String),
-    #[error("another pass of the agent has not ended")]
+    #[error("another run of the agent has not ended")]
     OtherPass,
     #[error("cannot ask for a password")]
     Password(#[source] io::Error),

@@ -39,6 +39,11 @@ impl Checkout {
         is_commit_id(id).then(|| Commit { id: id.to_owned(), is_modified })
     }
 
+    /// Returns the author and the subject of `HEAD`: `Ann: Add a job`.
+    pub fn head_summary(&self) -> Option<String> {
+        output(self.git().args(["log", "-1", "--no-show-signature", "--format=%an: %s"])).ok()
+    }
+
     /// Returns true if the history of `HEAD` lacks the commit. A shallow clone cannot tell.
     pub fn lacks(&self, id: &str) -> bool {
         let is_shallow = || output(self.git().args(["rev-parse", "--is-shallow-repository"]));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use runtime_model::digest::BundleDigest;
+use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::ids::OwnerName;
 use runtime_signing::{PublicKey, Purpose, SignedDocument};
 use serde::{Deserialize, Serialize};
@@ -19,18 +19,23 @@ pub fn unix_time() -> i64 {
     Timestamp::now().as_second()
 }
 
+/// Returns the milliseconds since 1970, or one more than `last` if its clock was ahead.
+pub fn time_after(last: i64) -> i64 {
+    Timestamp::now().as_millisecond().max(last.saturating_add(1))
+}
+
+/// A reader ignores unknown members, so that a later version of the program can add some.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Assignment {
     pub(crate) assignment_version: u32,
     /// Name of its place. A carrier cannot give it to the nodes of another channel.
     pub channel: String,
-    /// It rises with each push and each renewal.
+    /// The name of the release for people. A renewal keeps it.
     pub number: u64,
-    /// The number of the push. A renewal keeps it.
-    pub pushed_as: u64,
     /// Time of the push, in milliseconds since 1970. It rises with each push, and a renewal keeps it.
     pub pushed_at: i64,
+    /// Like `pushed_at`, but it also rises with each renewal.
+    pub signed_at: i64,
     /// Seconds since 1970.
     pub expires: i64,
     pub signer: PublicKey,
@@ -40,13 +45,24 @@ pub struct Assignment {
     pub allow_removals: bool,
     /// In the order in which a node applies them.
     pub bundles: Vec<AssignedBundle>,
+    /// The parts of all bundles that lie outside their packs.
+    pub(crate) parts: BTreeSet<Blob>,
+    /// The components that are built into the program which has pushed the release.
+    pub builtins: BTreeSet<ComponentDigest>,
+    /// This release and the ones before it, the newest first.
+    pub history: Vec<(ReleaseId, String)>,
+    /// The nodes undo each release that was pushed between the two times of a pair.
+    pub rolled_back: Vec<(i64, i64)>,
+    /// The assignment to which a rollback returns.
+    pub(crate) previous: Option<Blob>,
+    /// The signed list of the keys that a fleet trusts.
+    pub keys: Option<String>,
     /// With this, a node takes the release only once a gate lets it pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<OpenRollout>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct OpenRollout {
     /// The last release that was for all nodes. A new node takes it until the gate lets it pass.
     pub earlier: Option<Box<Assignment>>,
@@ -62,10 +78,11 @@ pub struct ReleaseId {
 
 /// A bundle, and the nodes that it is for. A node must meet all conditions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct AssignedBundle {
     pub owner: OwnerName,
     pub digest: BundleDigest,
+    /// The node is one of these members of a fleet. Empty for any node.
+    pub hosts: BTreeSet<String>,
     /// The node has each of these as a label, or as its name.
     pub labels: BTreeSet<String>,
     /// The node has one of these names. Empty for any.
@@ -74,12 +91,12 @@ pub struct AssignedBundle {
     pub facts: BTreeMap<String, Json>,
     /// All small parts.
     pub(crate) pack: Blob,
-    /// The other parts.
-    pub(crate) blobs: Vec<Blob>,
 }
 
 /// The labels and facts that a node claims. They select bundles, and protect nothing.
 pub struct NodeIdentity<'n> {
+    /// Its name in the file of hosts.
+    pub host: Option<&'n String>,
     pub labels: &'n [String],
     /// Returns the fact with a dotted path, or null.
     pub fact: &'n dyn Fn(&str) -> Json,
@@ -89,14 +106,20 @@ impl AssignedBundle {
     fn is_for(&self, node: &NodeIdentity<'_>) -> bool {
         let is_name =
             |name: &String| ["hostname", "fqdn"].into_iter().any(|it| (node.fact)(it) == **name);
-        self.labels.iter().all(|label| node.labels.contains(label) || is_name(label))
+        let has_label = |label| {
+            node.labels.contains(label)
+                || node.host.map_or_else(|| is_name(label), |it| it == label)
+        };
+        self.labels.iter().all(has_label)
+            && (self.hosts.is_empty() || node.host.is_some_and(|it| self.hosts.contains(it)))
             && (self.audience.is_empty() || self.audience.iter().any(is_name))
             && self.facts.iter().all(|(path, value)| (node.fact)(path) == *value)
     }
 
     /// Returns true if each node of this bundle is one of `other` too.
     pub(crate) fn is_within(&self, other: &Self) -> bool {
-        self.labels.is_superset(&other.labels)
+        self.hosts == other.hosts
+            && self.labels.is_superset(&other.labels)
             && (other.audience.is_empty()
                 || (!self.audience.is_empty() && self.audience.is_subset(&other.audience)))
             && other.facts.iter().all(|(path, value)| self.facts.get(path) == Some(value))
@@ -104,7 +127,8 @@ impl AssignedBundle {
 
     /// Describes its nodes: `web, os.id = "debian"`.
     pub fn nodes(&self) -> String {
-        let audience = Vec::from_iter(self.audience.iter().map(String::as_str)).join(" or ");
+        let audience =
+            Vec::from_iter(self.audience.union(&self.hosts).map(String::as_str)).join(" or ");
         let facts = self.facts.iter().map(|(path, value)| format!("{path} = {value}"));
         let conditions = self.labels.iter().cloned().chain([audience]).chain(facts);
         match Vec::from_iter(conditions.filter(|it| !it.is_empty())).join(", ") {
@@ -127,8 +151,40 @@ impl SignedDocument for Assignment {
 }
 
 impl Assignment {
+    pub(crate) fn empty(channel: String, signer: PublicKey) -> Self {
+        let (number, pushed_at, signed_at, expires, allow_older, allow_removals) =
+            Default::default();
+        let (bundles, parts, builtins, history, rolled_back, previous, keys, rollout) =
+            Default::default();
+        Self {
+            assignment_version: ASSIGNMENT_VERSION,
+            channel,
+            number,
+            pushed_at,
+            signed_at,
+            expires,
+            signer,
+            allow_older,
+            allow_removals,
+            bundles,
+            parts,
+            builtins,
+            history,
+            rolled_back,
+            previous,
+            keys,
+            rollout,
+        }
+    }
+
     pub fn release(&self) -> ReleaseId {
-        ReleaseId { number: self.pushed_as, pushed_at: self.pushed_at }
+        ReleaseId { number: self.number, pushed_at: self.pushed_at }
+    }
+
+    pub fn has_rolled_back(&self, release: ReleaseId) -> bool {
+        self.rolled_back
+            .iter()
+            .any(|(from, to)| *from < release.pushed_at && release.pushed_at < *to)
     }
 
     /// Names it for messages: release 7 of `acme/site:stable`.
@@ -208,21 +264,12 @@ mod tests {
                 audience: BTreeSet::new(),
                 facts: systems.into_iter().map(|it| ("os.id".into(), it.into())).collect(),
                 pack: Blob { digest: PartDigest::of(b""), size: 0 },
-                blobs: Vec::new(),
+                hosts: BTreeSet::new(),
             }
         };
         Assignment {
-            assignment_version: ASSIGNMENT_VERSION,
-            channel: "site:stable".into(),
-            number: 1,
-            pushed_as: 1,
-            pushed_at: 0,
-            expires: 0,
-            signer: key.public_key(),
-            allow_older: false,
-            allow_removals: false,
             bundles: bundles.iter().map(bundle).collect(),
-            rollout: None,
+            ..Assignment::empty("site:stable".into(), key.public_key())
         }
     }
 
@@ -235,7 +282,8 @@ mod tests {
         let selected = |labels: &[&str], hostname: &str| {
             let labels = Vec::from_iter(labels.iter().map(|&it| it.to_owned()));
             let fact = |path: &str| if path == "os.id" { "rocky".into() } else { hostname.into() };
-            let bundles = all.bundles_for(&NodeIdentity { labels: &labels, fact: &fact }).ok()?;
+            let bundles =
+                all.bundles_for(&NodeIdentity { host: None, labels: &labels, fact: &fact }).ok()?;
             Some(
                 Vec::from_iter(bundles.iter().map(|it| format!("{}: {}", it.owner, it.nodes())))
                     .join("; "),

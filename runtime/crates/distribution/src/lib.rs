@@ -22,9 +22,11 @@ mod registry;
 mod releases;
 
 pub use address::{Address, Reference};
-pub use assignment::{AssignedBundle, Assignment, NodeIdentity, OpenRollout, ReleaseId, unix_time};
+pub use assignment::{
+    AssignedBundle, Assignment, NodeIdentity, OpenRollout, ReleaseId, time_after, unix_time,
+};
 pub use carrier::{Carrier, ClientSettings};
 pub use error::DistributionError;
 pub use images::ImageLayer;
 pub use modules::{ModuleInterfaces, SignedModule};
-pub use releases::{AssignmentDigest, BundleToPush, PushOptions};
+pub use releases::{AssignmentDigest, BundleToPush, BundleUpload, PushOptions};

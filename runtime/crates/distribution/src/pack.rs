@@ -18,26 +18,27 @@ use runtime_model::builtins::Builtins;
 use runtime_model::digest::ComponentDigest;
 
 use crate::oci::Blob;
-use crate::{AssignedBundle, Carrier, DistributionError};
+use crate::{AssignedBundle, Assignment, BundleUpload, Carrier, DistributionError};
 
 /// Size from which an asset is a blob of its own, in bytes.
 const MIN_BLOB_BYTES: u64 = 1 << 20;
 
 impl Carrier {
-    /// Stores the parts of a bundle. Returns its pack, and its other blobs.
+    /// Stores the parts of a bundle, and returns its pack. Adds its other blobs to those that are `stored`.
     pub(crate) fn put_bundle(
         &self,
-        bundle: &Bundle,
-    ) -> Result<(Blob, Vec<Blob>), DistributionError> {
-        let (parts, mut manifest) = (bundle.parts()?, Vec::new());
+        BundleUpload { parts, components, .. }: &BundleUpload,
+        stored: &mut BTreeSet<Blob>,
+    ) -> Result<Blob, DistributionError> {
+        let mut manifest = Vec::new();
         parts
             .copy(&parts.digest(), &mut manifest)
             .map_err(DistributionError::io("read the bundle"))?;
-        let components = BTreeSet::from_iter(bundle.components().map(|it| *it.bytes()));
         let sizes =
             PartList::parse(&manifest)?.sizes.into_iter().filter(|(it, _)| *it != parts.digest());
         let (separate, packed): (Vec<_>, Vec<_>) = sizes.partition(|(digest, size)| {
-            *size >= MIN_BLOB_BYTES || components.contains(digest.bytes())
+            *size >= MIN_BLOB_BYTES
+                || components.contains(&ComponentDigest::from_bytes(*digest.bytes()))
         });
         let pack = self.put_blob(|file| {
             let mut pack = GzEncoder::new(file, Compression::default());
@@ -46,15 +47,19 @@ impl Carrier {
             packed.iter().try_for_each(|(digest, _)| parts.copy(digest, &mut pack))?;
             pack.try_finish()
         })?;
-        let blobs =
-            separate.iter().map(|(digest, _)| self.put_blob(|file| parts.copy(digest, file)));
-        Ok((pack, blobs.collect::<Result<_, _>>()?))
+        for (digest, size) in separate {
+            if stored.insert(Blob { digest, size }) {
+                self.put_blob(|file| parts.copy(&digest, file))?;
+            }
+        }
+        Ok(pack)
     }
 
     /// Writes an assigned bundle to `path`, once it is complete and verified. Downloads no part that is
     /// built in, or that an `earlier` bundle has.
     pub fn pull_bundle(
         &self,
+        release: &Assignment,
         assigned: &AssignedBundle,
         path: &Path,
         builtins: Builtins,
@@ -89,13 +94,12 @@ impl Carrier {
             .prefix(".runtime-")
             .tempfile_in(directory)
             .map_err(write_failed())?;
-        let (separate, mut output) =
-            (BTreeSet::from_iter(&assigned.blobs), BufWriter::new(staged.as_file()));
+        let mut output = BufWriter::new(staged.as_file());
         let written = list.write_archive(&mut output, |digest, size, output| {
             let blob = Blob { digest: *digest, size };
             if digest.bytes() == assigned.digest.bytes() {
                 output.write_all(&manifest)
-            } else if !separate.contains(&blob) {
+            } else if !release.parts.contains(&blob) {
                 io::copy(&mut (&mut pack).take(size), output).map(drop)
             } else if let Some(builtin) =
                 builtins.with_digest(&ComponentDigest::from_bytes(*digest.bytes()))

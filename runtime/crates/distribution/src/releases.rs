@@ -2,17 +2,20 @@
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use runtime_bundle::{Bundle, PartDigest};
+use runtime_bundle::{Bundle, PartDigest, PartSource};
+use runtime_model::builtins::Builtins;
+use runtime_model::catalog::Catalog;
+use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_signing::{PublicKey, SecretKey, SignedDocument as _};
 
-use crate::assignment::ASSIGNMENT_VERSION;
 use crate::oci::{Blob, OciManifest};
 use crate::{
     Address, AssignedBundle, Assignment, Carrier, DistributionError, OpenRollout, ReleaseId,
-    unix_time,
+    time_after, unix_time,
 };
 
 const RELEASE_TYPE: &str = "application/vnd.runtime.release.v1";
@@ -22,7 +25,10 @@ const PART_TYPE: &str = "application/vnd.runtime.part.v1";
 
 const READ_BACK_DELAY: Duration = Duration::from_millis(500);
 
-const MAX_ASSIGNMENT_BYTES: u64 = 1 << 20;
+const MAX_ASSIGNMENT_BYTES: u64 = 4 << 20;
+
+/// Number of earlier releases, and of rollbacks, that an assignment lists.
+const MAX_HISTORY: usize = 20;
 
 /// Digest of the file with an assignment and its signature.
 pub type AssignmentDigest = PartDigest;
@@ -34,6 +40,14 @@ pub struct BundleToPush {
     pub path: PathBuf,
 }
 
+/// A bundle that may be published.
+pub struct BundleUpload {
+    /// Its pack is not known yet.
+    pub assigned: AssignedBundle,
+    pub(crate) parts: Arc<PartSource>,
+    pub(crate) components: BTreeSet<ComponentDigest>,
+}
+
 pub struct PushOptions<'k> {
     pub key: &'k SecretKey,
     pub validity: Duration,
@@ -43,8 +57,9 @@ pub struct PushOptions<'k> {
     pub number: Option<u64>,
     /// Other keys whose releases this one may follow.
     pub other_signers: &'k [PublicKey],
-    /// True if a push needs a gate.
-    pub has_rollout: bool,
+    /// True if a push needs a gate, and replaces a release of any other key.
+    pub is_for_fleet: bool,
+    pub builtins: Builtins,
 }
 
 impl Carrier {
@@ -56,43 +71,53 @@ impl Carrier {
     ) -> Result<Option<(AssignmentDigest, Assignment)>, DistributionError> {
         let manifest = self.manifest(self.tag())?.ok_or_else(|| self.no_release())?;
         let digest = manifest.config.blob.digest;
-        (known != Some(digest)).then(|| Ok((digest, self.read_assignment(&manifest)?))).transpose()
+        (known != Some(digest)).then(|| Ok((digest, self.assignment_of(&manifest)?))).transpose()
     }
 
-    fn read_assignment(&self, manifest: &OciManifest) -> Result<Assignment, DistributionError> {
+    /// Like [`Self::assignment`], but returns `None` before the first push.
+    pub fn newest_assignment(&self) -> Result<Option<Assignment>, DistributionError> {
+        Ok(self.newest()?.map(|(_, assignment)| assignment))
+    }
+
+    fn newest(&self) -> Result<Option<(Blob, Assignment)>, DistributionError> {
+        let read =
+            |manifest: OciManifest| Ok((manifest.config.blob, self.assignment_of(&manifest)?));
+        self.manifest(self.tag())?.map(read).transpose()
+    }
+
+    fn assignment_of(&self, manifest: &OciManifest) -> Result<Assignment, DistributionError> {
         if manifest.config.media_type != ASSIGNMENT_TYPE {
             return Err(DistributionError::refused(format!("`{}` is not a release", self.address)));
         }
-        let bytes =
-            self.read_blob(&manifest.config.blob, "the assignment", MAX_ASSIGNMENT_BYTES)?;
+        self.read_assignment(&manifest.config.blob)
+    }
+
+    fn read_assignment(&self, blob: &Blob) -> Result<Assignment, DistributionError> {
+        let bytes = self.read_blob(blob, "the release", MAX_ASSIGNMENT_BYTES)?;
         Assignment::verified(&bytes).map_err(|error| {
             DistributionError::refused(format!("the release `{}`: {error}", self.address))
         })
     }
 
-    /// Publishes bundles as the next release. `adjust` changes the assignment before it is signed. Also
-    /// returns the bundles of the last release whose manifest and labels this one lacks.
+    /// Publishes bundles as the next release. `description` says who has made it from what. `adjust` changes the
+    /// assignment before it is signed. Also returns the bundles of the last release whose manifest and labels this
+    /// one lacks.
     pub fn push_release(
         &self,
-        bundles: &[BundleToPush],
+        bundles: &[BundleUpload],
+        description: String,
         options: &PushOptions<'_>,
         adjust: impl FnOnce(&mut Assignment),
     ) -> Result<(Assignment, Vec<AssignedBundle>), DistributionError> {
         self.require_writable()?;
-        // Nothing leaves this computer before all bundles are checked.
-        let mut opened: Vec<(Bundle, AssignedBundle)> = Vec::new();
-        for bundle in bundles {
-            let (file, new) = open(bundle)?;
-            if opened
-                .iter()
-                .any(|(_, it)| it.owner == new.owner && it.is_within(&new) && new.is_within(it))
-            {
+        for (index, BundleUpload { assigned: new, .. }) in bundles.iter().enumerate() {
+            let mut earlier = bundles[..index].iter().map(|it| &it.assigned);
+            if earlier.any(|it| it.owner == new.owner && it.is_within(new) && new.is_within(it)) {
                 return Err(DistributionError::Usage {
                     message: format!("two bundles of `{}` are for the same nodes: {}", new.owner, new.nodes()),
                     hint: "name the label of each, as in `web=web.wasm.tar`, or compile each with `--target`".to_owned(),
                 });
             }
-            opened.push((file, new));
         }
         if self.tag().rsplit_once('-').is_some_and(|(_, end)| end.parse::<u64>().is_ok()) {
             let message = format!("a tag such as `{}` keeps an earlier release", self.tag());
@@ -101,56 +126,121 @@ impl Carrier {
                 hint: "choose a tag that does not end in a number".to_owned(),
             });
         }
-        let last = match self.last_release(options) {
-            Err(DistributionError::Refused { .. }) if options.number.is_some() => None,
-            Err(error @ DistributionError::Refused { .. }) => {
-                let hint = error.hint().map(|it| format!("{it}; or, ")).unwrap_or_default();
-                return Err(error
-                    .with_hint(format!("{hint}to replace it, pass a `--number` above your last")));
-            }
-            last => last?,
-        };
-        let number = self.next_number(last.as_ref(), options)?;
-        let store = |(bundle, assigned): (Bundle, AssignedBundle)| {
-            self.put_bundle(&bundle).map(|(pack, blobs)| AssignedBundle { pack, blobs, ..assigned })
-        };
-        let mut assignment = Assignment {
-            assignment_version: ASSIGNMENT_VERSION,
-            channel: self.channel(options),
-            number,
-            pushed_as: number,
-            // The clock of the last push may have been ahead.
-            pushed_at: jiff::Timestamp::now()
-                .as_millisecond()
-                .max(last.as_ref().map_or(0, |it| it.pushed_at.saturating_add(1))),
-            expires: expiry(options),
-            signer: options.key.public_key(),
-            allow_older: false,
-            allow_removals: false,
-            bundles: opened.into_iter().map(store).collect::<Result<_, _>>()?,
-            rollout: options.has_rollout.then(|| OpenRollout {
-                earlier: last
-                    .clone()
-                    .and_then(|it| it.rollout.clone().map_or(Some(Box::new(it)), |it| it.earlier)),
-            }),
-        };
+        let (mut assignment, last) = self.next_release(description, options)?;
+        for bundle in bundles {
+            let pack = self.put_bundle(bundle, &mut assignment.parts)?;
+            assignment.bundles.push(AssignedBundle { pack, ..bundle.assigned.clone() });
+            let builtins =
+                bundle.components.iter().filter(|it| options.builtins.with_digest(it).is_some());
+            assignment.builtins.extend(builtins);
+        }
+        assignment.rollout = options.is_for_fleet.then(|| OpenRollout {
+            earlier: last
+                .clone()
+                .and_then(|it| it.rollout.clone().map_or(Some(Box::new(it)), |it| it.earlier)),
+        });
         adjust(&mut assignment);
         let mut dropped = last.map(|it| it.bundles).unwrap_or_default();
         dropped.retain(|old| {
             !assignment.bundles.iter().any(|new| new.owner == old.owner && new.labels == old.labels)
         });
-        Ok((self.publish(assignment, options.key)?, dropped))
+        Ok((self.publish(assignment, options)?, dropped))
     }
 
-    /// Signs the newest release again, with the next number and a new expiry.
+    /// Publishes the bundles of the last complete release before the newest one, and makes the nodes undo all
+    /// releases since. Also returns the number of that release.
+    pub fn roll_back(
+        &self,
+        author: &str,
+        keys: String,
+        options: &PushOptions<'_>,
+    ) -> Result<(Assignment, u64), DistributionError> {
+        let (_, newest) = self.newest()?.ok_or_else(|| self.no_release())?;
+        let (_, target) = self.last_trusted(newest.previous, options)?.ok_or_else(|| {
+            DistributionError::refused(format!(
+                "no complete release of a trusted key precedes {}",
+                newest.title()
+            ))
+            .with_hint("publish a corrected manifest, or run `runtime undo --on HOSTS`")
+        })?;
+        let description = format!("rollback to release {}, by {author}", target.number);
+        let (mut next, _) = self.next_release(description, options)?;
+        next.rolled_back.insert(0, (target.pushed_at, next.pushed_at));
+        next.rolled_back.truncate(MAX_HISTORY);
+        let Assignment { number, bundles, parts, builtins, previous, .. } = target;
+        let next = Assignment {
+            bundles,
+            parts,
+            builtins,
+            previous,
+            keys: Some(keys),
+            allow_older: true,
+            ..next
+        };
+        Ok((self.publish(next, options)?, number))
+    }
+
+    /// Returns the next release without bundles, and the release that it follows.
+    fn next_release(
+        &self,
+        description: String,
+        options: &PushOptions<'_>,
+    ) -> Result<(Assignment, Option<Assignment>), DistributionError> {
+        let mut next = Assignment::empty(self.channel(options), options.key.public_key());
+        let newest = match self.newest() {
+            Err(DistributionError::Refused { .. })
+                if options.number.is_some() || options.is_for_fleet =>
+            {
+                None
+            }
+            newest => newest?,
+        };
+        let refusal = newest.as_ref().and_then(|(_, it)| self.check_origin(it, options).err());
+        if let Some(error) =
+            refusal.as_ref().filter(|_| options.number.is_none() && !options.is_for_fleet)
+        {
+            let hint = error.hint().unwrap_or_default();
+            return Err(DistributionError::refused(error.to_string()).with_hint(format!(
+                "{hint}; or, to replace it, pass a `--number` above your last"
+            )));
+        }
+        let counted = newest.as_ref().filter(|_| refusal.is_none() || options.is_for_fleet);
+        next.number = self.next_number(counted.map(|(_, it)| it), options)?;
+        let last = self.last_trusted(counted.map(|(blob, _)| *blob), options)?;
+        next.pushed_at = time_after(last.as_ref().map_or(0, |(_, it)| it.pushed_at));
+        next.history.push((next.release(), description));
+        if let Some((blob, last)) = &last {
+            next.history.extend(last.history.iter().take(MAX_HISTORY).cloned());
+            (next.rolled_back, next.keys) = (last.rolled_back.clone(), last.keys.clone());
+            next.previous = if last.rollout.is_none() { Some(*blob) } else { last.previous };
+        }
+        Ok((next, last.map(|(_, assignment)| assignment)))
+    }
+
+    /// Returns the assignment in `blob`, or else the first one before it that a trusted key has signed.
+    fn last_trusted(
+        &self,
+        mut blob: Option<Blob>,
+        options: &PushOptions<'_>,
+    ) -> Result<Option<(Blob, Assignment)>, DistributionError> {
+        for _ in 0..MAX_HISTORY {
+            let Some(current) = blob else { break };
+            let assignment = self.read_assignment(&current)?;
+            if self.check_origin(&assignment, options).is_ok() {
+                return Ok(Some((current, assignment)));
+            }
+            blob = assignment.previous;
+        }
+        Ok(None)
+    }
+
+    /// Signs the newest release again, with a new expiry.
     pub fn renew_release(
         &self,
         options: &PushOptions<'_>,
     ) -> Result<Assignment, DistributionError> {
         self.require_writable()?;
-        let last = self.last_release(options)?.ok_or_else(|| self.no_release())?;
-        let (number, signer) = (self.next_number(Some(&last), options)?, options.key.public_key());
-        self.publish(Assignment { number, expires: expiry(options), signer, ..last }, options.key)
+        self.publish(self.last_release(options)?, options)
     }
 
     /// Returns the newest assignment, if it still has this release.
@@ -159,7 +249,7 @@ impl Carrier {
         release: ReleaseId,
         options: &PushOptions<'_>,
     ) -> Result<Assignment, DistributionError> {
-        let last = self.last_release(options)?.ok_or_else(|| self.no_release())?;
+        let last = self.last_release(options)?;
         if last.release() == release {
             return Ok(last);
         }
@@ -177,11 +267,9 @@ impl Carrier {
         release: ReleaseId,
         options: &PushOptions<'_>,
     ) -> Result<Assignment, DistributionError> {
-        let last = self.require_release(release, options)?;
-        let (number, signer) = (self.next_number(Some(&last), options)?, options.key.public_key());
         self.publish(
-            Assignment { number, expires: expiry(options), signer, rollout: None, ..last },
-            options.key,
+            Assignment { rollout: None, ..self.require_release(release, options)? },
+            options,
         )
     }
 
@@ -189,13 +277,17 @@ impl Carrier {
         DistributionError::carrier(format!("`{}` has no release", self.address))
     }
 
-    /// Returns the release that the next one follows. A carrier must not choose its number or its bundles.
-    fn last_release(
+    fn last_release(&self, options: &PushOptions<'_>) -> Result<Assignment, DistributionError> {
+        let last = self.newest_assignment()?.ok_or_else(|| self.no_release())?;
+        self.check_origin(&last, options).map(|()| last)
+    }
+
+    /// Fails unless a new signature may build on a release. A carrier must not choose its bundles.
+    fn check_origin(
         &self,
+        last: &Assignment,
         options: &PushOptions<'_>,
-    ) -> Result<Option<Assignment>, DistributionError> {
-        let Some(manifest) = self.manifest(self.tag())? else { return Ok(None) };
-        let last = self.read_assignment(&manifest)?;
+    ) -> Result<(), DistributionError> {
         if last.signer != options.key.public_key() && !options.other_signers.contains(&last.signer)
         {
             let error = DistributionError::refused(format!(
@@ -215,7 +307,7 @@ impl Carrier {
             ));
             return Err(error.with_hint("if that is right, name it with `--channel`"));
         }
-        Ok(Some(last))
+        Ok(())
     }
 
     fn channel(&self, options: &PushOptions<'_>) -> String {
@@ -239,6 +331,7 @@ impl Carrier {
         };
         // Somebody may have moved the tag back, or deleted it.
         if matches!(self.address, Address::Registry(_))
+            && !options.is_for_fleet
             && self.manifest(&self.numbered_tag(number))?.is_some()
         {
             return refused(format!(
@@ -256,13 +349,16 @@ impl Carrier {
 
     fn publish(
         &self,
-        assignment: Assignment,
-        key: &SecretKey,
+        mut assignment: Assignment,
+        options: &PushOptions<'_>,
     ) -> Result<Assignment, DistributionError> {
-        let signed = assignment.sign(key);
+        assignment.signer = options.key.public_key();
+        assignment.signed_at = time_after(assignment.signed_at);
+        assignment.expires = unix_time().saturating_add_unsigned(options.validity.as_secs());
+        let signed = assignment.sign(options.key);
         if signed.len() as u64 > MAX_ASSIGNMENT_BYTES {
             let error = DistributionError::refused(format!(
-                "the assignment exceeds the limit of {MAX_ASSIGNMENT_BYTES} bytes"
+                "the list of bundles exceeds the limit of {MAX_ASSIGNMENT_BYTES} bytes"
             ));
             return Err(error.with_hint(
                 "push fewer bundles, or let the nodes evaluate facts: compile without `--target`",
@@ -272,11 +368,11 @@ impl Carrier {
             self.put_blob(|file| file.write_all(signed.as_bytes()))?.with_type(ASSIGNMENT_TYPE);
         let digest = config.blob.digest;
         // A registry keeps and copies only the blobs that a manifest names.
-        let earlier =
-            assignment.rollout.iter().flat_map(|it| &it.earlier).flat_map(|it| &it.bundles);
-        let bundles = assignment.bundles.iter().chain(earlier);
-        let packs = bundles.clone().map(|it| it.pack.with_type(PACK_TYPE));
-        let parts = bundles.flat_map(|it| &it.blobs).map(|it| it.with_type(PART_TYPE));
+        let earlier = assignment.rollout.iter().filter_map(|it| it.earlier.as_deref());
+        let releases = earlier.chain([&assignment]);
+        let packs =
+            releases.clone().flat_map(|it| &it.bundles).map(|it| it.pack.with_type(PACK_TYPE));
+        let parts = releases.flat_map(|it| &it.parts).map(|it| it.with_type(PART_TYPE));
         let layers = Vec::from_iter(BTreeSet::from_iter(packs.chain(parts)));
         let manifest = OciManifest { config, layers }.to_bytes(Some(RELEASE_TYPE));
         self.put_manifest(self.tag(), &manifest)?;
@@ -294,46 +390,58 @@ impl Carrier {
     }
 }
 
-fn expiry(options: &PushOptions<'_>) -> i64 {
-    unix_time().saturating_add_unsigned(options.validity.as_secs())
-}
-
-/// Opens a bundle that may be published. Its blobs are not known yet.
-fn open(
-    BundleToPush { labels, path }: &BundleToPush,
-) -> Result<(Bundle, AssignedBundle), DistributionError> {
-    let invalid = |source| DistributionError::Bundle { path: path.clone(), source };
-    let bundle = Bundle::open(path).map_err(invalid)?;
-    let catalog = bundle.catalog().map_err(invalid)?;
-    if let Some(slot) = catalog.secrets.first() {
-        let message = format!(
-            "`{}` has sensitive values, such as `{slot}`, and every node can read a release",
-            path.display()
-        );
-        let hint = "put each secret into `/etc/runtime/secrets` on its nodes, and read it with `secret(\"NAME\")`";
-        return Err(DistributionError::refused(message).with_hint(hint));
-    }
-    if catalog.has_rollout {
-        let message = format!(
-            "the manifest of `{}` has a `rollout` block, whose steps no agent runs",
-            path.display()
-        );
-        return Err(DistributionError::refused(message)
-            .with_hint("apply it with `--on`, or move the block to the file of hosts"));
-    }
-    let assigned = AssignedBundle {
-        owner: catalog.owner,
-        digest: bundle.digest(),
+impl BundleUpload {
+    /// Opens a bundle from the command line.
+    pub fn open(BundleToPush { labels, path }: &BundleToPush) -> Result<Self, DistributionError> {
+        let invalid = |source| DistributionError::Bundle { path: path.clone(), source };
+        let bundle = Bundle::open(path).map_err(invalid)?;
+        let (parts, catalog) =
+            (bundle.parts().map_err(invalid)?, bundle.catalog().map_err(invalid)?);
+        let mut upload = Self::new(path, Arc::new(parts), &catalog)?;
         // A bundle for one host may serve as that of its group.
-        labels: if labels.is_empty() {
+        upload.assigned.labels = if labels.is_empty() {
             catalog.host.into_iter().collect()
         } else {
             labels.iter().filter(|it| *it != "all").cloned().collect()
-        },
-        audience: catalog.audience.into_iter().collect(),
-        facts: catalog.target_facts,
-        pack: Blob { digest: PartDigest::of(b""), size: 0 },
-        blobs: Vec::new(),
-    };
-    Ok((bundle, assigned))
+        };
+        upload.assigned.audience = catalog.audience.into_iter().collect();
+        upload.assigned.facts = catalog.target_facts;
+        Ok(upload)
+    }
+
+    /// Returns a bundle for all nodes. `path` names it in messages.
+    pub fn new(
+        path: &Path,
+        parts: Arc<PartSource>,
+        catalog: &Catalog,
+    ) -> Result<Self, DistributionError> {
+        if let Some(slot) = catalog.secrets.first() {
+            let message = format!(
+                "`{}` has sensitive values, such as `{slot}`, and every node can read a release",
+                path.display()
+            );
+            let hint = "put each secret into `/etc/runtime/secrets` on its nodes, and read it with `secret(\"NAME\")`";
+            return Err(DistributionError::refused(message).with_hint(hint));
+        }
+        if catalog.has_rollout {
+            let message = format!(
+                "the manifest of `{}` has a `rollout` block, whose steps no agent runs",
+                path.display()
+            );
+            return Err(DistributionError::refused(message)
+                .with_hint("apply it with `--on`, or move the block to the file of hosts"));
+        }
+        let (hosts, labels, audience, facts) = Default::default();
+        let assigned = AssignedBundle {
+            owner: catalog.owner.clone(),
+            digest: BundleDigest::from_bytes(*parts.digest().bytes()),
+            hosts,
+            labels,
+            audience,
+            facts,
+            pack: Blob { digest: PartDigest::of(b""), size: 0 },
+        };
+        let components = catalog.components().into_iter().map(|(_, it)| it.component).collect();
+        Ok(Self { assigned, parts, components })
+    }
 }

@@ -14,17 +14,18 @@ use runtime_distribution::DistributionError;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
-use crate::{NodeId, Result, ServerAddress, random_u64};
+use crate::{NodeId, NodeReport, Result, ServerAddress, random_u64};
 
 /// Each of these is followed by the id of a node, or by a key.
-pub(crate) const REPORT_SUBJECT: &str = "rt.report";
 pub(crate) const GET_ROLLOUT: &str = "rt.get.rollout";
 pub(crate) const GET_SECRETS: &str = "rt.get.secrets";
 
-const REPORT_STREAM: &str = "RT_REPORTS";
-pub(crate) const MAX_REPORT_BYTES: usize = 32 << 10;
+/// A running `publish` answers on this subject.
+pub(crate) const PUBLISHER_SUBJECT: &str = "rt.publisher";
 
-/// Number of reports of each node that the stream keeps, and that wait on the node.
+pub(crate) const MAX_REPORT_BYTES: usize = 64 << 10;
+
+/// Number of reports of each node that the history keeps, and that wait on the node.
 pub(crate) const MAX_REPORTS: usize = 100;
 
 /// Number of requests that wait for their answers at once.
@@ -47,11 +48,17 @@ const STREAM_NOT_FOUND: u64 = 10_059;
 #[derive(Clone, Copy)]
 pub(crate) struct Bucket(&'static str);
 
-/// Has the keys `gate` and `hold`.
+/// Has the keys `gate`, `hold`, `lift` and `keys`.
 pub(crate) const ROLLOUT: Bucket = Bucket("rt_rollout");
 
 /// Has a key for each node, with all its secrets.
 pub(crate) const SECRETS: Bucket = Bucket("rt_secrets");
+
+/// Has a key for each node, with its newest report.
+pub(crate) const LAST_REPORTS: Bucket = Bucket("rt_reports");
+
+/// Has a key for each node, with the reports of its changes and failures.
+pub(crate) const HISTORY: Bucket = Bucket("rt_history");
 
 impl Bucket {
     pub(crate) fn subject(self, key: &str) -> String {
@@ -138,7 +145,11 @@ impl Login {
 
     pub(crate) async fn connect_with(&self, options: ConnectOptions) -> Result<Broker> {
         let client = options.connect(&self.servers).await.map_err(|error| {
-            failed(format!("cannot connect to {}: {error}", self.servers.join(", ")))
+            let failure = failed(format!("cannot connect to {}: {error}", self.servers.join(", ")));
+            if error.kind() == async_nats::ConnectErrorKind::AuthorizationViolation {
+                return failure.with_hint("this login was revoked, or belongs to another fleet");
+            }
+            failure
         })?;
         Ok(Broker { client, retry_time: RETRY_TIME })
     }
@@ -202,11 +213,10 @@ impl Broker {
     pub(crate) async fn create_streams(&self, replicas: usize) -> Result<()> {
         const SECOND: u64 = 1_000_000_000;
         let bucket = |it: Bucket| json!({ "name": format!("KV_{}", it.0), "subjects": [it.subject(">")], "max_msgs_per_subject": 1 });
-        let reports = json!({
-            "name": REPORT_STREAM, "subjects": [format!("{REPORT_SUBJECT}.*")], "max_msgs_per_subject": MAX_REPORTS,
-            "max_age": 30 * 86_400 * SECOND, "max_msg_size": MAX_REPORT_BYTES, "duplicate_window": 3_600 * SECOND,
-        });
-        for mut stream in [bucket(ROLLOUT), bucket(SECRETS), reports] {
+        let mut history = bucket(HISTORY);
+        (history["max_msgs_per_subject"], history["duplicate_window"]) =
+            (MAX_REPORTS.into(), (3_600 * SECOND).into());
+        for mut stream in [bucket(ROLLOUT), bucket(SECRETS), bucket(LAST_REPORTS), history] {
             (stream["num_replicas"], stream["allow_direct"]) = (replicas.into(), true.into());
             let name = stream["name"].as_str().unwrap_or_default();
             if self.stream_state(name).await?.is_null() {
@@ -257,51 +267,55 @@ impl Broker {
         Ok(answer["seq"].as_u64().filter(|_| answer["error"].is_null()))
     }
 
+    /// Replaces the token of an account on all servers, which close the connections that it revokes.
+    pub(crate) async fn update_account(&self, token: &str) -> Result<()> {
+        self.call("$SYS.REQ.CLAIMS.UPDATE", HeaderMap::new(), token.as_bytes(), 0).await.map(drop)
+    }
+
     /// Stores a signed report once, however often it is sent within an hour.
     pub async fn store_report(&self, node: &NodeId, signed: &[u8]) -> Result<()> {
         // All nodes share the ids. No other node can guess this one, and use it first.
         let id = runtime_model::digest::BundleDigest::of(signed).hex();
         let mut headers = HeaderMap::new();
         headers.insert(async_nats::header::NATS_MESSAGE_ID, &id[..32]);
-        self.call(&report_subject(node), headers, signed, 0).await.map(drop)
+        if NodeReport::verified(signed, node).is_some_and(|it| it.state.is_eventful()) {
+            self.call(&HISTORY.subject(node.as_str()), headers.clone(), signed, 0).await?;
+        }
+        self.call(&LAST_REPORTS.subject(node.as_str()), headers, signed, 0).await.map(drop)
     }
 
     /// Returns the number of the newest message with a report.
     pub(crate) async fn last_report_revision(&self) -> Result<u64> {
-        Ok(self.stream_state(REPORT_STREAM).await?["last_seq"].as_u64().unwrap_or_default())
+        let state = self.stream_state(&format!("KV_{}", LAST_REPORTS.0)).await?;
+        Ok(state["last_seq"].as_u64().unwrap_or_default())
     }
 
-    pub(crate) async fn last_report(&self, node: &NodeId) -> Result<Option<Entry>> {
-        self.read_report(json!({ "last_by_subj": report_subject(node) })).await
+    pub(crate) async fn last(&self, bucket: Bucket, key: &str) -> Result<Option<Entry>> {
+        self.read(bucket, json!({ "last_by_subj": bucket.subject(key) })).await
     }
 
     pub(crate) async fn report_at(&self, revision: u64) -> Result<Option<Entry>> {
-        self.read_report(json!({ "seq": revision })).await
+        self.read(LAST_REPORTS, json!({ "seq": revision })).await
     }
 
     pub(crate) async fn report_after(&self, revision: u64, node: &NodeId) -> Result<Option<Entry>> {
-        self.read_report(
-            json!({ "seq": revision.saturating_add(1), "next_by_subj": report_subject(node) }),
-        )
-        .await
+        let subject = HISTORY.subject(node.as_str());
+        self.read(HISTORY, json!({ "seq": revision.saturating_add(1), "next_by_subj": subject }))
+            .await
     }
 
-    /// A direct get would mix the headers of the server with those that the node has sent.
-    async fn read_report(&self, request: Json) -> Result<Option<Entry>> {
-        let subject = format!("$JS.API.STREAM.MSG.GET.{REPORT_STREAM}");
+    /// A direct get would mix the headers of the server with those that the writer has sent.
+    async fn read(&self, bucket: Bucket, request: Json) -> Result<Option<Entry>> {
+        let subject = format!("$JS.API.STREAM.MSG.GET.KV_{}", bucket.0);
         let answer = self
             .call(&subject, HeaderMap::new(), request.to_string().as_bytes(), MESSAGE_NOT_FOUND)
             .await?;
         let message = &answer["message"];
-        let data = message["data"].as_str().filter(|it| it.len() <= 2 * MAX_REPORT_BYTES);
+        let data = message["data"].as_str();
         Ok(message["seq"].as_u64().map(|revision| Entry {
             subject: message["subject"].as_str().unwrap_or_default().to_owned(),
             revision,
             value: data.and_then(|it| BASE64_STANDARD.decode(it).ok()).unwrap_or_default(),
         }))
     }
-}
-
-fn report_subject(node: &NodeId) -> String {
-    format!("{REPORT_SUBJECT}.{}", node.as_str())
 }

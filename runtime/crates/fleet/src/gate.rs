@@ -14,10 +14,8 @@ use crate::{Broker, NodeId, NodeState, Result};
 pub(crate) const CANARY_LABEL: &str = "canary";
 
 pub(crate) const GATE_KEY: &str = "gate";
-pub(crate) const HOLD_KEY: &str = "hold";
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct RolloutSettings {
     /// Share of all nodes that each wave reaches, in percent. It rises to 100. 0 has only the canaries.
     pub waves: Vec<u8>,
@@ -30,16 +28,15 @@ pub struct RolloutSettings {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Gate {
     pub channel: String,
     pub release: ReleaseId,
-    /// The last complete release.
-    pub earlier: Option<ReleaseId>,
     pub signer: PublicKey,
     pub settings: RolloutSettings,
     /// Index of the open wave.
     pub wave: usize,
+    /// Positions of the canaries.
+    pub canaries: BTreeSet<u32>,
     /// The canaries pass, and the nodes whose position is below this.
     pub threshold: u64,
     /// Positions of one node of each kind. They pass in the first wave after the canaries.
@@ -57,6 +54,12 @@ pub struct Gate {
     pub expires: i64,
     /// True once the release holds for all nodes, without a gate.
     pub is_complete: bool,
+    /// The reason why the rollout has halted. No node passes then.
+    pub halted: Option<String>,
+    /// Positions of the nodes that had not reported when the rollout has ended.
+    pub timed_out: BTreeSet<u32>,
+    /// Revision of the last hold, which was lifted. No node passes after a later one.
+    pub hold_revision: u64,
 }
 
 impl SignedDocument for Gate {
@@ -64,21 +67,6 @@ impl SignedDocument for Gate {
 
     fn signer(&self) -> &PublicKey {
         &self.signer
-    }
-}
-
-/// Stops a rollout. It has no signature, since a broker could withhold the gate anyway.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Hold {
-    pub release: ReleaseId,
-    pub reason: String,
-}
-
-impl Hold {
-    pub(crate) fn of(value: &[u8], gate: &Gate) -> Option<Self> {
-        let hold =
-            serde_json::from_slice::<Self>(value).ok().filter(|it| it.release == gate.release)?;
-        Some(Self { reason: crate::report::printable(&hold.reason), ..hold })
     }
 }
 
@@ -102,10 +90,14 @@ impl Gate {
             expires,
             is_complete,
         ) = Default::default();
+        let (canaries, halted, timed_out, hold_revision) = Default::default();
         Self {
             channel,
             release,
-            earlier: None,
+            canaries,
+            halted,
+            timed_out,
+            hold_revision,
             signer,
             settings,
             wave,
@@ -127,9 +119,9 @@ impl Gate {
         u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]])
     }
 
-    pub fn reaches(&self, node: &NodeId, labels: &BTreeSet<String>) -> bool {
+    pub fn reaches(&self, node: &NodeId) -> bool {
         let position = self.position(node);
-        labels.contains(CANARY_LABEL)
+        self.canaries.contains(&position)
             || u64::from(position) < self.threshold
             || (self.percent() > 0 && self.first.contains(&position))
     }
@@ -159,12 +151,6 @@ pub(crate) fn wave_name(percent: u8) -> String {
 }
 
 impl Broker {
-    /// Stops the rollout of a release, or with `None` lets it go on.
-    pub async fn set_hold(&self, hold: Option<&Hold>) -> Result<()> {
-        let value = serde_json::to_vec(&hold).expect("it is plain data");
-        self.put(&ROLLOUT.subject(HOLD_KEY), &value, None).await.map(drop)
-    }
-
     /// Writes the gate, and returns its revision. `None` if somebody else has written one after `expected`.
     pub async fn set_gate(
         &self,

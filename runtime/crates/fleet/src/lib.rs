@@ -1,13 +1,15 @@
 //! Fleets on NATS JetStream: reports of nodes, rollouts in waves, and sealed secrets (docs/fleet.md).
 //!
 //! The broker is not believed. A node signs its reports, an operator signs gates and secrets, and the
-//! [`FleetDirectory`] of the operators says who is a member.
+//! root key signs who is an operator. The [`FleetDirectory`] of the operators says who is a member.
 
 mod accounts;
 mod broker;
 mod directory;
 mod files;
 mod gate;
+mod hold;
+mod keys;
 mod member;
 pub mod page;
 mod report;
@@ -18,13 +20,15 @@ mod view;
 
 pub use broker::{Broker, Login};
 pub use directory::{Enrolment, FleetDirectory, FleetSettings};
-pub use gate::{Gate, Hold, RolloutSettings};
+pub use gate::{Gate, RolloutSettings};
+pub use hold::Hold;
+pub use keys::KeyList;
 pub use member::{Member, Membership, NodeId, NodeKeys};
-pub use report::{NodeReport, NodeState, labels_digest};
+pub use report::{NodeReport, NodeState, Pause};
 use runtime_distribution::DistributionError;
 pub use secrets::{SealedSecret, SecretUpdate};
 pub use servers::ServerAddress;
-pub use view::{Cause, FleetView, NodeStatus, NodeView, age};
+pub use view::{Cause, FleetView, NodeStatus, NodeView, age, utc};
 
 pub type Result<T> = std::result::Result<T, DistributionError>;
 

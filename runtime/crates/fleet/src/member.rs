@@ -1,6 +1,5 @@
 //! A node of a fleet: its keys, its reports that wait for the broker, and its listener.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,21 +9,23 @@ use age::secrecy::ExposeSecret as _;
 use futures_util::StreamExt as _;
 use nkeys::{KeyPair, KeyPairType};
 use runtime_distribution::{DistributionError, unix_time};
-use runtime_signing::SignedDocument as _;
+use runtime_signing::{PublicKey, SignedDocument as _};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::broker::{GET_ROLLOUT, MAX_REPORTS, ROLLOUT, SECRETS};
-use crate::directory::CA_FILE;
+use crate::directory::{CA_FILE, KEY_LIST, REGISTRY_CA_FILE};
 use crate::files::{self, PRIVATE};
-use crate::gate::{GATE_KEY, HOLD_KEY};
-use crate::{Broker, Gate, Hold, Login, NodeReport, NodeState, Result, ServerAddress, random_u64};
+use crate::gate::GATE_KEY;
+use crate::hold::HOLD_KEY;
+use crate::{
+    Broker, Gate, KeyList, Login, NodeReport, NodeState, Pause, Result, ServerAddress, random_u64,
+};
 
 const KEYS_FILE: &str = "keys.json";
 const MEMBERSHIP_FILE: &str = "membership.json";
 const LAST_REPORT_FILE: &str = "last-report.json";
-const COMPLETE_GATE_FILE: &str = "complete-gate";
 const OUTBOX: &str = "outbox";
 
 /// Time for which a pass repeats a request. It must repair drift soon, also without a broker.
@@ -84,7 +85,9 @@ pub struct Membership {
     pub(crate) servers: Vec<ServerAddress>,
     pub(crate) ca: String,
     pub(crate) token: String,
-    pub labels: BTreeSet<String>,
+    pub(crate) registry_ca: Option<String>,
+    /// The signed [`KeyList`].
+    pub(crate) keys: String,
 }
 
 pub struct Member {
@@ -92,7 +95,6 @@ pub struct Member {
     id: NodeId,
     key: KeyPair,
     pub(crate) identity: age::pq::Identity,
-    labels: BTreeSet<String>,
     pub login: Login,
 }
 
@@ -126,14 +128,40 @@ impl Member {
         Ok(NodeKeys { id, recipient: identity.to_public().to_string() })
     }
 
-    pub fn join(directory: &Path, membership: &Membership) -> Result<()> {
+    /// Returns the file with the certificates for the registry, if the fleet has any.
+    pub fn join(directory: &Path, membership: &Membership) -> Result<Option<PathBuf>> {
         files::write(&directory.join(CA_FILE), membership.ca.as_bytes(), PRIVATE)?;
-        files::write_json(&directory.join(MEMBERSHIP_FILE), membership, PRIVATE)
+        files::write_json(&directory.join(MEMBERSHIP_FILE), membership, PRIVATE)?;
+        Self::open(directory)?
+            .map(|member| member.learn_keys(&membership.keys, |_| true))
+            .transpose()?;
+        let path = directory.join(REGISTRY_CA_FILE);
+        membership
+            .registry_ca
+            .as_ref()
+            .map(|it| files::write(&path, it.as_bytes(), PRIVATE).map(|()| path))
+            .transpose()
+    }
+
+    /// Returns the newest list of keys that the node has accepted.
+    pub fn key_list(&self) -> Option<KeyList> {
+        KeyList::verified(&files::read(&self.path(KEY_LIST)).ok()??).ok()
+    }
+
+    /// Keeps a signed list of keys, unless the node has a newer one. Returns true if it is new.
+    pub fn learn_keys(&self, signed: &str, may_sign: impl Fn(&PublicKey) -> bool) -> Result<bool> {
+        let is_new = KeyList::verified(signed.as_bytes()).is_ok_and(|new| {
+            may_sign(&new.signer) && self.key_list().is_none_or(|it| it.signed_at < new.signed_at)
+        });
+        if is_new {
+            files::write(&self.path(KEY_LIST), signed.as_bytes(), PRIVATE)?;
+        }
+        Ok(is_new)
     }
 
     /// Returns `None` if the node is in no fleet.
     pub fn open(directory: &Path) -> Result<Option<Self>> {
-        let Some(Membership { servers, token, labels, .. }) =
+        let Some(Membership { servers, token, .. }) =
             files::read_json(&directory.join(MEMBERSHIP_FILE))?
         else {
             return Ok(None);
@@ -144,7 +172,7 @@ impl Member {
         })?;
         let (id, key, identity) = keys.parse()?;
         let login = Login::new(&servers, directory.join(CA_FILE), token, &keys.seed)?;
-        Ok(Some(Self { directory: directory.to_owned(), id, key, identity, labels, login }))
+        Ok(Some(Self { directory: directory.to_owned(), id, key, identity, login }))
     }
 
     pub fn id(&self) -> &NodeId {
@@ -171,12 +199,12 @@ impl Member {
         if !self.is_reached_by(&gate) {
             return Ok(None);
         }
-        let hold = broker.get(&format!("{GET_ROLLOUT}.{HOLD_KEY}")).await?.value;
-        Ok(Hold::of(&hold, &gate).is_none().then_some(gate))
+        let hold = broker.get(&format!("{GET_ROLLOUT}.{HOLD_KEY}")).await?;
+        Ok((hold.revision <= gate.hold_revision).then_some(gate))
     }
 
-    pub fn is_reached_by(&self, gate: &Gate) -> bool {
-        gate.reaches(&self.id, &self.labels) && !gate.has_expired()
+    fn is_reached_by(&self, gate: &Gate) -> bool {
+        gate.reaches(&self.id) && gate.halted.is_none() && !gate.has_expired()
     }
 
     fn last_report(&self) -> Option<NodeReport> {
@@ -199,6 +227,14 @@ impl Member {
         let report = NodeReport { node: self.id.clone(), count, time: unix_time(), state };
         files::write_json(&self.path(LAST_REPORT_FILE), &report, PRIVATE)?;
         waiting.iter().rev().skip(MAX_REPORTS - 1).try_for_each(|it| files::remove(it))
+    }
+
+    /// Queues the last report again, with a pause.
+    pub fn queue_pause(&self, pause: Pause) -> Result<()> {
+        self.queue_report(NodeState {
+            pause: Some(pause),
+            ..self.last_report().map(|it| it.state).unwrap_or_default()
+        })
     }
 
     pub fn unsent_reports(&self) -> usize {
@@ -254,7 +290,7 @@ impl Member {
             tokio::select! {
                 () = connected.notified() => (hints.is_current, due) = (false, Instant::now()),
                 message = gates.next() => {
-                    let gate = self.read_gate(&message.ok_or_else(ended)?.payload);
+                    let gate = Gate::verified(&message.ok_or_else(ended)?.payload).ok();
                     if let Some(gate) = gate.filter(|it| hints.gate.as_ref() != Some(it)) {
                         let spread = random_u64() % (gate.spread.min(MAX_SPREAD_SECONDS) * 1000 + 1);
                         (hints.gate, hints.retry) = (Some(gate), FIRST_RETRY);
@@ -265,9 +301,9 @@ impl Member {
                     message.ok_or_else(ended)?;
                     (hints.is_current, due) = (false, Instant::now());
                 }
-                // A pass of the timer can fail to send its report, while this connection stays up.
+                // A pass of the timer can fail to send its report, while this connection stays up. And a pause ends.
                 () = sleep(FIRST_RETRY), if is_settled => {
-                    if self.unsent_reports() > 0 {
+                    if self.unsent_reports() > 0 || self.is_behind(&hints) {
                         due = Instant::now();
                     }
                 }
@@ -291,7 +327,7 @@ impl Member {
     async fn catch_up(&self, broker: &Broker, hints: &mut Hints) -> Result<()> {
         if !hints.is_current {
             hints.gate =
-                self.read_gate(&broker.get(&format!("{GET_ROLLOUT}.{GATE_KEY}")).await?.value);
+                Gate::verified(&broker.get(&format!("{GET_ROLLOUT}.{GATE_KEY}")).await?.value).ok();
             let secrets = self.fetch_secrets(broker).await?;
             hints.is_pass_due |=
                 hints.secrets.as_ref() != Some(&secrets) && self.has_other_secrets(&secrets);
@@ -300,24 +336,16 @@ impl Member {
         self.send_reports(broker).await
     }
 
-    /// Returns a signed gate. Keeps one that completes a rollout, since that starts no pass.
-    fn read_gate(&self, signed: &[u8]) -> Option<Gate> {
-        let gate = Gate::verified(signed).ok()?;
-        if gate.is_complete && self.complete_gate().as_ref() != Some(&gate) {
-            let _ = files::write(&self.path(COMPLETE_GATE_FILE), signed, PRIVATE);
-        }
-        Some(gate)
-    }
-
-    /// Returns the last gate that has completed a rollout. The caller checks its signer and its release.
-    pub fn complete_gate(&self) -> Option<Gate> {
-        Gate::verified(&files::read(&self.path(COMPLETE_GATE_FILE)).ok()??).ok()
-    }
-
     fn is_behind(&self, hints: &Hints) -> bool {
         let state = self.last_report().map(|it| it.state).unwrap_or_default();
+        if let Some(pause) = &state.pause {
+            return pause.is_over();
+        }
         hints.gate.as_ref().is_some_and(|gate| {
-            let has_newer = state.release.is_some_and(|it| it.pushed_at > gate.release.pushed_at);
+            // A thief may have dated a release in the future.
+            let has_newer = state.release.is_some_and(|it| {
+                it.pushed_at > gate.release.pushed_at && it.pushed_at / 1000 <= unix_time()
+            });
             let is_done = if gate.is_complete {
                 state.release == Some(gate.release)
             } else {

@@ -1,12 +1,11 @@
 //! The short report that a node signs after each pass. Diffs and values stay on the node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use nkeys::KeyPair;
 use runtime_distribution::ReleaseId;
-use runtime_model::digest::BundleDigest;
 use serde::{Deserialize, Serialize};
 
 use crate::secrets::{MAX_SECRETS, name_digest};
@@ -16,7 +15,10 @@ use crate::{Enrolment, NodeId, NodeStatus};
 const MAX_TEXT_BYTES: usize = 300;
 const MAX_ITEMS: usize = 10;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A report leaves larger facts out.
+const MAX_FACTS_BYTES: usize = 24 << 10;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NodeReport {
     pub node: NodeId,
     /// It rises by one with each report of the node.
@@ -27,7 +29,7 @@ pub struct NodeReport {
 }
 
 /// The state of a node, by its own account.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeState {
     /// Version of the program.
@@ -42,40 +44,73 @@ pub struct NodeState {
     pub is_affected: bool,
     /// Reasons why it is not in the state of that release.
     pub failures: Vec<String>,
-    /// Reasons why it may miss a newer release or secret.
-    pub source_errors: Vec<String>,
+    /// Other reasons why it needs a person, such as a source that it cannot read.
+    pub warnings: Vec<String>,
+    /// Each access that a rollback to its release has made valid again.
+    pub restored_access: Vec<String>,
     /// One line for each manifest.
     pub summaries: Vec<String>,
     /// Addresses of the resources that this pass has changed.
     pub changes: Vec<String>,
     /// True if this pass has found drift.
     pub has_drift: bool,
-    /// [`labels_digest`] of the labels with which it selects bundles.
-    pub labels_digest: Option<BundleDigest>,
+    /// [`KeyList::number`](crate::KeyList::number) of its list.
+    pub key_list: u64,
+    pub pause: Option<Pause>,
+    /// Its facts as JSON. The text needs less memory than the values.
+    pub facts: Option<Box<serde_json::value::RawValue>>,
     /// Number of the last accepted change of each secret. The key is the first four bytes of the name's SHA-256.
     pub secrets: BTreeMap<u32, i64>,
     /// True if it only plans.
     pub is_report_only: bool,
 }
 
-pub fn labels_digest(labels: &BTreeSet<String>) -> BundleDigest {
-    BundleDigest::of(&serde_json::to_vec(labels).expect("it is plain data"))
+/// Until its end, the agent changes nothing on the node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Pause {
+    pub reason: String,
+    /// Seconds since 1970.
+    pub until: i64,
+}
+
+impl Pause {
+    pub fn is_over(&self) -> bool {
+        self.until <= runtime_distribution::unix_time()
+    }
+
+    pub fn message(&self) -> String {
+        if self.is_over() {
+            return "has not run since the end of its pause".to_owned();
+        }
+        printable(&format!("is paused until {}: {}", crate::utc(self.until), self.reason))
+    }
 }
 
 /// Returns one short line that is safe to show.
 pub(crate) fn printable(text: &str) -> String {
-    let text = host_access::text::truncate(text, MAX_TEXT_BYTES);
+    let text = host_access::text::truncate(text, MAX_TEXT_BYTES).replace('\n', " ");
     host_access::text::truncate(host_access::terminal::line(&text), MAX_TEXT_BYTES)
 }
 
 impl NodeState {
     /// Returns the status at the time of the report.
     pub fn status(&self) -> NodeStatus {
-        match (self.failures.is_empty(), self.source_errors.is_empty()) {
+        match (self.failures.is_empty(), self.warnings.is_empty()) {
+            _ if self.pause.is_some() => NodeStatus::Paused,
             (false, _) => NodeStatus::Failed,
-            (_, false) => NodeStatus::Stale,
+            (_, false) => NodeStatus::Warning,
             _ => NodeStatus::Ok,
         }
+    }
+
+    /// Returns true if the run has changed something, or has failed.
+    pub(crate) fn is_eventful(&self) -> bool {
+        self.pause.is_none() && !(self.changes.is_empty() && self.failures.is_empty())
+    }
+
+    /// Returns true if the node takes releases.
+    pub(crate) fn applies(&self) -> bool {
+        !self.is_report_only && self.pause.as_ref().is_none_or(Pause::is_over)
     }
 
     /// Returns a cause for each secret whose last value or removal the node has not accepted.
@@ -91,9 +126,15 @@ impl NodeState {
     fn limit(&mut self) {
         self.secrets = std::mem::take(&mut self.secrets).into_iter().take(MAX_SECRETS).collect();
         (self.version, self.system) = (printable(&self.version), printable(&self.system));
-        for list in
-            [&mut self.failures, &mut self.source_errors, &mut self.summaries, &mut self.changes]
-        {
+        self.facts.take_if(|it| it.get().len() > MAX_FACTS_BYTES || it.get().contains('\n'));
+        self.pause.iter_mut().for_each(|it| it.reason = printable(&it.reason));
+        for list in [
+            &mut self.failures,
+            &mut self.warnings,
+            &mut self.restored_access,
+            &mut self.summaries,
+            &mut self.changes,
+        ] {
             let more = list.len().saturating_sub(MAX_ITEMS - 1);
             if more > 1 {
                 list.truncate(MAX_ITEMS - 1);
@@ -140,11 +181,14 @@ mod tests {
         let (own, other) = (KeyPair::new_user(), KeyPair::new_user());
         let node = NodeId::try_from(own.public_key()).unwrap();
         let texts = vec!["\u{1b}[2J\"\\".repeat(9_000); 999];
-        let [failures, source_errors, summaries, changes] = std::array::from_fn(|_| texts.clone());
+        let [failures, warnings, restored_access, summaries, changes] =
+            std::array::from_fn(|_| texts.clone());
         let secrets = (0..999).map(|it| (u32::MAX - it, 9_999_999_999_999)).collect();
         let state = NodeState {
             failures,
-            source_errors,
+            warnings,
+            restored_access,
+            facts: serde_json::value::to_raw_value(&"a".repeat(MAX_FACTS_BYTES - 2)).ok(),
             summaries,
             changes,
             secrets,
@@ -156,6 +200,6 @@ mod tests {
         assert!(
             !NodeReport::verified(&signed, &node).unwrap().state.failures[0].contains('\u{1b}')
         );
-        assert_eq!(NodeReport::verified(&report.sign(&other), &node), None);
+        assert!(NodeReport::verified(&report.sign(&other), &node).is_none());
     }
 }

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use futures_util::StreamExt as _;
 use runtime_distribution::{Assignment, DistributionError, unix_time};
 use runtime_signing::SecretKey;
 use serde::Serialize;
 
+use crate::broker::PUBLISHER_SUBJECT;
 use crate::gate::CANARY_LABEL;
-use crate::{Broker, FleetView, Gate, Hold, NodeStatus, NodeView, Result, RolloutSettings};
+use crate::{Broker, FleetView, Gate, NodeReport, NodeStatus, NodeView, Result, RolloutSettings};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -21,7 +23,10 @@ const STARTS_PER_SECOND: usize = 50;
 /// Number of kinds of nodes of which the first wave has one each.
 const MAX_KINDS: usize = 32;
 
-const SILENCE: &str = "has not reported since its wave has opened";
+/// Number of failed nodes that a halt names.
+const MAX_NAMES: usize = 8;
+
+pub(crate) const SILENCE: &str = "has not reported since its wave has opened";
 
 /// The nodes that the gate has reached. Those that were silent before the release do not count.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -38,6 +43,11 @@ pub struct WaveProgress {
     /// The position of each failed node, and whether it has taken the release.
     #[serde(skip)]
     pub failures: BTreeSet<(u32, bool)>,
+    /// The names of the failed nodes.
+    pub failed_nodes: Vec<String>,
+    /// The positions of those that have sent no report since the wave has opened.
+    #[serde(skip)]
+    timed_out: BTreeSet<u32>,
     /// The most common reason of a failure.
     pub cause: Option<String>,
 }
@@ -55,7 +65,7 @@ impl WaveProgress {
                 .opened
                 .saturating_add_unsigned(gate.settings.timeout.saturating_add(gate.spread));
         let (is_counted, mut absent) = (counts_for(gate, silent_after), 0);
-        for node in nodes.iter().filter(|it| gate.reaches(it.enrolment.id(), &it.enrolment.labels))
+        for node in nodes.iter().filter(|it| gate.reaches(it.enrolment.id()) && !takes_no_part(it))
         {
             let report = node.report.as_ref().filter(|_| is_counted(node));
             absent += usize::from(report.is_none());
@@ -88,6 +98,8 @@ impl WaveProgress {
                     node.causes.first().filter(|_| has_reported).map_or(other, String::as_str);
                 progress.failed += 1;
                 progress.failures.insert(failure);
+                progress.failed_nodes.push(node.name().to_owned());
+                progress.timed_out.extend((!has_reported).then_some(failure.0));
                 *causes.entry(cause).or_default() += 1;
             }
         }
@@ -105,7 +117,12 @@ impl WaveProgress {
         let Self { good, failed, waiting, .. } = *self;
         match &self.cause {
             Some(cause) if failed > self.tolerated.saturating_add(hope.min(good)) => {
-                Some(format!("{failed} of {} nodes have failed: {cause}", good + failed + waiting))
+                let names = self.failed_nodes[..failed.min(MAX_NAMES)].join(", ");
+                let more = if failed > MAX_NAMES { ", …" } else { "" };
+                Some(format!(
+                    "{failed} of {} nodes have failed ({names}{more}): {cause}",
+                    good + failed + waiting
+                ))
             }
             _ if good + waiting == 0 && self.accepted == 0 => {
                 Some("no node of the wave works".to_owned())
@@ -124,23 +141,28 @@ impl WaveProgress {
     }
 }
 
-/// Returns a test for the nodes that were applying releases when this one was pushed, or have begun since.
+/// Returns a test for the nodes that were reporting when this one was pushed, or have begun since.
 fn counts_for(gate: &Gate, silent_after: u64) -> impl Fn(&NodeView) -> bool {
     let since = (gate.release.pushed_at / 1000).saturating_sub_unsigned(silent_after);
-    move |node| node.report.as_ref().is_some_and(|it| it.time >= since && !it.state.is_report_only)
+    move |node| node.report.as_ref().is_some_and(|it| it.time >= since)
 }
 
-fn is_live(node: &NodeView) -> bool {
-    node.status != NodeStatus::Silent
-        && node.report.as_ref().is_some_and(|it| !it.state.is_report_only)
+/// Returns true for a node that says that it is paused, or only plans.
+fn takes_no_part(node: &NodeView) -> bool {
+    node.status != NodeStatus::Silent && !is_live(node)
+}
+
+pub fn is_live(node: &NodeView) -> bool {
+    node.status != NodeStatus::Silent && node.report.as_ref().is_some_and(|it| it.state.applies())
 }
 
 fn is_canary(node: &&NodeView) -> bool {
     node.enrolment.labels.contains(CANARY_LABEL)
 }
 
-/// Fails if the reports of the first waves would prove nothing.
+/// Fails if the fleet is on hold, or the reports of the first waves would prove nothing.
 pub fn check_start(view: &FleetView) -> Result<()> {
+    view.hold.as_ref().map_or(Ok(()), |hold| Err(hold.refusal()))?;
     let live = view.nodes.iter().filter(|it| is_live(it)).count();
     let canaries = Vec::from_iter(view.nodes.iter().filter(is_canary));
     let message = if live == 0 || view.count(NodeStatus::Silent) > live {
@@ -151,15 +173,17 @@ pub fn check_start(view: &FleetView) -> Result<()> {
         return Ok(());
     };
     Err(DistributionError::refused(message)
-        .with_hint("`runtime fleet status` names the silent nodes, and `runtime fleet remove` takes out those that are gone"))
+        .with_hint("`runtime fleet status` names the silent and paused nodes, and `runtime fleet remove` takes out those that are gone"))
 }
 
-/// Fails if the rollout would halt again at once. Lifting its hold would let more nodes take the release.
+/// Fails if the rollout would halt again at once, after more nodes have taken the release.
 pub fn check_resume(gate: &Gate, view: &FleetView) -> Result<()> {
+    view.hold.as_ref().map_or(Ok(()), |hold| Err(hold.refusal()))?;
     let reopened = Gate { opened: view.refreshed, ..gate.clone() };
     WaveProgress::of(&reopened, view).halt_reason(gate).map_or(Ok(()), |reason| {
-        Err(DistributionError::refused(reason)
-            .with_hint("publish a mend, or add `--accept-failures`"))
+        Err(DistributionError::refused(reason).with_hint(
+            "publish a correction, run `runtime fleet rollback`, or add `--accept-failures`",
+        ))
     })
 }
 
@@ -179,12 +203,12 @@ pub fn first_gate(
         assignment.signer.clone(),
         settings,
     );
-    gate.earlier = assignment.rollout.as_ref().and_then(|it| Some(it.earlier.as_ref()?.release()));
-    let selecting = BTreeSet::from_iter(assignment.bundles.iter().flat_map(|it| &it.labels));
+    gate.hold_revision = view.hold_revision;
+    gate.canaries =
+        nodes.iter().filter(is_canary).map(|it| gate.position(it.enrolment.id())).collect();
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for node in nodes.iter().filter(|it| is_live(it)) {
-        let labels =
-            Vec::from_iter(node.enrolment.labels.iter().filter(|it| selecting.contains(it)));
+        let labels = Vec::from_iter(node.enrolment.labels.iter().filter(|it| *it != CANARY_LABEL));
         let rank =
             (!is_canary(&node), node.status != NodeStatus::Ok, gate.position(node.enrolment.id()));
         kinds
@@ -208,13 +232,13 @@ pub fn wave_sizes(gate: &Gate, nodes: &[NodeView]) -> Vec<usize> {
 }
 
 fn reached(gate: &Gate, nodes: &[NodeView]) -> usize {
-    nodes.iter().filter(|it| gate.reaches(it.enrolment.id(), &it.enrolment.labels)).count()
+    nodes.iter().filter(|it| gate.reaches(it.enrolment.id())).count()
 }
 
 /// Returns the gate with a threshold that lets the share of a wave pass.
 fn at_wave(gate: &Gate, wave: usize, nodes: &[NodeView]) -> Gate {
     let gate = Gate { wave, threshold: 0, ..gate.clone() };
-    let others = nodes.iter().filter(|it| !gate.reaches(it.enrolment.id(), &it.enrolment.labels));
+    let others = nodes.iter().filter(|it| !gate.reaches(it.enrolment.id()));
     let mut positions = Vec::from_iter(others.map(|it| gate.position(it.enrolment.id())));
     positions.sort_unstable();
     let share = (nodes.len() * usize::from(gate.percent())).div_ceil(100);
@@ -232,8 +256,7 @@ fn open_wave(gate: &Gate, wave: usize, view: &FleetView) -> Gate {
     let next = at_wave(gate, wave, &view.nodes);
     let mut next = Gate { threshold: next.threshold.max(gate.threshold), ..next };
     let is_counted = counts_for(gate, view.fleet.settings.silent_after);
-    let reached =
-        view.nodes.iter().filter(|it| next.reaches(it.enrolment.id(), &it.enrolment.labels));
+    let reached = view.nodes.iter().filter(|it| next.reaches(it.enrolment.id()));
     next.excused = reached.filter(|it| !is_counted(it)).count();
     reopen(next, &view.nodes)
 }
@@ -241,7 +264,37 @@ fn open_wave(gate: &Gate, wave: usize, view: &FleetView) -> Gate {
 /// Returns the gate that asks each node of its wave for a new report.
 pub fn call_roll(gate: &Gate, view: &FleetView) -> Gate {
     let gate = reopen(gate.clone(), &view.nodes);
-    Gate { roll_call: gate.opened, ..gate }
+    Gate {
+        roll_call: gate.opened,
+        halted: None,
+        timed_out: BTreeSet::new(),
+        hold_revision: view.hold_revision,
+        ..gate
+    }
+}
+
+/// Returns the gate that wakes all nodes for a release without waves.
+pub fn complete_gate(assignment: &Assignment, timeout: u64, view: &FleetView) -> Gate {
+    let settings = RolloutSettings { waves: vec![100], soak: 0, timeout, max_failed: 0 };
+    let gate = Gate::closed(
+        assignment.channel.clone(),
+        assignment.release(),
+        assignment.signer.clone(),
+        settings,
+    );
+    reopen(Gate { threshold: 1 << u32::BITS, is_complete: true, ..gate }, &view.nodes)
+}
+
+/// Lets `fleet status` see that this process is running, until it ends.
+pub async fn announce_publisher(broker: &Broker) {
+    let client = broker.client.clone();
+    let Ok(mut questions) = client.subscribe(PUBLISHER_SUBJECT).await else { return };
+    tokio::spawn(async move {
+        while let Some(reply) = questions.next().await.and_then(|it| it.reply) {
+            let _ = client.publish(reply, "".into()).await;
+        }
+    });
+    let _ = broker.client.flush().await;
 }
 
 fn reopen(gate: Gate, nodes: &[NodeView]) -> Gate {
@@ -266,8 +319,8 @@ pub enum RolloutEvent<'a> {
 pub enum RolloutEnd {
     /// All waves are good.
     Done,
-    /// The rollout has halted, or somebody has stopped it.
-    Held(Hold),
+    /// The rollout has halted for this reason, or somebody has stopped it.
+    Stopped(String),
 }
 
 pub struct Rollout<'a> {
@@ -296,6 +349,34 @@ impl Rollout<'_> {
         Ok(())
     }
 
+    /// Writes the last gate of the rollout. `None` completes it.
+    pub async fn finish(&mut self, halted: Option<String>) -> Result<()> {
+        self.gate.timed_out = WaveProgress::of(&self.gate, &self.view).timed_out;
+        (self.gate.is_complete, self.gate.halted) = (halted.is_none(), halted);
+        self.write_gate().await
+    }
+
+    /// Waits until each node that applies releases has reported that of the gate, or the timeout is over.
+    pub async fn await_all(&mut self) -> Result<()> {
+        let deadline =
+            Instant::now() + Duration::from_secs(self.gate.settings.timeout + self.gate.spread);
+        let Gate { release, opened, .. } = self.gate;
+        let has_answered = |it: &NodeReport| {
+            it.state.release == Some(release) || (it.time > opened && !it.state.warnings.is_empty())
+        };
+        while Instant::now() < deadline
+            && self
+                .view
+                .nodes
+                .iter()
+                .any(|it| is_live(it) && !it.report.as_ref().is_some_and(has_answered))
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.view.refresh(self.broker).await?;
+        }
+        Ok(())
+    }
+
     /// Opens the wave of the gate, and then the others.
     pub async fn run(&mut self, mut observe: impl FnMut(RolloutEvent<'_>)) -> Result<RolloutEnd> {
         loop {
@@ -305,13 +386,13 @@ impl Rollout<'_> {
             let is_last = self.gate.wave + 1 >= self.gate.settings.waves.len();
             let soak = (!is_last).then_some(self.gate.settings.soak);
             let end = self.watch_wave(soak, &mut observe).await?;
-            if is_last || matches!(end, RolloutEnd::Held(_)) {
+            if is_last || matches!(end, RolloutEnd::Stopped(_)) {
                 return Ok(end);
             }
             // A node may have lost its network during the soak.
             self.gate = call_roll(&self.gate, &self.view);
             self.write_gate().await?;
-            if let end @ RolloutEnd::Held(_) = self.watch_wave(None, &mut observe).await? {
+            if let end @ RolloutEnd::Stopped(_) = self.watch_wave(None, &mut observe).await? {
                 return Ok(end);
             }
             self.gate = open_wave(&self.gate, self.gate.wave + 1, &self.view);
@@ -333,21 +414,25 @@ impl Rollout<'_> {
                 return Err(taken_over());
             }
             if self.view.is_replaced(self.gate.release) {
-                return Err(DistributionError::refused(
-                    "a later push has replaced the release on all nodes",
-                ));
+                return Err(DistributionError::refused("a later push has replaced the release"));
             }
-            if let Some(hold) = self.view.hold.clone().filter(|it| it.release == self.gate.release)
-            {
-                return Ok(RolloutEnd::Held(hold));
+            if self.view.hold_revision > self.gate.hold_revision {
+                return Ok(RolloutEnd::Stopped(
+                    self.view
+                        .hold
+                        .as_ref()
+                        .map_or("somebody has held it".to_owned(), crate::Hold::message),
+                ));
             }
             let progress = WaveProgress::of(&self.gate, &self.view);
             if shown.replace(progress.clone()).as_ref() != Some(&progress) {
                 observe(RolloutEvent::Progress(&progress));
             }
             if let Some(reason) = progress.halt_reason(&self.gate) {
-                let hold = Hold { release: self.gate.release, reason };
-                return self.broker.set_hold(Some(&hold)).await.map(|()| RolloutEnd::Held(hold));
+                return self
+                    .finish(Some(reason.clone()))
+                    .await
+                    .map(|()| RolloutEnd::Stopped(reason));
             }
             if progress.waiting == 0 {
                 let Some(soak) = soak else { return Ok(RolloutEnd::Done) };
@@ -368,7 +453,7 @@ mod tests {
     use runtime_distribution::ReleaseId;
 
     use super::*;
-    use crate::{Enrolment, NodeKeys, NodeReport, NodeState};
+    use crate::{NodeKeys, NodeState, Pause};
 
     const NOW: i64 = 1_000_000;
     const RELEASE: ReleaseId = ReleaseId { number: 2, pushed_at: NOW * 1000 };
@@ -386,7 +471,7 @@ mod tests {
         }
     }
 
-    /// `g` is good, `u` unaffected, `f` failed, `w` waiting, `o` has answered an older gate, and `d` was down before the release.
+    /// `g` is good, `u` unaffected, `f` failed, `w` waiting, `p` paused, `o` has answered an older gate, and `d` was down before the release.
     fn nodes(letters: &str) -> Vec<NodeView> {
         let node = |letter| {
             let keys = NodeKeys {
@@ -397,6 +482,7 @@ mod tests {
                 release: "gufo".contains(letter).then_some(RELEASE),
                 answered_gate: Some(if letter == 'o' { NOW - 1 } else { NOW }),
                 is_affected: letter != 'u',
+                pause: (letter == 'p').then(|| Pause { reason: String::new(), until: i64::MAX }),
                 failures: Vec::from_iter((letter == 'f').then(|| "broken".to_owned())),
                 ..NodeState::default()
             };
@@ -406,9 +492,10 @@ mod tests {
                 time: if letter == 'd' { 0 } else { NOW - 1 },
                 state,
             };
-            let mut node = NodeView::new(Enrolment::new("a".into(), BTreeSet::new(), keys));
-            node.report = Some(report);
-            node.assess(NOW, 3_600, None);
+            let enrolment = serde_json::json!({ "name": "a", "keys": keys, "token": "" });
+            let mut node = NodeView::new(serde_json::from_value(enrolment).unwrap());
+            node.status = if letter == 'd' { NodeStatus::Silent } else { report.state.status() };
+            (node.causes, node.report) = (report.state.failures.clone(), Some(report));
             node
         };
         letters.chars().map(node).collect()
@@ -421,9 +508,9 @@ mod tests {
             WaveProgress::at(&gate, &nodes(letters), 3_600, NOW + elapsed).halt_reason(&gate)
         };
         assert_eq!(halts("ggww", 59), None);
-        assert_eq!(halts("ggdd", 60), None);
+        assert_eq!(halts("ggddp", 60), None);
         assert_eq!(halts("gggggggggf", 0), None);
-        assert_eq!(halts("fwwwwwwwwwww", 0).unwrap(), "1 of 12 nodes have failed: broken");
+        assert_eq!(halts("fwwwwwwwwwww", 0).unwrap(), "1 of 12 nodes have failed (a): broken");
         assert!(halts("uuuuuuuugf", 0).is_some());
         assert!(halts("ggww", 60).unwrap().ends_with(SILENCE));
         assert_eq!(halts("dd", 0).unwrap(), "no node of the wave works");
@@ -445,8 +532,8 @@ mod tests {
 
     #[test]
     fn waves_have_their_share() {
-        let mut nodes = nodes(&"w".repeat(300));
-        std::sync::Arc::make_mut(&mut nodes[7].enrolment).labels.insert(CANARY_LABEL.into());
-        assert_eq!(wave_sizes(&gate(&[0, 1, 10, 50, 100]), &nodes), [1, 3, 30, 150, 300]);
+        let (mut gate, nodes) = (gate(&[0, 1, 10, 50, 100]), nodes(&"w".repeat(300)));
+        gate.canaries.insert(gate.position(nodes[7].enrolment.id()));
+        assert_eq!(wave_sizes(&gate, &nodes), [1, 3, 30, 150, 300]);
     }
 }

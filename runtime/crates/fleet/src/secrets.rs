@@ -78,7 +78,7 @@ fn has_value(signed: &str) -> bool {
 }
 
 fn unknown_signer(secret: &SealedSecret) -> String {
-    format!("is signed by {}, which no `signer` row lets sign secrets", secret.signer)
+    format!("is signed by {}, which the node does not trust; put the secret again", secret.signer)
 }
 
 fn unusable(error: &dyn std::error::Error) -> String {
@@ -117,7 +117,7 @@ impl Broker {
             let secret = SealedSecret {
                 node: node.id().clone(),
                 name: update.name.clone(),
-                number: jiff::Timestamp::now().as_millisecond().max(last.saturating_add(1)),
+                number: runtime_distribution::time_after(last),
                 sealed: sealed.clone(),
                 signer: update.key.public_key(),
             };
@@ -163,12 +163,9 @@ impl Broker {
         holders.try_filter_map(|it| std::future::ready(Ok(it))).try_collect().await
     }
 
-    /// Deletes the values of a node from the broker. The node keeps what it has, and still gets its removals.
+    /// Deletes the sealed secrets of a node from the broker. The node keeps what it has.
     pub async fn forget_secrets(&self, node: &NodeId) -> Result<()> {
-        let mut secrets = self.stored_secrets(node).await?;
-        secrets.retain(|_, signed| !has_value(signed));
-        let value = serde_json::to_vec(&secrets).expect("it is plain data");
-        self.put(&SECRETS.subject(node.as_str()), &value, None).await.map(drop)
+        self.put(&SECRETS.subject(node.as_str()), b"{}", None).await.map(drop)
     }
 }
 

@@ -5,16 +5,25 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use runtime_distribution::{ReleaseId, unix_time};
+use runtime_distribution::{Assignment, ReleaseId, unix_time};
 use runtime_signing::SignedDocument as _;
 use serde::Serialize;
 
-use crate::broker::{Entry, MAX_REPORTS, PARALLEL_REQUESTS, ROLLOUT};
-use crate::gate::{GATE_KEY, HOLD_KEY};
-use crate::{Broker, Enrolment, FleetDirectory, Gate, Hold, NodeReport, Result, labels_digest};
+use crate::broker::{
+    Entry, LAST_REPORTS, MAX_REPORTS, PARALLEL_REQUESTS, PUBLISHER_SUBJECT, ROLLOUT,
+};
+use crate::gate::GATE_KEY;
+use crate::report::printable;
+use crate::rollout::SILENCE;
+use crate::{Broker, Enrolment, FleetDirectory, Gate, Hold, NodeReport, Result};
 
 /// Time after which a view reads the newest report of each node again, since a stream may have been replaced.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(300);
+
+const REGISTRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Seconds before its expiry at which a release needs a person. One with a short validity gets half of that validity.
+const EXPIRY_NOTICE: i64 = 7 * 86_400;
 
 /// Number of releases that an overview names.
 const MAX_RELEASES: usize = 8;
@@ -28,19 +37,21 @@ pub enum NodeStatus {
     Failed,
     /// It has sent no report lately.
     Silent,
-    /// It keeps to its release, and may miss a newer one.
-    Stale,
+    /// It keeps to its release, but needs a person.
+    Warning,
+    Paused,
     Ok,
 }
 
 impl NodeStatus {
-    pub const ALL: [Self; 4] = [Self::Failed, Self::Silent, Self::Stale, Self::Ok];
+    pub const ALL: [Self; 5] = [Self::Failed, Self::Silent, Self::Warning, Self::Paused, Self::Ok];
 
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Failed => "failed",
             Self::Silent => "silent",
-            Self::Stale => "stale",
+            Self::Warning => "warning",
+            Self::Paused => "paused",
             Self::Ok => "ok",
         }
     }
@@ -75,9 +86,16 @@ pub struct FleetView {
     pub nodes: Vec<NodeView>,
     /// The newest gate of a signer of the fleet, and its revision.
     pub gate: Option<(Gate, u64)>,
-    /// True if the broker has a gate that no signer of the fleet has signed.
-    pub has_invalid_gate: bool,
+    /// True if a `publish` or `resume` is running.
+    is_publishing: bool,
+    /// A hold that nobody has lifted.
     pub hold: Option<Hold>,
+    /// Revision of the last hold, lifted or not.
+    pub hold_revision: u64,
+    /// The newest release in the registry, if an operator has signed it.
+    pub release: Option<Assignment>,
+    registry_problem: Option<String>,
+    registry_read: Option<Instant>,
     /// Seconds since 1970.
     pub refreshed: i64,
     indices: HashMap<String, usize>,
@@ -95,6 +113,14 @@ pub fn age(time: i64) -> String {
         seconds @ ..172_800 => format!("{} h ago", seconds / 3_600),
         seconds => format!("{} days ago", seconds / 86_400),
     }
+}
+
+/// Formats seconds since 1970.
+pub fn utc(time: i64) -> String {
+    jiff::Timestamp::from_second(time)
+        .unwrap_or(jiff::Timestamp::MAX)
+        .strftime("%Y-%m-%d %H:%M UTC")
+        .to_string()
 }
 
 impl NodeView {
@@ -133,49 +159,62 @@ impl NodeView {
         })
     }
 
-    /// Sets the status. `complete` is a release that all nodes should have.
-    pub(crate) fn assess(&mut self, now: i64, silent_after: u64, complete: Option<ReleaseId>) {
-        let missed_secrets =
-            self.report.as_ref().map(|it| it.state.missed_secrets(&self.enrolment));
-        let missed_secrets = missed_secrets.unwrap_or_default();
-        let (status, causes) = match &self.report {
-            None => (NodeStatus::Silent, &vec!["has never reported".to_owned()]),
-            Some(it) if it.time > now + MAX_CLOCK_LEAD => {
-                (NodeStatus::Silent, &vec!["has a clock that is ahead".to_owned()])
-            }
-            Some(it) if it.time.saturating_add_unsigned(silent_after) < now => {
-                (NodeStatus::Silent, &vec!["has stopped reporting".to_owned()])
-            }
-            Some(it) if !it.state.failures.is_empty() => (NodeStatus::Failed, &it.state.failures),
-            Some(it) if !it.state.source_errors.is_empty() => {
-                (NodeStatus::Stale, &it.state.source_errors)
-            }
-            Some(_) if self.release().map(|it| it.pushed_at) < complete.map(|it| it.pushed_at) => {
-                (NodeStatus::Stale, &vec!["has not taken the last complete release".to_owned()])
-            }
-            Some(it)
-                if it
-                    .state
-                    .labels_digest
-                    .is_some_and(|it| it != labels_digest(&self.enrolment.labels)) =>
-            {
-                (
-                    NodeStatus::Stale,
-                    &vec!["has other labels than its file in `nodes`; enrol it again".to_owned()],
-                )
-            }
-            Some(_) if !missed_secrets.is_empty() => (NodeStatus::Stale, &missed_secrets),
-            Some(_) => (NodeStatus::Ok, &Vec::new()),
+    /// Returns the status, and its causes.
+    fn judge(&self, view: &FleetView, complete: Option<ReleaseId>) -> (NodeStatus, Vec<String>) {
+        let silent = |cause: &str| (NodeStatus::Silent, vec![cause.to_owned()]);
+        let Some(NodeReport { time, state, .. }) = &self.report else {
+            return silent("has never reported");
         };
-        if status == self.status && !self.search_text.is_empty() {
+        let has_timed_out = |(gate, _): &(Gate, u64)| {
+            *time <= gate.opened
+                && !gate.timed_out.is_empty()
+                && gate.timed_out.contains(&gate.position(self.enrolment.id()))
+        };
+        if *time > view.refreshed + MAX_CLOCK_LEAD {
+            return silent("has a clock that is ahead");
+        } else if time.saturating_add_unsigned(view.fleet.settings.silent_after) < view.refreshed {
+            return silent("has stopped reporting");
+        } else if view.gate.as_ref().is_some_and(has_timed_out) {
+            return silent(SILENCE);
+        } else if let Some(pause) = &state.pause {
+            return (NodeStatus::Paused, vec![pause.message()]);
+        } else if !state.failures.is_empty() {
+            return (NodeStatus::Failed, state.failures.clone());
+        }
+        let is_behind = self.release().map(|it| it.pushed_at) < complete.map(|it| it.pushed_at);
+        let differences = [
+            (is_behind && state.warnings.is_empty(), "has not taken the last complete release"),
+            (
+                state.key_list < view.fleet.keys.number,
+                "has an older list of operators; the next `publish` brings the new list",
+            ),
+            (
+                !view.fleet.labels.contains_key(self.name()),
+                "is not in the file of hosts; add it, or run `runtime fleet remove`",
+            ),
+        ];
+        let differences =
+            differences.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| cause.to_owned());
+        let causes = Vec::from_iter(
+            state
+                .warnings
+                .iter()
+                .cloned()
+                .chain(differences)
+                .chain(state.missed_secrets(&self.enrolment)),
+        );
+        (if causes.is_empty() { NodeStatus::Ok } else { NodeStatus::Warning }, causes)
+    }
+
+    fn set_status(&mut self, (status, causes): (NodeStatus, Vec<String>)) {
+        let mut causes = Vec::from_iter(
+            causes.iter().map(|it| host_access::text::replace_word(it, self.name(), "NODE")),
+        );
+        causes.dedup();
+        if (status, &causes) == (self.status, &self.causes) && !self.search_text.is_empty() {
             return;
         }
-        self.causes = causes
-            .iter()
-            .map(|it| host_access::text::replace_word(it, self.name(), "NODE"))
-            .collect();
-        self.causes.dedup();
-        self.status = status;
+        (self.status, self.causes) = (status, causes);
         let state = self.report.as_ref().map(|it| &it.state);
         let release = state.and_then(|it| it.release).map(|it| format!("\trelease={}", it.number));
         let drift = state.filter(|it| it.has_drift).map(|_| "drift".to_owned());
@@ -192,11 +231,17 @@ impl NodeView {
 impl FleetView {
     pub async fn load(fleet: FleetDirectory, broker: &Broker) -> Result<Self> {
         let (nodes, gate, hold, refreshed, indices, cursor, loaded) = Default::default();
+        let (is_publishing, hold_revision, release, registry_problem, registry_read) =
+            Default::default();
         let mut view = Self {
             fleet,
             nodes,
             gate,
-            has_invalid_gate: false,
+            is_publishing,
+            hold_revision,
+            release,
+            registry_problem,
+            registry_read,
             hold,
             refreshed,
             indices,
@@ -208,6 +253,18 @@ impl FleetView {
 
     /// Reads what has happened since the last call.
     pub async fn refresh(&mut self, broker: &Broker) -> Result<()> {
+        // A publisher answers from before its push until after its last gate, so one of two questions finds it.
+        let is_publishing =
+            async || broker.client.request(PUBLISHER_SUBJECT, "".into()).await.is_ok();
+        let was_publishing = is_publishing().await;
+        let entry = broker.get(&ROLLOUT.get_subject(GATE_KEY)).await?;
+        let gate = Gate::verified(&entry.value).ok();
+        let has_ended = gate.as_ref().is_some_and(|it| it.is_complete)
+            && self.gate.as_ref().is_some_and(|(it, _)| !it.is_complete);
+        if has_ended || self.registry_read.is_none_or(|it| it.elapsed() > REGISTRY_INTERVAL) {
+            self.read_registry().await?;
+        }
+        self.is_publishing = was_publishing || is_publishing().await;
         let (modified, last) = (self.fleet.nodes_modified(), broker.last_report_revision().await?);
         let is_current = self
             .loaded
@@ -224,20 +281,119 @@ impl FleetView {
             self.loaded = Some((Instant::now(), modified));
         }
         self.cursor = last;
-        let entry = broker.get(&ROLLOUT.get_subject(GATE_KEY)).await?;
-        let gate = Gate::verified(&entry.value)
-            .ok()
-            .filter(|it| self.fleet.settings.signers.contains(&it.signer));
-        let (now, silent_after) = (unix_time(), self.fleet.settings.silent_after);
-        let complete =
-            gate.as_ref().and_then(|it| if it.is_complete { Some(it.release) } else { it.earlier });
-        self.nodes.iter_mut().for_each(|it| it.assess(now, silent_after, complete));
-        self.has_invalid_gate = gate.is_none() && !entry.value.is_empty();
-        self.gate = gate.filter(|it| !self.is_replaced(it.release)).map(|it| (it, entry.revision));
-        let hold = broker.get(&ROLLOUT.get_subject(HOLD_KEY)).await?.value;
-        self.hold = self.gate.as_ref().and_then(|(gate, _)| Hold::of(&hold, gate));
-        self.refreshed = now;
+        let is_valid = |gate: &Gate| {
+            self.fleet.keys.name_of(&gate.signer).is_some() && !self.is_replaced(gate.release)
+        };
+        self.gate = gate.filter(is_valid).map(|it| (it, entry.revision));
+        (self.hold_revision, _, self.hold) = broker.hold(&self.fleet.keys).await?;
+        self.refreshed = unix_time();
+        let complete = self.complete_release();
+        for index in 0..self.nodes.len() {
+            let verdict = self.nodes[index].judge(self, complete);
+            self.nodes[index].set_status(verdict);
+        }
         Ok(())
+    }
+
+    async fn read_registry(&mut self) -> Result<()> {
+        let carrier = self.fleet.carrier()?;
+        let newest = tokio::task::spawn_blocking(move || carrier.newest_assignment())
+            .await
+            .expect("the read does not panic");
+        (self.registry_read, self.registry_problem) = (Some(Instant::now()), None);
+        match newest {
+            Err(error) => {
+                self.registry_problem = Some(format!(
+                    "cannot read the registry: {}",
+                    host_access::text::error_chain(&error)
+                ))
+            }
+            Ok(newest) => self.release = newest,
+        }
+        if let Some(keys) = self.release.as_ref().and_then(|it| it.keys.clone()) {
+            self.fleet.learn_keys(keys.as_bytes());
+        }
+        if let Some(foreign) =
+            self.release.take_if(|it| self.fleet.keys.name_of(&it.signer).is_none())
+        {
+            self.registry_problem = Some(format!(
+                "release {} is signed by a key of no operator; replace it with `runtime fleet publish` or `runtime fleet rollback`",
+                foreign.number
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the newest release that all nodes should have.
+    fn complete_release(&self) -> Option<ReleaseId> {
+        let of_gate =
+            self.gate.as_ref().filter(|(gate, _)| gate.is_complete).map(|(gate, _)| gate.release);
+        let release = self.release.as_ref();
+        of_gate.or_else(|| {
+            Some(release?.rollout.as_ref().map_or(release, |it| it.earlier.as_deref())?.release())
+        })
+    }
+
+    /// Returns true if a process opens the next wave when this one is good.
+    pub fn is_rolling_out(&self) -> bool {
+        self.is_publishing
+            && self
+                .gate
+                .as_ref()
+                .is_some_and(|(gate, _)| !gate.is_complete && gate.halted.is_none())
+    }
+
+    /// Returns each reason for which the fleet as a whole needs a person.
+    pub fn problems(&self) -> Vec<String> {
+        let stopped = match (&self.gate, &self.release) {
+            (Some((gate, _)), _) if gate.is_complete => None,
+            _ if self.is_publishing => None,
+            (Some((gate, _)), _) => Some(format!(
+                "release {} has stopped in {}: {}",
+                gate.release.number,
+                gate.wave_title(),
+                gate.halted
+                    .as_deref()
+                    .unwrap_or("no `publish` is running; `runtime fleet resume` goes on")
+            )),
+            (None, Some(release)) if release.rollout.is_some() => Some(format!(
+                "no operator has opened a wave of release {}; publish again",
+                release.number
+            )),
+            (None, _) => None,
+        };
+        let expires_soon = |it: &&Assignment| {
+            it.expires - self.refreshed <= EXPIRY_NOTICE.min((it.expires - it.signed_at / 1000) / 2)
+        };
+        let expiry = self.release.as_ref().filter(expires_soon).map(|it| {
+            format!(
+                "release {} is valid only until {}; publish again, or run `runtime bundle renew`",
+                it.number,
+                it.expiry()
+            )
+        });
+        let registry = self.registry_problem.as_deref().map(printable);
+        [self.hold.as_ref().map(Hold::message), stopped, registry, expiry]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Returns the number and the description of the last releases, the newest first.
+    pub fn history(&self) -> Vec<(u64, String)> {
+        let Some(release) = &self.release else { return Vec::new() };
+        let entry = |(id, text): &(ReleaseId, String)| {
+            (
+                id.number,
+                format!(
+                    "{}, {}{}",
+                    utc(id.pushed_at / 1000),
+                    printable(text),
+                    if release.has_rolled_back(*id) { " (rolled back)" } else { "" }
+                ),
+            )
+        };
+        release.history.iter().map(entry).collect()
     }
 
     async fn reload(&mut self, broker: &Broker) -> Result<()> {
@@ -253,7 +409,7 @@ impl FleetView {
         let ids = Vec::from_iter(self.nodes.iter().map(|it| it.enrolment.id().clone()));
         self.indices =
             ids.iter().enumerate().map(|(index, id)| (id.as_str().to_owned(), index)).collect();
-        self.add_all(ids.iter().map(|it| broker.last_report(it))).await
+        self.add_all(ids.iter().map(|it| broker.last(LAST_REPORTS, it.as_str()))).await
     }
 
     async fn add_all(
@@ -284,20 +440,9 @@ impl FleetView {
         }
     }
 
-    /// Returns true if all nodes that report have a later release. `bundle push` writes no gate.
+    /// Returns true if the registry has a later release. `bundle push` writes no gate.
     pub(crate) fn is_replaced(&self, release: ReleaseId) -> bool {
-        let mut reporting =
-            self.nodes.iter().filter(|it| it.status != NodeStatus::Silent).peekable();
-        reporting.peek().is_some()
-            && reporting.all(|it| it.release().is_some_and(|it| it.pushed_at > release.pushed_at))
-    }
-
-    /// Counts the nodes without this release as stale, until the next refresh.
-    pub fn require_release(&mut self, complete: ReleaseId) {
-        let current = self.nodes.iter_mut().filter(|it| it.status == NodeStatus::Ok);
-        current.for_each(|it| {
-            it.assess(self.refreshed, self.fleet.settings.silent_after, Some(complete))
-        });
+        self.release.as_ref().is_some_and(|it| it.pushed_at > release.pushed_at)
     }
 
     pub fn node(&self, name: &str) -> Option<&NodeView> {
@@ -348,7 +493,7 @@ impl FleetView {
 }
 
 impl Broker {
-    /// Returns the stored reports of a node, the newest first.
+    /// Returns the reports of the runs of a node that have changed something or failed, the newest first.
     pub async fn timeline(&self, node: &Enrolment) -> Result<Vec<NodeReport>> {
         let mut reports = Vec::<NodeReport>::new();
         let mut revision = 0;

@@ -50,6 +50,7 @@ impl RunContext {
             Some(path) => Policy::load(path, request.builtins)?,
             None => Policy::without_file(request.builtins),
         };
+        let policy = policy.with_released_builtins(&request.released_builtins);
         let rebuilt = request.rebuilt_modules.iter();
         let policy = rebuilt
             .fold(policy, |policy, (name, digest)| policy.with_rebuilt_module(name, *digest));

@@ -51,6 +51,8 @@ pub struct NodeRequest {
     pub without_policy: bool,
     /// Components built by `--dev`. The policy row with the same name accepts their digest.
     pub rebuilt_modules: Vec<(TypeName, ComponentDigest)>,
+    /// Components that a signed release names as built-in modules of another version.
+    pub released_builtins: std::collections::BTreeSet<ComponentDigest>,
     /// Directory of the node's secrets.
     pub secrets_dir: PathBuf,
     /// Directory for compiled code.

@@ -68,6 +68,8 @@ pub struct Policy {
     modules: Vec<ModuleRow>,
     /// `builtins { digests }`: other versions of built-in modules that may run.
     other_versions: BTreeMap<ComponentDigest, Line>,
+    /// The built-in modules of the program that has made a signed release.
+    released_builtins: BTreeSet<ComponentDigest>,
     /// `builtins { allow }`: the built-in types that may do whatever no row limits. `None` is all.
     unrestricted_builtins: Option<BTreeSet<TypeName>>,
     secrets: Vec<SecretRow>,
@@ -98,10 +100,26 @@ impl Policy {
         name: &TypeName,
         digest: ComponentDigest,
     ) -> Option<BuiltinVersion> {
-        if self.builtins.named(name.as_str())?.digest == digest {
+        let own = self.builtins.named(name.as_str());
+        if own.is_some_and(|it| it.digest == digest) || self.released_builtins.contains(&digest) {
             return Some(BuiltinVersion::Same);
         }
-        self.other_versions.get(&digest).copied().map(BuiltinVersion::Other)
+        own.and(self.other_versions.get(&digest)).copied().map(BuiltinVersion::Other)
+    }
+
+    /// Lets the components that a signed release names count as built in, if nothing limits built-in modules. The
+    /// signer can then run any command as root anyway.
+    #[must_use]
+    pub fn with_released_builtins(mut self, digests: &BTreeSet<ComponentDigest>) -> Self {
+        let denies_only_keys =
+            DenyRow { signers: BTreeMap::new(), ..self.deny.clone() } == DenyRow::default();
+        if self.unrestricted_builtins.is_none()
+            && denies_only_keys
+            && self.modules.iter().all(|row| self.is_foreign(row))
+        {
+            self.released_builtins.clone_from(digests);
+        }
+        self
     }
 
     /// Returns true if `row` is for a module that is not built in.

@@ -18,6 +18,8 @@ pub(super) struct SignerRow {
     pub(super) key: PublicKey,
     pub(super) signs_modules: bool,
     pub(super) signs_secrets: bool,
+    /// True if the keys on a list that it has signed get the rights of this row.
+    pub(super) signs_keys: bool,
     /// Manifests that it may assign. `*` is all.
     pub(super) owners: BTreeSet<String>,
     pub(super) line: Line,
@@ -28,7 +30,7 @@ pub enum SignerUse<'o> {
     Modules,
     /// Releases of these manifests.
     Assign(&'o [String]),
-    /// Releases of these manifests, and sealed secrets.
+    /// Releases of these manifests, sealed secrets, and the list of the operators' keys.
     Fleet(&'o [String]),
 }
 
@@ -39,7 +41,7 @@ pub fn signer_row(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> Strin
         SignerUse::Modules => settings.push(("may", "[\"modules\"]".to_owned())),
         SignerUse::Assign(owners) | SignerUse::Fleet(owners) => {
             let may = if matches!(purpose, SignerUse::Fleet(_)) {
-                r#"["assign", "secrets"]"#
+                r#"["assign", "secrets", "keys"]"#
             } else {
                 r#"["assign"]"#
             };
@@ -93,6 +95,23 @@ impl Policy {
     pub fn may_sign_secrets(&self, key: &PublicKey) -> bool {
         !self.denies_key(key)
             && self.signers.values().any(|row| row.key == *key && row.signs_secrets)
+    }
+
+    pub fn may_sign_keys(&self, key: &PublicKey) -> bool {
+        !self.denies_key(key) && self.signers.values().any(|row| row.key == *key && row.signs_keys)
+    }
+
+    /// Lets each key on a list that `root` has signed assign releases and set secrets, as far as `root` may.
+    pub fn delegate<'k>(&mut self, root: &PublicKey, keys: impl Iterator<Item = &'k PublicKey>) {
+        let row = self.signers.iter().find(|(_, row)| row.key == *root && row.signs_keys);
+        let Some((name, row)) = row.filter(|_| !self.denies_key(root)) else { return };
+        let (name, row) =
+            (name.clone(), SignerRow { signs_keys: false, signs_modules: false, ..row.clone() });
+        self.signers.extend(
+            keys.map(|key| {
+                (format!("{name}/{key}"), SignerRow { key: key.clone(), ..row.clone() })
+            }),
+        );
     }
 
     pub fn has_signer_named(&self, name: &str) -> bool {
@@ -154,6 +173,8 @@ impl Policy {
                 row.signs_modules.then(|| "  may sign the modules whose rows name it\n".to_owned());
             let secrets =
                 row.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
+            let keys =
+                row.signs_keys.then(|| "  may pass that on to a list of other keys\n".to_owned());
             let owners = match Vec::from_iter(row.owners.iter().map(String::as_str))[..] {
                 [] => None,
                 ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
@@ -163,7 +184,7 @@ impl Policy {
                 "The signer `{}` ({})\n{}",
                 escape(name),
                 row.key,
-                String::from_iter(modules.into_iter().chain(owners).chain(secrets))
+                String::from_iter(modules.into_iter().chain(owners).chain(secrets).chain(keys))
             )
         };
         let source = |source: &String| {
@@ -223,6 +244,22 @@ mod tests {
             [Some("ops"), None, None]
         );
         assert!(policy.check_unsigned_source("git+file:///a#main:site.hcl").is_err());
+    }
+
+    #[test]
+    fn only_a_row_with_keys_delegates() {
+        let mut policy =
+            policy(&signer_row("fleet", &key('3'), &SignerUse::Fleet(&["site".into()]))).unwrap();
+        policy.delegate(&key('2'), [key('4')].iter());
+        policy.delegate(&key('3'), [key('5')].iter());
+        let assigns = |digit, owner: &str| {
+            policy.assigning_signer(&key(digit), Some(&owner.parse().unwrap())).is_ok()
+        };
+        assert_eq!(
+            [assigns('4', "site"), assigns('5', "site"), assigns('5', "base")],
+            [false, true, false]
+        );
+        assert!(!policy.may_sign_keys(&key('5')));
     }
 
     #[test]

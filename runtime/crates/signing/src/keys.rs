@@ -47,6 +47,8 @@ pub enum Purpose {
     Assignment,
     Gate,
     Secret,
+    KeyList,
+    HoldLift,
 }
 
 impl Purpose {
@@ -57,6 +59,8 @@ impl Purpose {
             Self::Assignment => "runtime assignment",
             Self::Gate => "runtime gate",
             Self::Secret => "runtime secret",
+            Self::KeyList => "runtime key list",
+            Self::HoldLift => "runtime hold lift",
         }
     }
 

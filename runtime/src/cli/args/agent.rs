@@ -15,6 +15,22 @@ pub enum AgentCommand {
     Enable(Box<AgentEnableArgs>),
     Run(AgentRunArgs),
     Status(AgentStatusArgs),
+    /// Stop the agent for a time, so that it does not revert your changes
+    ///
+    /// The node changes nothing and takes no release. Its fleet shows the reason.
+    #[command(after_long_help = "Example:\n  runtime agent pause 'Ann tries a hotfix' --for 2h")]
+    Pause {
+        /// Reason that others see
+        reason: String,
+        /// Time after which the agent goes on, in `s`, `m`, `h` or `d`
+        #[arg(long = "for", value_name = "TIME", value_parser = parse::validity)]
+        duration: Duration,
+        #[command(flatten)]
+        state: StateOptions,
+    },
+    /// End the pause of the agent
+    #[command(after_long_help = "Example:\n  runtime agent resume")]
+    Resume(StateOptions),
     Listen(AgentListenArgs),
     /// Print the public keys of this node, for `fleet enrol`
     #[command(hide = true)]
@@ -32,7 +48,7 @@ pub enum AgentCommand {
 /// Make this machine fetch and apply its configuration by itself
 ///
 /// Writes /etc/runtime/agent.hcl, adds the signer to the policy, and starts a systemd timer and the first
-/// pass. It needs no network. To change an option, run it again with all of them. With `--signer` alone,
+/// run. It needs no network. To change an option, run it again with all of them. With `--signer` alone,
 /// it only adds that key.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
@@ -50,7 +66,7 @@ pub struct AgentEnableArgs {
     /// other signers, or any]
     #[arg(long = "owner", value_name = "NAME", requires = "signers")]
     pub owners: Vec<runtime_model::ids::OwnerName>,
-    /// Time between two passes. Each machine has its own fixed delay within it [default: 30m]
+    /// Time between two runs. Each machine has its own fixed delay within it [default: 30m]
     #[arg(long, value_name = "TIME", value_parser = parse::interval)]
     pub interval: Option<Duration>,
     /// Run the health checks this often, and repair the machine if one fails
@@ -69,7 +85,9 @@ pub struct AgentEnableArgs {
 pub struct JoinRequest {
     pub membership: runtime_fleet::Membership,
     pub from: String,
-    pub signers: Vec<PublicKey>,
+    pub name: String,
+    /// The key that signs the list of the operators.
+    pub root: PublicKey,
     /// Text that replaces the policy.
     pub policy: Option<String>,
     pub replace: bool,
@@ -78,13 +96,13 @@ pub struct JoinRequest {
     pub health: Option<Duration>,
 }
 
-/// Start a pass as soon as the fleet has a release or a secret for this node
+/// Start the agent as soon as the fleet has a release or a secret for this node
 ///
-/// `runtime fleet enrol` installs it as a service. Without it, the timer still starts each pass.
+/// `runtime fleet enrol` installs it as a service. Without it, the timer still starts each run.
 #[derive(Debug, Args)]
 #[command(after_long_help = "Example:\n  runtime agent listen --systemd")]
 pub struct AgentListenArgs {
-    /// Let systemd run each pass, as runtime-agent.service
+    /// Let systemd run each run, as runtime-agent.service
     #[arg(long, conflicts_with_all = ["config", "secrets_dir", "root", "state_dir", "policy"])]
     pub systemd: bool,
     /// Settings of the agent
@@ -99,7 +117,7 @@ pub struct AgentListenArgs {
 
 /// Fetch the newest release and apply it, once
 ///
-/// If the source cannot be reached, or its release is refused or fails, the pass applies the last good
+/// If the source cannot be reached, or its release is refused or fails, the agent applies the last good
 /// release instead. The exit code is that of the worst step.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
@@ -113,7 +131,7 @@ pub struct AgentRunArgs {
     /// Fetch nothing, run the health checks, and apply only if one fails
     #[arg(long)]
     pub health_only: bool,
-    /// Try a release again that was taken back
+    /// Try a release again that was undone, and forget what a rollback could not undo
     #[arg(long, conflicts_with = "health_only")]
     pub again: bool,
     /// With git: accept a lower `serial`, or an older version of a module
@@ -129,7 +147,7 @@ pub struct AgentRunArgs {
     pub node: NodeOptions,
 }
 
-/// Show the release of this machine, and the result of the last pass
+/// Show the release of this machine, and the result of the last run
 #[derive(Debug, Args)]
 #[command(after_long_help = "Example:\n  runtime agent status")]
 pub struct AgentStatusArgs {

@@ -1,23 +1,25 @@
 //! Arguments of `runtime fleet`.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use runtime_distribution::{Address, BundleToPush};
+use runtime_distribution::Address;
 use runtime_fleet::ServerAddress;
 use runtime_model::ids::SecretName;
-use runtime_signing::PublicKey;
 
 use super::publish::{CarrierOptions, KeyOption};
-use super::{ConnectionOptions, parse};
+use super::{ConnectionOptions, InputOptions, SourceOptions, parse};
 
 #[derive(Debug, Args)]
 pub struct FleetArgs {
     /// Directory of the fleet
     #[arg(long = "fleet", value_name = "DIR", default_value = "fleet", global = true)]
     pub directory: PathBuf,
+    /// File of hosts [default: hosts.hcl beside the directory of the fleet]
+    #[arg(long, value_name = "FILE", global = true)]
+    pub hosts: Option<PathBuf>,
     #[command(subcommand)]
     pub command: FleetCommand,
 }
@@ -28,26 +30,40 @@ pub enum FleetCommand {
     Enrol(FleetEnrolArgs),
     /// Take nodes out of the fleet
     ///
-    /// Their reports no longer count, and they get no further secret. They keep those that they have.
+    /// Their logins end, and they get no further secret. They keep the secrets that they have. This needs `root.key`.
     #[command(after_long_help = "Example:\n  runtime fleet remove web7")]
     Remove {
         #[arg(value_name = "NODE", required = true)]
         names: Vec<String>,
     },
     Publish(FleetPublishArgs),
-    /// Stop the rollout; this needs no signing key
+    /// Stop all rollouts until `fleet lift`; this needs no signing key
     ///
-    /// No further node takes the release. Those that have it keep it.
+    /// No further node takes the release of an open rollout, and `publish` and `resume` are refused.
     #[command(after_long_help = "Example:\n  runtime fleet hold 'the error rate is rising'")]
     Hold {
         /// Reason that others see
-        #[arg(default_value = "somebody has run `runtime fleet hold`")]
         reason: String,
     },
+    /// End the hold, so that `publish` and `resume` work again
+    #[command(after_long_help = "Example:\n  runtime fleet lift --key ops.key")]
+    Lift(KeyOption),
     Resume(FleetResumeArgs),
+    /// Make all nodes undo the newest release, and return to the last complete one before it
+    ///
+    /// It has no waves, and works during a hold. It names each access that becomes valid again. The exit code is 3 if a
+    /// node cannot undo everything, or does not report.
+    #[command(after_long_help = "Example:\n  runtime fleet rollback --key ops.key")]
+    Rollback {
+        #[command(flatten)]
+        rollout: RolloutOptions,
+        /// Time to wait for the reports of the nodes
+        #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse::time)]
+        timeout: Duration,
+    },
     /// Show the rollout and the causes that need you, or find nodes
     ///
-    /// The exit code is 3 if a node is not ok or the rollout has stopped. Words find the nodes that have all
+    /// The exit code is 3 if a node is not ok or the fleet as a whole needs you. Words find the nodes that have all
     /// of them in their name, labels, system or causes. `name=`, `label=`, `release=` and `status=` compare
     /// the whole value.
     #[command(
@@ -57,7 +73,7 @@ pub enum FleetCommand {
         #[arg(value_name = "WORD")]
         words: Vec<String>,
     },
-    /// Show the reports of a node
+    /// Show the status of a node, and its runs that have changed something or failed
     #[command(after_long_help = "Example:\n  runtime fleet show web7")]
     Show {
         #[arg(value_name = "NODE")]
@@ -66,7 +82,27 @@ pub enum FleetCommand {
     /// Give nodes a secret, or take it away
     #[command(subcommand)]
     Secret(FleetSecretCommand),
+    /// Add or remove a person or a CI system; this needs `root.key`
+    #[command(subcommand)]
+    Operator(FleetOperatorCommand),
     Page(FleetPageArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum FleetOperatorCommand {
+    /// Trust a signing key, and write a login for NATS
+    #[command(after_long_help = "Example:\n  runtime fleet operator add bob.pub")]
+    Add {
+        /// Public key from `runtime key new NAME`
+        #[arg(value_name = "NAME.pub")]
+        key: PathBuf,
+    },
+    /// End the login of an operator at once, and the trust in their key with the next release
+    #[command(after_long_help = "Example:\n  runtime fleet operator remove bob")]
+    Remove {
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
 }
 
 impl FleetCommand {
@@ -77,6 +113,10 @@ impl FleetCommand {
             Self::Remove { .. } => "fleet remove",
             Self::Publish(_) => "fleet publish",
             Self::Hold { .. } => "fleet hold",
+            Self::Lift(_) => "fleet lift",
+            Self::Rollback { .. } => "fleet rollback",
+            Self::Operator(FleetOperatorCommand::Add { .. }) => "fleet operator add",
+            Self::Operator(FleetOperatorCommand::Remove { .. }) => "fleet operator remove",
             Self::Resume(_) => "fleet resume",
             Self::Status { .. } => "fleet status",
             Self::Show { .. } => "fleet show",
@@ -91,7 +131,7 @@ impl FleetCommand {
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Example:
-  runtime fleet init tls://nats1.example.org --from oci://registry.example.org/acme/site:stable --signer RWQ…")]
+  runtime fleet init tls://nats1.example.org --from oci://registry.example.org/acme/site:stable --operator ann.pub")]
 pub struct FleetInitArgs {
     /// `tls://HOST[:PORT]` of one, three or five servers
     #[arg(value_name = "SERVER", required = true)]
@@ -99,9 +139,11 @@ pub struct FleetInitArgs {
     /// Place of the releases: `oci://REGISTRY/REPOSITORY:TAG`, or a `/DIRECTORY` that all nodes have
     #[arg(long, value_name = "ADDRESS")]
     pub from: Address,
-    /// Public key that signs releases and secrets; can be repeated
-    #[arg(long = "signer", value_name = "KEY", required = true)]
-    pub signers: Vec<PublicKey>,
+    /// Public key of the first operator, from `runtime key new NAME`
+    #[arg(long, value_name = "NAME.pub")]
+    pub operator: PathBuf,
+    #[command(flatten)]
+    pub carrier: CarrierOptions,
     /// Time without a report after which a node is silent
     #[arg(long, value_name = "TIME", default_value = "75m", value_parser = parse::validity)]
     pub silent_after: Duration,
@@ -109,29 +151,23 @@ pub struct FleetInitArgs {
 
 /// Make machines members of the fleet, over `ssh`
 ///
-/// Each makes its own keys, and gets this program, the agent and the listener. No secret travels. Run it again
-/// to change the labels, the signers or the program of a node.
+/// Each makes its own keys, and gets this program, the agent and the listener. No secret travels. A new member
+/// needs `root.key`. Run the command again to upgrade the program of a node.
 #[derive(Debug, Args)]
 #[command(
-    after_long_help = "Examples:\n  runtime fleet enrol all\n  runtime fleet enrol root@web7 --label web,canary"
+    after_long_help = "Examples:\n  runtime fleet enrol all\n  runtime fleet enrol web7 --health 1m"
 )]
 pub struct FleetEnrolArgs {
     /// Hosts, as for `--on`
     #[arg(value_name = "HOST", required = true)]
     pub selectors: Vec<String>,
-    /// File of hosts [default: hosts.hcl in the working directory, if it exists]
-    #[arg(long, value_name = "FILE")]
-    pub hosts: Option<PathBuf>,
-    /// Label besides those in the file of hosts; `canary` nodes take each release first
-    #[arg(long = "label", value_name = "LABEL", value_delimiter = ',')]
-    pub labels: Vec<String>,
-    /// Drop the earlier labels and times that this command does not have, and accept new keys of a known node
+    /// Drop the earlier `--interval` and `--health`, if this command does not have them
     #[arg(long)]
     pub replace: bool,
-    /// Replace the policy of each node with this file, and add the signers that it lacks
+    /// Replace the policy of each node with this file, and add the root key of the fleet
     #[arg(long, value_name = "FILE")]
     pub policy: Option<PathBuf>,
-    /// Time between two passes [default: 30m]
+    /// Time between two runs [default: 30m]
     #[arg(long, value_name = "TIME", value_parser = parse::interval)]
     pub interval: Option<Duration>,
     /// Run the health checks this often, and repair the node if one fails
@@ -151,11 +187,9 @@ pub struct RolloutOptions {
     /// Time for which nodes accept the release, in `s`, `m`, `h` or `d`
     #[arg(long, value_name = "TIME", default_value = "30d", value_parser = parse::validity)]
     pub expires: Duration,
-    #[command(flatten)]
-    pub carrier: CarrierOptions,
 }
 
-/// Push bundles as the next release, and roll it out in waves
+/// Compile manifests for each member, and roll them out in waves as the next release
 ///
 /// The canaries come first. The next wave opens when all nodes of this one have reported, and have stayed good
 /// for the soak. Too many failures halt the rollout, with exit code 1. A node that does not report has failed.
@@ -163,12 +197,18 @@ pub struct RolloutOptions {
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
-  runtime fleet publish site.wasm.tar --key ops.key
-  runtime fleet publish base.wasm.tar web=web.wasm.tar --key ops.key --waves 5,50 --soak 1h")]
+  runtime fleet publish site.hcl --key ops.key
+  runtime fleet publish base.hcl web=web.hcl --key ops.key --waves 5,50 --soak 1h")]
 pub struct FleetPublishArgs {
-    /// Bundles, as for `bundle push`
-    #[arg(value_name = "[LABELS=]BUNDLE", required = true, value_parser = parse::bundle_to_push)]
-    pub bundles: Vec<BundleToPush>,
+    /// Manifests or bundles, in the order in which a node applies them. HOSTS selects members, as for `--on`
+    #[arg(value_name = "[HOSTS=]SITE.hcl", default_value = super::DEFAULT_MANIFEST)]
+    pub subjects: Vec<String>,
+    /// Set a variable of the manifests; can be repeated
+    #[arg(long = "var", value_name = "KEY=VALUE", value_parser = parse::variable)]
+    pub variables: Vec<(String, String)>,
+    /// Read variables from a file; can be repeated
+    #[arg(long = "var-file", value_name = "FILE")]
+    pub variable_files: Vec<PathBuf>,
     #[command(flatten)]
     pub rollout: RolloutOptions,
     /// Percent of the nodes that each wave reaches; a last one reaches all
@@ -189,6 +229,17 @@ pub struct FleetPublishArgs {
     /// Let the nodes delete more than half of the objects of a manifest
     #[arg(long)]
     pub allow_removals: bool,
+    #[command(flatten)]
+    pub sources: SourceOptions,
+}
+
+impl FleetPublishArgs {
+    pub fn inputs(&self, hosts: &Path) -> InputOptions {
+        let hosts = Some(hosts.to_owned());
+        let (variables, variable_files, sources) =
+            (self.variables.clone(), self.variable_files.clone(), self.sources.clone());
+        InputOptions { variables, variable_files, hosts, sources, ..InputOptions::default() }
+    }
 }
 
 /// Go on with a rollout that has stopped
@@ -206,7 +257,7 @@ pub struct FleetResumeArgs {
 pub enum FleetSecretCommand {
     /// Seal standard input to each selected node, which keeps it in /etc/runtime/secrets
     ///
-    /// Only the names and labels of the enrolment select a node. One that is enrolled later needs another `put`.
+    /// Only the file of hosts selects a node. A node that is enrolled later needs another `put`.
     #[command(
         after_long_help = "Example:\n  runtime fleet secret put db_password --to db --key ops.key"
     )]
@@ -231,7 +282,7 @@ pub struct FleetSecretArgs {
 
 /// Serve a web page with the causes that need you, the rollout, and the nodes
 ///
-/// It has no login. Whoever reaches it can read it, and can stop a rollout.
+/// It has no login. Whoever reaches it can read it, and can put the fleet on hold.
 #[derive(Debug, Args)]
 #[command(after_long_help = "Example:\n  runtime fleet page")]
 pub struct FleetPageArgs {

@@ -11,8 +11,8 @@ pub use agent::{
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 pub use fleet::{
-    FleetArgs, FleetCommand, FleetEnrolArgs, FleetInitArgs, FleetPageArgs, FleetPublishArgs,
-    FleetResumeArgs, FleetSecretArgs, FleetSecretCommand, RolloutOptions,
+    FleetArgs, FleetCommand, FleetEnrolArgs, FleetInitArgs, FleetOperatorCommand, FleetPageArgs,
+    FleetPublishArgs, FleetResumeArgs, FleetSecretArgs, FleetSecretCommand, RolloutOptions,
 };
 pub use inputs::{
     CompileArgs, CompileOptions, ConsoleArgs, FetchArgs, FormatArgs, GraphArgs, GraphFormat,
@@ -31,7 +31,7 @@ pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use project::{InitArgs, RoleCommand, RoleCopyArgs};
 pub use publish::{
     BundleCommand, BundlePullArgs, BundlePushArgs, BundleRenewArgs, KeyCommand, KeyNewArgs,
-    KeyShowArgs, ModulePushArgs, ModuleSignArgs, SigningOptions,
+    KeyOption, KeyShowArgs, ModulePushArgs, ModuleSignArgs, SigningOptions,
 };
 pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
 use runtime_command::exit::Exit;
@@ -308,6 +308,8 @@ impl NodeCommand {
             Self::Agent(AgentCommand::Enable(_)) => "agent enable",
             Self::Agent(AgentCommand::Run(_)) => "agent run",
             Self::Agent(AgentCommand::Status(_)) => "agent status",
+            Self::Agent(AgentCommand::Pause { .. }) => "agent pause",
+            Self::Agent(AgentCommand::Resume(_)) => "agent resume",
             Self::Agent(AgentCommand::Listen(_)) => "agent listen",
             Self::Agent(AgentCommand::Keys) => "agent keys",
             Self::Agent(AgentCommand::Join) => "agent join",

@@ -3,7 +3,9 @@
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
-use runtime_distribution::{AssignedBundle, Assignment, Carrier, DistributionError, PushOptions};
+use runtime_distribution::{
+    AssignedBundle, Assignment, BundleUpload, Carrier, DistributionError, PushOptions,
+};
 use runtime_signing::SecretKey;
 use serde_json::json;
 
@@ -18,7 +20,8 @@ fn push_options<'k>(options: &'k SigningOptions, key: &'k SecretKey) -> PushOpti
         channel: options.channel.clone(),
         number: options.number,
         other_signers: &options.signers,
-        has_rollout: false,
+        is_for_fleet: false,
+        builtins: crate::builtins::ALL,
     }
 }
 
@@ -31,14 +34,17 @@ pub(super) fn push(
         args.address.clone(),
         &environment.client(args.signing.carrier.ca_file.as_deref()),
     );
+    let bundles = args.bundles.iter().map(BundleUpload::open).collect::<Result<Vec<_>, _>>()?;
+    let description =
+        format!("by {}", crate::cli::context::author(&args.bundles[0].path, environment));
     let (assignment, dropped) =
-        carrier.push_release(&args.bundles, &push_options(&args.signing, &key), |it| {
+        carrier.push_release(&bundles, description, &push_options(&args.signing, &key), |it| {
             (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
         })?;
     Ok(CommandResult { remark: dropped_warnings(&dropped), ..answer("pushed", &assignment) })
 }
 
-pub(super) fn dropped_warnings(dropped: &[AssignedBundle]) -> String {
+fn dropped_warnings(dropped: &[AssignedBundle]) -> String {
     let warning = |it: &AssignedBundle| {
         format!(
             "warning: the last release had a bundle of `{}` for {}, and this one has none\n",
@@ -59,7 +65,7 @@ pub(super) fn renew(
         &environment.client(args.signing.carrier.ca_file.as_deref()),
     );
     let assignment = carrier.renew_release(&push_options(&args.signing, &key))?;
-    Ok(answer(&format!("renewed the bundles of release {} as", assignment.pushed_as), &assignment))
+    Ok(answer("renewed", &assignment))
 }
 
 pub(super) fn pull(
@@ -101,7 +107,9 @@ pub(super) fn pull(
     };
     let selected = Vec::from_iter(assignment.bundles.iter().filter(is_selected));
     match selected.first().filter(|first| selected.iter().all(|it| it.digest == first.digest)) {
-        Some(bundle) => carrier.pull_bundle(bundle, path, crate::builtins::ALL, &[])?,
+        Some(bundle) => {
+            carrier.pull_bundle(&assignment, bundle, path, crate::builtins::ALL, &[])?
+        }
         None => {
             let message = format!(
                 "{} bundles fit:\n{}",
@@ -128,7 +136,7 @@ fn bundle_lines(assignment: &Assignment) -> String {
         .collect()
 }
 
-pub(super) fn answer(verb: &str, assignment: &Assignment) -> CommandResult {
+fn answer(verb: &str, assignment: &Assignment) -> CommandResult {
     let text = format!(
         "{verb} {}, valid until {}\n{}",
         assignment.title(),

@@ -12,7 +12,7 @@ use runtime_command::progress::RunProgress;
 use runtime_command::signals::Interruptions;
 use runtime_command::{files, markdown, question};
 use runtime_model::error_kind::ErrorKind;
-use runtime_model::report::RunMode;
+use runtime_model::report::{Note, RunMode, Severity};
 use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;
 
@@ -154,7 +154,7 @@ pub(super) fn report(
         RunMode::Noop => None,
     };
     let deadline = Instant::now() + args.wait.unwrap_or_default();
-    let report = loop {
+    let mut report = loop {
         let progress = RunProgress::new(output, command).with_starts(args.author.is_some());
         match runtime_node::apply(request, &progress, None) {
             Err(error)
@@ -167,6 +167,18 @@ pub(super) fn report(
             result => break result.map_err(CommandError::with_bundle(&args.subject))?,
         }
     };
+    if report.summary().changed > 0 && runtime_agent::will_revert(&request.state_dir, &report.owner)
+    {
+        report.notes.push(Note {
+            kind: None,
+            severity: Severity::Warning,
+            message: "the agent of this node reverts what differs from its release".to_owned(),
+            hint: Some(
+                "to keep these changes, run `runtime agent pause REASON --for 2h` on the node"
+                    .to_owned(),
+            ),
+        });
+    }
     // The process ends soon, and freeing a large catalog takes longer than that.
     std::mem::forget(request.manifest.clone());
     if let Some(revealed) = &request.revealed {

@@ -84,6 +84,7 @@ pub fn node_request(
             .filter(|_| !node.without_policy),
         without_policy: node.without_policy,
         rebuilt_modules: Vec::new(),
+        released_builtins: Default::default(),
         secrets_dir: PathBuf::from(SECRETS_PATH),
         cache: node.cache_dir.clone().or_else(|| environment.cache()),
         scratch: environment.scratch.clone(),

@@ -1,5 +1,7 @@
 //! Benches of a fleet. All nodes, the broker and the registry share this computer, and no native task compares.
 
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
 use std::time::Instant;
 
 use futures_util::future::{join_all, try_join_all};
@@ -43,21 +45,39 @@ fn process_status(pid: u32, name: &str) -> u64 {
 pub(super) fn agents(context: &BenchContext) -> BenchResults {
     let mut fleet = start(context);
     fleet.add_nodes(AGENTS, |_| Vec::new());
-    let publish = |motd: &str, is_broken: bool| {
-        fleet.compile(&site(motd, 19, is_broken));
-        timed(|| {
-            fleet.run("fleet publish site.tar --key ops.key --soak 1s").expect(is_broken.into(), "")
-        })
-        .1
+    let host = |it| format!("host \"{}\" {{ variables = {{ id = {it} }} }}\n", Fleet::name(it));
+    fleet.write("hosts.hcl", &String::from_iter((0..AGENTS).map(host)));
+    let own = "variable \"id\" {}\nresource \"file\" \"id\" {\n  path = \"/etc/id\"\n  content = \"${var.id}\\n\"\n}\n";
+    let mut compiled = 0.0;
+    let mut publish = |motd: &str, is_broken: bool| {
+        fleet.write("site.hcl", &(site(motd, 18, is_broken) + own));
+        let (mut command, started) =
+            (fleet.command("fleet publish --key ops.key --soak 1s"), Instant::now());
+        let mut process = command.stdout(Stdio::piped()).spawn().expect("the program starts");
+        for line in BufReader::new(process.stdout.take().expect("it is piped"))
+            .lines()
+            .map_while(Result::ok)
+        {
+            if line.starts_with("pushed") {
+                compiled = started.elapsed().as_secs_f64().max(compiled);
+            }
+        }
+        assert_eq!(process.wait().expect("it has started").code(), Some(is_broken.into()));
+        started.elapsed().as_secs_f64()
     };
     let (first, second, bad) = (publish("one", false), publish("two", false), publish("bad", true));
     fleet.pass_all();
     assert_eq!(fleet.count_with("/etc/motd", "two"), AGENTS);
-    let touched = fleet.run("fleet status status=failed").expect(3, "").lines().count() - 1;
+    let touched = fleet
+        .run("fleet status status=failed")
+        .expect(3, "")
+        .lines()
+        .filter(|it| it.starts_with('n'))
+        .count();
     let listener =
         fleet.listeners[0].as_ref().map_or(0, |it| process_status(it.0.id(), "RssAnon:"));
     let note = format!(
-        "fleet: {AGENTS} agents take their first release in {first:.0} s and the next in {second:.0} s, in four waves with a \
+        "fleet: {AGENTS} bundles are compiled and pushed in {compiled:.1} s. With that, {AGENTS} agents take their first release in {first:.0} s and the next in {second:.0} s, in four waves with a \
          soak of 1 s. A bad one halts after {bad:.1} s, on {touched} nodes. A listener has {listener} KiB of its own."
     );
     BenchResults { figures: Vec::new(), notes: vec![note] }
@@ -82,6 +102,7 @@ pub(super) fn connections(context: &BenchContext) -> runtime_fleet::Result<Bench
     };
     let state = |index: usize| NodeState {
         release: Some(release),
+        key_list: 1,
         summaries: vec!["site: apply: 1 updated, 199 unchanged".to_owned()],
         failures: Vec::from_iter(
             index.is_multiple_of(20).then(|| format!("`file.a` failed: cause {}", index % 7)),

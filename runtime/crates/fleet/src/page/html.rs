@@ -70,8 +70,8 @@ fn layout(view: &FleetView, title: &str, query: Option<&str>, content: &Markup) 
     }
 }
 
-pub(super) fn overview(view: &FleetView, token: &str) -> Markup {
-    let causes = view.causes();
+pub(super) fn overview(view: &FleetView) -> Markup {
+    let (problems, causes) = (view.problems(), view.causes());
     let content = html! {
         nav.counts aria-label="Nodes by status" {
             @for status in NodeStatus::ALL {
@@ -82,7 +82,8 @@ pub(super) fn overview(view: &FleetView, token: &str) -> Markup {
             }
         }
         h1 { "What needs you" }
-        @if causes.is_empty() {
+        @for problem in &problems { p.alert { (problem) } }
+        @if causes.is_empty() && problems.is_empty() {
             p.quiet { "Nothing. " (node_count(view.nodes.len())) " report, and none has a problem." }
         }
         ul.causes {
@@ -104,22 +105,45 @@ pub(super) fn overview(view: &FleetView, token: &str) -> Markup {
         h1 { "Rollout" }
         p.quiet { (view.releases()) }
         @match &view.gate {
-            Some((gate, _)) => (rollout(view, gate, token)),
-            None => p.quiet { "None yet. Start one with " code { "runtime fleet publish" } "." },
+            Some((gate, _)) => (rollout(view, gate)),
+            None => p.quiet { "No rollout is open." },
+        }
+        @if view.hold.is_none() { p { a href="hold" { "Stop all rollouts" } } }
+        h1 { "Releases" }
+        table {
+            @for (number, description) in view.history() {
+                tr {
+                    td { a href=(link("nodes", &[("q", &format!("release={number}"))])) { "Release " (number) } }
+                    td { (description) }
+                }
+            }
         }
     };
     layout(view, "Overview", None, &content)
 }
 
-fn rollout(view: &FleetView, gate: &Gate, token: &str) -> Markup {
+/// The form has a page of its own, since the overview reloads itself.
+pub(super) fn hold(view: &FleetView, token: &str) -> Markup {
+    let content = html! {
+        p { "No node takes a new release until an operator runs " code { "runtime fleet lift" } "." }
+        form method="post" action="stop" {
+            input type="hidden" name="token" value=(token);
+            input name="reason" required maxlength="100" aria-label="Reason" placeholder="Your name, and the reason";
+            button #stop { "Stop" }
+        }
+    };
+    layout(view, "Stop all rollouts", Some(""), &content)
+}
+
+fn rollout(view: &FleetView, gate: &Gate) -> Markup {
     let (release, progress) = (gate.release.number, WaveProgress::of(gate, view));
-    let open_class = if view.hold.is_some() { "held" } else { "open" };
+    let open_class = if view.is_rolling_out() { "open" } else { "held" };
     html! {
         section.rollout {
             h2 {
                 a href=(link("nodes", &[("q", &format!("release={release}"))])) { "Release " (release) }
                 @if gate.is_complete { " is complete" }
-                @else if view.hold.is_some() { " has stopped in " (gate.wave_title()) }
+                @else if !view.is_rolling_out() { " has stopped in " (gate.wave_title()) }
                 @else { " is in " (gate.wave_title()) }
             }
             ol.waves {
@@ -128,20 +152,8 @@ fn rollout(view: &FleetView, gate: &Gate, token: &str) -> Markup {
                     li.(if is_done { "done" } else if index == gate.wave { open_class } else { "closed" }) { (wave_name(*percent)) }
                 }
             }
-            p { (progress.summary()) ", of " (node_count(view.nodes.len())) ". The wave opened " (age(gate.opened)) "." }
-            @if let Some(hold) = view.hold.as_ref().filter(|_| !gate.is_complete) {
-                p.alert { (hold.reason) }
-                p.quiet { "Publish a mend, or go on with " code { "runtime fleet resume" } "." }
-            } @else if !gate.is_complete {
-                p.quiet {
-                    @if progress.waiting > 0 { "It waits for the reports of " (node_count(progress.waiting)) "." }
-                    @else { "It goes on after a soak of " (gate.settings.soak) " s, if " code { "publish" } " or " code { "resume" } " still runs." }
-                }
-                form method="post" action="stop" {
-                    input type="hidden" name="token" value=(token);
-                    input type="hidden" name="release" value=(gate.release.pushed_at);
-                    button #stop { "Stop" }
-                }
+            @if !gate.is_complete {
+                p { (progress.summary()) ", of " (node_count(view.nodes.len())) ". The wave opened " (age(gate.opened)) "." }
             }
         }
     }
@@ -196,9 +208,10 @@ pub(super) fn node(view: &FleetView, node: &NodeView, timeline: Result<Vec<NodeR
         h1 { (node.name()) " " (badge(node.status)) }
         p {
             (labels(node))
-            @if let Some(report) = &node.report { (report.state.system) ", runtime " (report.state.version) }
+            @if let Some(report) = &node.report { (report.state.system) ", runtime " (report.state.version) ", " (node.release_text()) ", last report " (age(report.time)) }
         }
-        @for cause in node.causes.iter().filter(|_| node.status == NodeStatus::Silent) { p.alert { "It " (cause) "." } }
+        @for cause in &node.causes { p.alert { (cause) } }
+        h1 { "Runs that have changed something, or have failed" }
         @match timeline {
             Err(error) => p.alert { (error) },
             Ok(reports) => ol.timeline { @for report in &reports { (timeline_entry(report)) } },
@@ -217,7 +230,7 @@ fn timeline_entry(NodeReport { time, state, .. }: &NodeReport) -> Markup {
                 @if let Some(release) = state.release { strong { "release " (release.number) } }
                 (state.summaries.join("; "))
             }
-            @for cause in state.failures.iter().chain(&state.source_errors) { p.message { (cause) } }
+            @for cause in state.failures.iter().chain(&state.restored_access) { p.message { (cause) } }
             @if !state.changes.is_empty() {
                 p.quiet { (if state.has_drift { "Repaired drift: " } else { "Changed: " }) (state.changes.join(", ")) }
             }

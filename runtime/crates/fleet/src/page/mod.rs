@@ -14,7 +14,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use runtime_distribution::DistributionError;
 use tokio::sync::Semaphore;
 
-use crate::{Broker, FleetView, Hold, Result, random_u64};
+use crate::{Broker, FleetView, Result, random_u64};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -141,7 +141,8 @@ impl Page {
             (&Method::GET, "/style.css") => {
                 return response(StatusCode::OK, "text/css", include_str!("style.css").to_owned());
             }
-            (&Method::GET, "/") => html::overview(&view, &self.token),
+            (&Method::GET, "/") => html::overview(&view),
+            (&Method::GET, "/hold") => html::hold(&view, &self.token),
             (&Method::GET, "/nodes") => {
                 html::nodes(&view, &query("q"), &query("cause"), query("page").parse().unwrap_or(1))
             }
@@ -165,19 +166,19 @@ impl Page {
         if digest(&field(&form, "token")) != digest(&self.token) {
             return refusal(StatusCode::FORBIDDEN, "nothing was stopped: load the page again");
         }
-        let gate = view.gate.as_ref().map(|(gate, _)| gate);
-        let Some(gate) = gate.filter(|it| {
-            !it.is_complete && it.release.pushed_at.to_string() == field(&form, "release")
-        }) else {
-            return refusal(StatusCode::CONFLICT, "nothing was stopped: that rollout has ended");
+        let held = match &view.hold {
+            Some(hold) => Ok(hold.clone()),
+            None => self.broker.set_hold("a reader of the page", &field(&form, "reason")).await,
         };
-        let hold = Hold { release: gate.release, reason: "somebody has pressed Stop".to_owned() };
-        if let Err(error) = self.broker.set_hold(Some(&hold)).await {
-            return refusal(
-                StatusCode::BAD_GATEWAY,
-                &format!("nothing may have been stopped: {error}"),
-            );
-        }
+        let hold = match held {
+            Ok(hold) => hold,
+            Err(error) => {
+                return refusal(
+                    StatusCode::BAD_GATEWAY,
+                    &format!("nothing may have been stopped: {error}"),
+                );
+            }
+        };
         let mut stopped = view.clone();
         stopped.hold = Some(hold);
         self.show(stopped);

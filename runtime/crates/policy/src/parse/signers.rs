@@ -27,12 +27,12 @@ impl PolicyParser<'_> {
                     let is_valid =
                         word == "*" || self.parse_or_report::<OwnerName>(&word, span).is_some();
                     owners.extend(is_valid.then_some(word));
-                } else if ["assign", "modules", "secrets"].contains(&word.as_str()) {
+                } else if ["assign", "modules", "secrets", "keys"].contains(&word.as_str()) {
                     may.insert(word);
                 } else {
                     self.report_problem(
                         span,
-                        "`may` lists `assign`, `modules` and `secrets`",
+                        "`may` lists `assign`, `modules`, `secrets` and `keys`",
                         None,
                     );
                 }
@@ -58,6 +58,7 @@ impl PolicyParser<'_> {
             key,
             signs_modules: may.contains("modules"),
             signs_secrets: may.contains("secrets"),
+            signs_keys: may.contains("keys"),
             owners,
             line: self.line(span.clone()),
         };

@@ -1,5 +1,6 @@
 //! `runtime fleet`: the commands of an operator (docs/fleet.md).
 
+mod compile;
 mod publish;
 mod status;
 
@@ -12,16 +13,19 @@ use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
-use runtime_controller::manifest::{Host, Inventory};
+use runtime_controller::HostsFile;
+use runtime_controller::manifest::Inventory;
 use runtime_distribution::{Address, DistributionError};
 use runtime_fleet::{Enrolment, FleetDirectory, FleetSettings, FleetView, SecretUpdate, block_on};
 use runtime_rollout::overview::host_list;
+use runtime_signing::PublicKey;
 use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::{hosts, key};
 use crate::cli::args::{
-    FleetArgs, FleetCommand, FleetInitArgs, FleetPageArgs, FleetSecretArgs, FleetSecretCommand,
+    FleetArgs, FleetCommand, FleetInitArgs, FleetOperatorCommand, FleetPageArgs, FleetSecretArgs,
+    FleetSecretCommand,
 };
 
 /// The limit of a secret on a node, in bytes.
@@ -31,29 +35,103 @@ fn usage(message: impl Into<String>, hint: &str) -> CommandError {
     CommandError::Usage { message: message.into(), hint: hint.to_owned() }
 }
 
+/// Returns a line about some hosts. Empty if there are none.
+fn warning<'n>(text: &str, hosts: impl IntoIterator<Item = &'n str>) -> String {
+    match host_list(hosts) {
+        list if list.is_empty() => list,
+        list => format!("warning: {text}: {list}\n"),
+    }
+}
+
 pub(super) fn run(
     args: &FleetArgs,
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let fleet = || FleetDirectory::open(&args.directory);
+    if let FleetCommand::Init(init_args) = &args.command {
+        return init(init_args, &args.directory);
+    }
+    let mut fleet = FleetDirectory::open(&args.directory, environment.client(None))?;
+    fleet.login_file = environment.variable(&["nats_creds"]).map_or(fleet.login_file, Into::into);
+    let hosts_file =
+        HostsFile::find(args.hosts.as_deref(), Some(&args.directory.with_file_name("hosts.hcl")));
+    // A mistake in the file of hosts must not keep anybody from stopping a release, or from ending a login.
+    let needs_hosts = !matches!(
+        args.command,
+        FleetCommand::Hold { .. }
+            | FleetCommand::Lift(_)
+            | FleetCommand::Rollback { .. }
+            | FleetCommand::Remove { .. }
+            | FleetCommand::Operator(_)
+    );
+    let inventory = match hosts_file.read() {
+        Err(_) if !needs_hosts => Inventory::from(Vec::new()),
+        inventory => inventory?,
+    };
+    let labels = |labels: &[String]| labels.iter().filter(|it| *it != "all").cloned().collect();
+    fleet.labels =
+        inventory.hosts.iter().map(|host| (host.name.clone(), labels(&host.labels))).collect();
     match &args.command {
-        FleetCommand::Init(init_args) => init(init_args, &args.directory),
-        FleetCommand::Enrol(args) => hosts::enrol::run(args, &fleet()?, environment, output),
-        FleetCommand::Remove { names } => remove(names, &fleet()?),
-        FleetCommand::Publish(args) => publish::publish(args, &fleet()?, environment, output),
-        FleetCommand::Resume(args) => publish::resume(args, &fleet()?, environment, output),
-        FleetCommand::Hold { reason } => publish::hold(reason, &fleet()?),
-        FleetCommand::Status { words } => status::status(words, &fleet()?, environment),
-        FleetCommand::Show { name } => status::show(&member(&fleet()?, name)?, &fleet()?),
+        FleetCommand::Init(_) => unreachable!("it has returned"),
+        FleetCommand::Enrol(args) => hosts::enrol::run(args, fleet, inventory, environment, output),
+        FleetCommand::Remove { names } => remove(names, fleet),
+        FleetCommand::Publish(args) => {
+            publish::publish(args, fleet, &hosts_file, environment, output)
+        }
+        FleetCommand::Resume(args) => publish::resume(args, fleet, environment, output),
+        FleetCommand::Rollback { rollout, timeout } => {
+            publish::rollback(rollout, *timeout, fleet, environment, output)
+        }
+        FleetCommand::Hold { reason } => publish::hold(reason, fleet, environment),
+        FleetCommand::Lift(key) => publish::lift(key, fleet, environment),
+        FleetCommand::Status { words } => status::status(words, fleet),
+        FleetCommand::Show { name } => status::show(name, fleet),
         FleetCommand::Secret(FleetSecretCommand::Put(args)) => {
-            set_secret(args, true, &fleet()?, environment)
+            set_secret(args, true, fleet, &inventory, environment)
         }
         FleetCommand::Secret(FleetSecretCommand::Remove(args)) => {
-            set_secret(args, false, &fleet()?, environment)
+            set_secret(args, false, fleet, &inventory, environment)
         }
-        FleetCommand::Page(args) => page(args, fleet()?, output),
+        FleetCommand::Operator(command) => change_operators(command, fleet),
+        FleetCommand::Page(args) => page(args, fleet, output),
     }
+}
+
+/// Returns the name of the file, and its key.
+fn read_operator(path: &Path) -> Result<(String, PublicKey), CommandError> {
+    let key =
+        runtime_controller::read_text(path)?.lines().nth(1).and_then(|line| line.parse().ok());
+    let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    let invalid = || {
+        usage(
+            format!("`{}` is not a public key", path.display()),
+            "name the `.pub` file of `runtime key new NAME`",
+        )
+    };
+    Ok((name, key.ok_or_else(invalid)?))
+}
+
+fn change_operators(
+    command: &FleetOperatorCommand,
+    mut fleet: FleetDirectory,
+) -> Result<CommandResult, CommandError> {
+    let remark = match command {
+        FleetOperatorCommand::Add { key } => {
+            let (name, key) = read_operator(key)?;
+            let file = block_on(fleet.add_operator(&name, key))?;
+            format!(
+                "added `{name}`. Move `{}` to their computer, as `fleet/login.creds`\n",
+                file.display()
+            )
+        }
+        FleetOperatorCommand::Remove { name } => {
+            block_on(fleet.remove_operator(name))?;
+            format!(
+                "the login of `{name}` has ended. The nodes trust that key until the next release: run `runtime fleet publish` now\n"
+            )
+        }
+    };
+    Ok(CommandResult::remark(remark, json!({ "keys": fleet.keys })))
 }
 
 fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, CommandError> {
@@ -70,36 +148,33 @@ fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, Command
     let settings = FleetSettings {
         servers: args.servers.clone(),
         from: args.from.to_string(),
-        signers: args.signers.clone(),
         silent_after: args.silent_after.as_secs(),
     };
-    let servers = FleetDirectory::create(directory, &settings)?;
+    let registry_ca =
+        args.carrier.ca_file.as_deref().map(runtime_controller::read_text).transpose()?;
+    let servers = FleetDirectory::create(
+        directory,
+        &settings,
+        read_operator(&args.operator)?,
+        registry_ca.as_deref(),
+    )?;
     let lines = String::from_iter(servers.iter().map(|it| format!("  {}\n", it.display())));
     let remark = format!(
-        "wrote `{}`. Commit it; git ignores its keys. Keep `root.key` offline, and give `access.key` to the operators.\n\
+        "wrote `{}`. Commit it; git ignores its keys. `login.creds` is your own login. Move `root.key` offline once the nodes are enrolled.\n\
          Copy each of these to its server, and run `nats-server -c nats.conf` in it:\n{lines}",
         directory.display()
     );
     Ok(CommandResult::remark(remark, json!({ "servers": servers })))
 }
 
-fn member(fleet: &FleetDirectory, name: &str) -> Result<Enrolment, CommandError> {
-    let unknown = || {
-        usage(format!("the fleet has no node `{name}`"), "`runtime fleet status WORD` finds nodes")
-    };
-    fleet.node(name)?.ok_or_else(unknown)
+fn unknown_node(name: &str) -> CommandError {
+    usage(format!("the fleet has no node `{name}`"), "`runtime fleet status WORD` finds nodes")
 }
 
-fn remove(names: &[String], fleet: &FleetDirectory) -> Result<CommandResult, CommandError> {
-    let nodes = names.iter().map(|it| member(fleet, it)).collect::<Result<Vec<_>, _>>()?;
-    block_on(async {
-        let broker = fleet.connect().await?;
-        for node in &nodes {
-            broker.forget_secrets(node.id()).await?;
-            fleet.remove(&node.name)?;
-        }
-        Ok(())
-    })?;
+fn remove(names: &[String], mut fleet: FleetDirectory) -> Result<CommandResult, CommandError> {
+    let member = |name: &String| fleet.node(name)?.ok_or_else(|| unknown_node(name));
+    let nodes = names.iter().map(member).collect::<Result<Vec<_>, _>>()?;
+    block_on(fleet.remove_nodes(&nodes))?;
     let remark = format!(
         "removed {}; if one was broken into, change its secrets\n",
         count(nodes.len(), "node")
@@ -128,11 +203,16 @@ fn read_secret() -> Result<Zeroizing<Vec<u8>>, CommandError> {
 fn set_secret(
     args: &FleetSecretArgs,
     has_value: bool,
-    fleet: &FleetDirectory,
+    mut fleet: FleetDirectory,
+    inventory: &Inventory,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.key.key, environment)?;
-    fleet.check_signer(&key.public_key())?;
+    let selected = inventory.select_known(&args.to.join(","))?;
+    let value = has_value.then(read_secret).transpose()?;
+    // The broker knows of removals that this checkout may lack.
+    block_on(fleet.connect())?;
+    fleet.operator(&key.public_key())?;
     let all = fleet.nodes()?;
     let is_ambiguous = |word: &&str| {
         all.iter().any(|it| it.name == *word)
@@ -147,26 +227,24 @@ fn set_secret(
     {
         return Err(usage(
             format!("`{word}` is the name of a node, and a label of others"),
-            "enrol one of them with another name or label",
+            "rename one of them in the file of hosts",
         ));
     }
-    let mut nodes = all.clone();
-    let host = |it: &Enrolment| Host {
-        labels: it.labels.iter().cloned().collect(),
-        ..Host::new(&it.name)
-    };
-    let selected =
-        Inventory::from(Vec::from_iter(nodes.iter().map(host))).select_known(&args.to.join(","));
-    let selected =
-        selected.map_err(|it| usage(it.message, "only enrolled names and labels select a node"))?;
-    let names = std::collections::BTreeSet::from_iter(selected.into_iter().map(|it| it.name));
-    nodes.retain(|it| names.contains(&it.name));
-    let value = has_value.then(read_secret).transpose()?;
+    let is_selected = |node: &&Enrolment| selected.iter().any(|host| host.name == node.name);
+    let nodes = Vec::from_iter(all.iter().filter(is_selected).cloned());
+    let names = std::collections::BTreeSet::from_iter(nodes.iter().map(|it| it.name.clone()));
+    if nodes.is_empty() {
+        return Err(usage(
+            format!("`{}` selects no member of the fleet", args.to.join(",")),
+            "enrol the hosts first",
+        ));
+    }
+    let signers = Vec::from_iter(fleet.keys.keys().cloned());
     let update = SecretUpdate {
         name: &args.name,
         value: value.as_ref().map(|it| it.as_slice()),
         key: &key,
-        signers: &fleet.settings.signers,
+        signers: &signers,
     };
     let holders = block_on(async {
         let broker = fleet.connect().await?;
@@ -183,11 +261,11 @@ fn set_secret(
         }
         Ok(holders)
     })?;
-    let (selected, others): (Vec<_>, Vec<_>) =
+    let (selected_holders, others): (Vec<_>, Vec<_>) =
         holders.into_iter().partition(|it| names.contains(*it));
     let (action, changed) = match has_value {
         true => ("is sealed to", Vec::from_iter(names.iter().map(String::as_str))),
-        false => ("is taken from", selected),
+        false => ("is taken from", selected_holders),
     };
     let name = &args.name;
     let text = match changed.len() {
@@ -200,27 +278,23 @@ fn set_secret(
             host_list(changed.iter().copied())
         ),
     };
-    let remark = (!others.is_empty()).then(|| {
-        format!("warning: these keep the `{name}` that they have: {}\n", host_list(others))
-    });
+    let mut remark = warning(&format!("these keep the `{name}` that they have"), others);
+    let strangers = selected.iter().map(|it| it.name.as_str()).filter(|it| !names.contains(*it));
+    remark += &warning("these hosts are not members of the fleet, and are left out", strangers);
     let exit = if changed.is_empty() { Exit::NotConverged } else { Exit::Done };
-    Ok(CommandResult {
-        exit,
-        remark: remark.unwrap_or_default(),
-        ..CommandResult::data(text, json!({ "nodes": changed }))
-    })
+    Ok(CommandResult { exit, remark, ..CommandResult::data(text, json!({ "nodes": changed })) })
 }
 
 fn page(
     args: &FleetPageArgs,
-    fleet: FleetDirectory,
+    mut fleet: FleetDirectory,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let bound = TcpListener::bind(args.listen).and_then(|it| Ok((it.local_addr()?, it)));
     let (address, listener) =
         bound.map_err(DistributionError::io(format!("listen on {}", args.listen)))?;
     if !address.ip().is_loopback() {
-        output.remark("warning: the page has no login, so whoever reaches it can read it and stop a rollout\n");
+        output.remark("warning: the page has no login, so whoever reaches it can read it and put the fleet on hold\n");
     }
     match block_on(async {
         let broker = fleet.connect().await?;

@@ -1,4 +1,4 @@
-//! `runtime fleet publish`, `resume` and `hold`.
+//! `runtime fleet publish`, `resume`, `rollback`, `hold` and `lift`.
 
 use std::time::{Duration, Instant};
 
@@ -7,41 +7,59 @@ use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_controller::HostsFile;
 use runtime_distribution::{Carrier, DistributionError, PushOptions};
 use runtime_fleet::rollout::{self, Rollout, RolloutEnd, RolloutEvent, WaveProgress};
-use runtime_fleet::{FleetDirectory, FleetView, Gate, Hold, RolloutSettings, block_on};
-use runtime_signing::SecretKey;
+use runtime_fleet::{
+    Broker, FleetDirectory, FleetView, NodeStatus, NodeView, RolloutSettings, block_on,
+};
+use runtime_rollout::overview::{group_by, host_list};
+use runtime_signing::{PublicKey, SecretKey};
 use serde_json::json;
 
+use super::compile::{ReleaseCompiler, split_subject};
 use super::usage;
-use crate::cli::args::{FleetPublishArgs, FleetResumeArgs, RolloutOptions};
-use crate::cli::commands::{bundle, key};
+use crate::cli::args::{FleetPublishArgs, FleetResumeArgs, KeyOption, RolloutOptions};
+use crate::cli::commands::key;
+use crate::cli::context;
 
 /// Least time between two lines about the same wave.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 struct Publisher<'a> {
-    fleet: &'a FleetDirectory,
     options: &'a RolloutOptions,
     key: SecretKey,
+    /// Name of the operator with that key.
+    name: String,
+    signers: Vec<PublicKey>,
     carrier: Carrier,
     output: &'a CommandOutput,
 }
 
 impl<'a> Publisher<'a> {
+    /// Also returns the fleet as it is now.
     fn new(
         options: &'a RolloutOptions,
-        fleet: &'a FleetDirectory,
+        mut fleet: FleetDirectory,
         environment: &Environment,
         output: &'a CommandOutput,
-    ) -> Result<Self, CommandError> {
+    ) -> Result<(Self, FleetView), CommandError> {
         let key = key::read(&options.key.key, environment)?;
-        fleet.check_signer(&key.public_key())?;
-        let carrier = Carrier::new(
-            fleet.releases()?,
-            &environment.client(options.carrier.ca_file.as_deref()),
-        );
-        Ok(Self { fleet, options, key, carrier, output })
+        let view = block_on(async {
+            let broker = fleet.connect().await?;
+            FleetView::load(fleet, &broker).await
+        })?;
+        let name = view.fleet.operator(&key.public_key())?.to_owned();
+        let (signers, carrier) = (view.fleet.keys.keys().cloned().collect(), view.fleet.carrier()?);
+        Ok((Self { options, key, name, signers, carrier, output }, view))
+    }
+
+    /// Connects as the process that runs the rollout, and brings the view up to date.
+    async fn connect(view: &mut FleetView) -> runtime_fleet::Result<Broker> {
+        let broker = view.fleet.connect().await?;
+        view.refresh(&broker).await?;
+        rollout::announce_publisher(&broker).await;
+        Ok(broker)
     }
 
     fn push_options(&self) -> PushOptions<'_> {
@@ -50,8 +68,9 @@ impl<'a> Publisher<'a> {
             validity: self.options.expires,
             channel: None,
             number: None,
-            other_signers: &self.fleet.settings.signers,
-            has_rollout: true,
+            other_signers: &self.signers,
+            is_for_fleet: true,
+            builtins: crate::builtins::ALL,
         }
     }
 
@@ -84,28 +103,31 @@ impl<'a> Publisher<'a> {
         let (exit, text, hold) = match end {
             RolloutEnd::Done => {
                 self.carrier.complete_release(release, &self.push_options()).map_err(resumable)?;
-                rollout.gate.is_complete = true;
-                rollout.write_gate().await.map_err(resumable)?;
+                rollout.finish(None).await.map_err(resumable)?;
                 let silent =
                     rollout.view.nodes.len() - progress.good - progress.failed - progress.accepted;
                 let silent = (silent > 0)
-                    .then(|| format!("; {silent} had no part, and take it with their next pass"));
+                    .then(|| format!("; {silent} had no part, and take it with their next run"));
                 let text = format!(
-                    "release {} is complete: {}{}\n",
+                    "release {} is complete: {}{}\n{}",
                     release.number,
                     progress.summary(),
-                    silent.unwrap_or_default()
+                    silent.unwrap_or_default(),
+                    super::warning(
+                        "these nodes have failed",
+                        progress.failed_nodes.iter().map(String::as_str)
+                    )
                 );
                 (Exit::Done, text, None)
             }
-            RolloutEnd::Held(hold) => {
+            RolloutEnd::Stopped(reason) => {
                 let text = format!(
-                    "release {} has stopped in {}: {}\n  publish a mend, or go on with `runtime fleet resume`\n",
+                    "release {} has stopped in {}: {}\n  publish a correction, undo it with `runtime fleet rollback`, or go on with `runtime fleet resume`\n",
                     release.number,
                     rollout.gate.wave_title(),
-                    hold.reason
+                    reason
                 );
-                (Exit::Failed, text, Some(hold.reason))
+                (Exit::Failed, text, Some(reason))
             }
         };
         let data = json!({ "release": release.number, "progress": progress, "hold": hold });
@@ -115,7 +137,8 @@ impl<'a> Publisher<'a> {
 
 pub(super) fn publish(
     args: &FleetPublishArgs,
-    fleet: &FleetDirectory,
+    fleet: FleetDirectory,
+    file: &HostsFile,
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
@@ -128,17 +151,41 @@ pub(super) fn publish(
         timeout: args.timeout.as_secs(),
         max_failed: args.max_failed,
     };
-    let publisher = Publisher::new(&args.rollout, fleet, environment, output)?;
+    let (publisher, mut view) = Publisher::new(&args.rollout, fleet, environment, output)?;
+    rollout::check_start(&view)?;
+    let mut compiler =
+        ReleaseCompiler { args, file, view: &view, environment, output, preparations: Vec::new() };
+    let (bundles, _downloads) = (compiler.bundles()?, compiler.preparations);
+    output.text(&format!(
+        "compiled {} for {}\n",
+        count(bundles.len(), "bundle"),
+        count(view.nodes.len(), "node")
+    ));
+    let checkout = context::checkout(split_subject(&args.subjects[0]).1);
+    let commit = checkout
+        .and_then(|it| Some(format!(", commit {} ({})", it.head()?, it.head_summary()?.trim())));
+    let description = host_access::text::truncate(
+        format!("by {}{}", publisher.name, commit.unwrap_or_default()),
+        200,
+    );
     Ok(block_on(async {
-        let broker = fleet.connect().await?;
-        let view = FleetView::load(fleet.clone(), &broker).await?;
+        let broker = Publisher::connect(&mut view).await?;
+        // A hold may have come during the compilation.
         rollout::check_start(&view)?;
-        let (assignment, dropped) =
-            publisher.carrier.push_release(&args.bundles, &publisher.push_options(), |it| {
+        let (assignment, _) = publisher.carrier.push_release(
+            &bundles,
+            description,
+            &publisher.push_options(),
+            |it| {
                 (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
-            })?;
-        output.text(&bundle::answer("pushed", &assignment).text);
-        output.remark(&bundle::dropped_warnings(&dropped));
+                it.keys = Some(view.fleet.signed_keys.clone());
+            },
+        )?;
+        output.text(&format!(
+            "pushed {}, valid until {}\n",
+            assignment.title(),
+            assignment.expiry()
+        ));
         let gate = rollout::first_gate(&assignment, settings, &view);
         publisher
             .roll_out(Rollout { broker: &broker, view, key: &publisher.key, gate, revision: None })
@@ -146,40 +193,28 @@ pub(super) fn publish(
     })?)
 }
 
-/// Returns the gate of the rollout that is not complete, and its revision.
-fn open_gate(view: &FleetView) -> runtime_fleet::Result<(Gate, u64)> {
-    if view.has_invalid_gate {
-        return Err(
-            DistributionError::refused(super::status::INVALID_GATE).with_hint("publish again")
-        );
-    }
-    view.gate.clone().filter(|(gate, _)| !gate.is_complete).ok_or_else(|| {
-        DistributionError::Usage {
-            message: "no rollout is open".to_owned(),
-            hint: "`runtime fleet publish` starts one".to_owned(),
-        }
-    })
-}
-
 pub(super) fn resume(
     args: &FleetResumeArgs,
-    fleet: &FleetDirectory,
+    fleet: FleetDirectory,
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let publisher = Publisher::new(&args.rollout, fleet, environment, output)?;
+    let (publisher, mut view) = Publisher::new(&args.rollout, fleet, environment, output)?;
     Ok(block_on(async {
-        let broker = fleet.connect().await?;
-        let mut view = FleetView::load(fleet.clone(), &broker).await?;
-        let (mut gate, revision) = open_gate(&view)?;
+        let broker = Publisher::connect(&mut view).await?;
+        let (mut gate, revision) =
+            view.gate.clone().filter(|(gate, _)| !gate.is_complete).ok_or_else(|| {
+                DistributionError::Usage {
+                    message: "no rollout is open".to_owned(),
+                    hint: "`runtime fleet publish` starts one".to_owned(),
+                }
+            })?;
         publisher.carrier.require_release(gate.release, &publisher.push_options())?;
         if args.accept_failures {
             let failures = WaveProgress::of(&gate, &view).failures;
             gate.accepted_failures.extend(failures);
         }
         rollout::check_resume(&gate, &view)?;
-        broker.set_hold(None).await?;
-        view.hold = None;
         let gate = rollout::call_roll(&gate, &view);
         publisher
             .roll_out(Rollout {
@@ -193,15 +228,81 @@ pub(super) fn resume(
     })?)
 }
 
-pub(super) fn hold(reason: &str, fleet: &FleetDirectory) -> Result<CommandResult, CommandError> {
-    let gate = block_on(async {
-        let broker = fleet.connect().await?;
-        let (gate, _) = open_gate(&FleetView::load(fleet.clone(), &broker).await?)?;
-        broker
-            .set_hold(Some(&Hold { release: gate.release, reason: reason.to_owned() }))
-            .await
-            .map(|()| gate)
+pub(super) fn rollback(
+    options: &RolloutOptions,
+    timeout: Duration,
+    fleet: FleetDirectory,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CommandError> {
+    let (publisher, mut view) = Publisher::new(options, fleet, environment, output)?;
+    let (release, view) = block_on(async {
+        let broker = Publisher::connect(&mut view).await?;
+        let keys = view.fleet.signed_keys.clone();
+        let (assignment, target) =
+            publisher.carrier.roll_back(&publisher.name, keys, &publisher.push_options())?;
+        output.text(&format!(
+            "release {} rolls the nodes back to release {target}\n",
+            assignment.number
+        ));
+        let gate = rollout::complete_gate(&assignment, timeout.as_secs(), &view);
+        let mut rollout =
+            Rollout { broker: &broker, view, key: &publisher.key, gate, revision: None };
+        rollout.write_gate().await?;
+        rollout.await_all().await.map(|()| (assignment.release(), rollout.view))
     })?;
-    let text = format!("release {} has stopped in {}\n", gate.release.number, gate.wave_title());
-    Ok(CommandResult::data(text, json!({ "release": gate.release.number })))
+    let is_done =
+        |node: &&NodeView| node.release() == Some(release) && node.status != NodeStatus::Failed;
+    let lines =
+        |node: &NodeView| match node.report.as_ref().filter(|_| node.release() == Some(release)) {
+            Some(report) => [&report.state.restored_access[..], &report.state.failures].concat(),
+            None => vec![format!(
+                "has not rolled back yet ({})",
+                node.causes.first().map_or("no report", String::as_str)
+            )],
+        };
+    let all = view
+        .nodes
+        .iter()
+        .flat_map(|node| lines(node).into_iter().map(|line| (line.clone(), (node.name(), line))));
+    let row = |group: Vec<(&str, String)>| {
+        format!("{}: {}\n", host_list(group.iter().map(|(name, _)| *name)), group[0].1)
+    };
+    let done = Vec::from_iter(view.nodes.iter().filter(is_done).map(NodeView::name));
+    let text = String::from_iter(group_by(all).into_iter().map(row))
+        + &format!("{} of {} are rolled back\n", done.len(), count(view.nodes.len(), "node"));
+    let exit = if done.len() == view.nodes.len() { Exit::Done } else { Exit::NotConverged };
+    Ok(CommandResult {
+        exit,
+        ..CommandResult::data(text, json!({ "release": release.number, "done": done }))
+    })
+}
+
+pub(super) fn hold(
+    reason: &str,
+    mut fleet: FleetDirectory,
+    environment: &Environment,
+) -> Result<CommandResult, CommandError> {
+    let user = context::author("-".as_ref(), environment).user;
+    let hold = block_on(async { fleet.connect().await?.set_hold(&user, reason).await })?;
+    let text = "the fleet is on hold: no further node takes a release until `runtime fleet lift`\n"
+        .to_owned();
+    Ok(CommandResult::data(text, json!({ "hold": hold })))
+}
+
+pub(super) fn lift(
+    key: &KeyOption,
+    mut fleet: FleetDirectory,
+    environment: &Environment,
+) -> Result<CommandResult, CommandError> {
+    let key = key::read(&key.key, environment)?;
+    let hold = block_on(async {
+        let broker = fleet.connect().await?;
+        fleet.operator(&key.public_key())?;
+        broker.lift_hold(&fleet.keys, &key).await
+    })?;
+    let text = hold.as_ref().map_or("the fleet is not on hold\n".to_owned(), |it| {
+        format!("lifted this hold: {}\n", it.message())
+    });
+    Ok(CommandResult::data(text, json!({ "hold": hold })))
 }

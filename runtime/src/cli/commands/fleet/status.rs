@@ -1,11 +1,9 @@
 //! `runtime fleet status` and `show`.
 
 use runtime_command::count;
-use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::output::CommandResult;
-use runtime_distribution::Carrier;
 use runtime_fleet::rollout::WaveProgress;
 use runtime_fleet::{
     Cause, Enrolment, FleetDirectory, FleetView, NodeStatus, NodeView, age, block_on,
@@ -14,9 +12,6 @@ use serde_json::json;
 
 use super::host_list;
 use crate::cli::render::table;
-
-pub(super) const INVALID_GATE: &str =
-    "the broker has a gate that no signer of the fleet has signed";
 
 const MAX_CAUSES: usize = 20;
 const NAMES_PER_CAUSE: usize = 8;
@@ -31,26 +26,21 @@ fn labels(node: &Enrolment) -> String {
 
 pub(super) fn status(
     words: &[String],
-    fleet: &FleetDirectory,
-    environment: &Environment,
+    mut fleet: FleetDirectory,
 ) -> Result<CommandResult, CommandError> {
     let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|it| it.as_str() != *status);
     if let Some(status) = words.iter().filter_map(|it| it.strip_prefix("status=")).find(is_unknown)
     {
         return Err(super::usage(
             format!("no node can have the status `{status}`"),
-            "write `failed`, `silent`, `stale` or `ok`",
+            "write `failed`, `silent`, `warning`, `paused` or `ok`",
         ));
     }
-    let mut view =
-        block_on(async { FleetView::load(fleet.clone(), &fleet.connect().await?).await })?;
-    // No gate names a release of `bundle push`. Without the registry, the reports are still worth showing.
-    let newest =
-        Carrier::new(fleet.releases()?, &environment.client(None)).assignment(None).ok().flatten();
-    let newest = newest
-        .map(|(_, it)| it)
-        .filter(|it| it.rollout.is_none() && fleet.settings.signers.contains(&it.signer));
-    newest.iter().for_each(|it| view.require_release(it.release()));
+    let view = block_on(async {
+        let broker = fleet.connect().await?;
+        FleetView::load(fleet, &broker).await
+    })?;
+    let problems = view.problems();
     let nodes = view.search(&words.join(" "));
     let row = |it: &&NodeView| {
         let reported = it.report.as_ref().map_or("never".to_owned(), |it| age(it.time));
@@ -69,15 +59,15 @@ pub(super) fn status(
         _ => [table(&Vec::from_iter(nodes.iter().map(row)), ""), vec![count(nodes.len(), "node")]]
             .concat(),
     };
-    let is_held = words.is_empty() && (view.hold.is_some() || view.has_invalid_gate);
-    let is_ok = !is_held && nodes.iter().all(|it| it.status == NodeStatus::Ok);
-    let node = |it: &&NodeView| json!({ "name": it.name(), "labels": it.enrolment.labels, "status": it.status, "report": it.report });
+    let is_ok = problems.is_empty() && nodes.iter().all(|it| it.status == NodeStatus::Ok);
+    let node = |it: &&NodeView| json!({ "name": it.name(), "labels": it.enrolment.labels, "status": it.status, "causes": it.causes, "report": it.report });
     let data = json!({
         "nodes": Vec::from_iter(nodes.iter().map(node)), "gate": view.gate.as_ref().map(|(gate, _)| gate), "hold": view.hold,
+        "problems": problems, "history": view.history(),
     });
     Ok(CommandResult {
         exit: if is_ok { Exit::Done } else { Exit::NotConverged },
-        ..CommandResult::data(text(lines), data)
+        ..CommandResult::data(text([problems, lines].concat()), data)
     })
 }
 
@@ -96,18 +86,19 @@ fn overview(view: &FleetView) -> Vec<String> {
         (causes.len() > MAX_CAUSES)
             .then(|| format!("and {}", count(causes.len() - MAX_CAUSES, "rarer cause"))),
     );
-    lines.extend(view.has_invalid_gate.then(|| INVALID_GATE.to_owned()));
-    if let Some((gate, _)) = &view.gate {
-        let (release, wave) = (gate.release.number, gate.wave_title());
-        lines.push(match &view.hold {
-            _ if gate.is_complete => format!("the rollout of release {release} is complete"),
-            Some(hold) => format!("release {release} has stopped in {wave}: {}", hold.reason),
-            None => format!(
-                "release {release} is in {wave}, opened {}: {}",
-                age(gate.opened),
-                WaveProgress::of(gate, view).summary()
-            ),
-        });
+    lines.extend(
+        view.history()
+            .first()
+            .map(|(number, description)| format!("release {number}: {description}")),
+    );
+    if let Some((gate, _)) = view.gate.as_ref().filter(|_| view.is_rolling_out()) {
+        let (release, wave, progress) =
+            (gate.release.number, gate.wave_title(), WaveProgress::of(gate, view));
+        lines.push(format!(
+            "release {release} is in {wave}, opened {}: {}",
+            age(gate.opened),
+            progress.summary()
+        ));
     }
     lines.extend(Some(view.releases()).filter(|it| it.contains(',')));
     let counts =
@@ -117,15 +108,29 @@ fn overview(view: &FleetView) -> Vec<String> {
     lines
 }
 
-pub(super) fn show(
-    node: &Enrolment,
-    fleet: &FleetDirectory,
-) -> Result<CommandResult, CommandError> {
-    let reports = block_on(async { fleet.connect().await?.timeline(node).await })?;
-    let about = reports.first().map_or("has never reported".to_owned(), |it| {
-        format!("{}, runtime {}", it.state.system, it.state.version)
+pub(super) fn show(name: &str, mut fleet: FleetDirectory) -> Result<CommandResult, CommandError> {
+    let enrolment = fleet.node(name)?.ok_or_else(|| super::unknown_node(name))?;
+    let (reports, view) = block_on(async {
+        let broker = fleet.connect().await?;
+        Ok((broker.timeline(&enrolment).await?, FleetView::load(fleet, &broker).await?))
+    })?;
+    let node = view.node(name).ok_or_else(|| super::unknown_node(name))?;
+    let about = node.report.as_ref().map(|it| {
+        format!(
+            ", {}, {}, runtime {}, reported {}",
+            node.release_text(),
+            it.state.system,
+            it.state.version,
+            age(it.time)
+        )
     });
-    let mut lines = vec![format!("{} [{}]: {about}", node.name, labels(node))];
+    let mut lines = vec![format!(
+        "{name} [{}]: {}{}",
+        labels(&node.enrolment),
+        node.status.as_str(),
+        about.unwrap_or_default()
+    )];
+    lines.extend(node.causes.iter().map(|it| format!("  ! {it}")));
     for report in &reports {
         let state = &report.state;
         let release =
@@ -135,7 +140,7 @@ pub(super) fn show(
             .chain(state.summaries.clone());
         lines.push(Vec::from_iter(parts).join("; "));
         lines.extend(
-            state.failures.iter().chain(&state.source_errors).map(|it| format!("  ! {it}")),
+            state.failures.iter().chain(&state.restored_access).map(|it| format!("  ! {it}")),
         );
         lines.extend(
             (!state.changes.is_empty()).then(|| format!("  ~ {}", state.changes.join(", "))),

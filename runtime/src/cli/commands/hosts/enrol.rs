@@ -1,14 +1,12 @@
 //! `runtime fleet enrol`: each host makes its keys, and gets its membership.
 
-use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
-use runtime_controller::HostsFile;
-use runtime_controller::manifest::Host;
+use runtime_controller::manifest::{Host, Inventory};
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
 use runtime_controller::remote::{Login, RemoteError, Session};
 use runtime_fleet::{Enrolment, FleetDirectory, NodeId, NodeKeys};
@@ -28,12 +26,12 @@ struct Enrolling<'a> {
 
 pub(in crate::cli::commands) fn run(
     args: &FleetEnrolArgs,
-    fleet: &FleetDirectory,
+    mut fleet: FleetDirectory,
+    inventory: Inventory,
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let inventory = HostsFile::find(args.hosts.as_deref(), None).read()?;
-    let hosts = inventory.select(&args.selectors)?;
+    let hosts = inventory.select_known(&args.selectors.join(","))?;
     if args.interval.is_some_and(|it| 2 * it.as_secs() > fleet.settings.silent_after) {
         let message = "with this `--interval`, the nodes would count as silent".to_owned();
         let hint =
@@ -52,7 +50,7 @@ pub(in crate::cli::commands) fn run(
     // The first report of a node needs the streams.
     runtime_fleet::block_on(fleet.connect())?;
     let members = Mutex::new(fleet.nodes()?.into_iter().map(|it| (it.keys.id, it.name)).collect());
-    let enrolling = Enrolling { args, fleet, policy, members };
+    let enrolling = Enrolling { args, fleet: &fleet, policy, members };
     let estate = Estate::open(inventory, &(&args.connection).into(), environment, output)?;
     let enrol = |host: &Host| {
         let enrolled =
@@ -93,21 +91,17 @@ fn ask(
 
 impl Enrolling<'_> {
     fn enrol(&self, host: &Host, session: &mut Session) -> Result<String, CommandError> {
-        let is_unlisted = host.name == host.address;
-        let name = if is_unlisted { host.network_address() } else { &host.name }.to_owned();
-        let labels = host.labels.iter().chain(&self.args.labels).filter(|it| *it != "all").cloned();
-        let (earlier, labels) = (self.fleet.node(&name)?, BTreeSet::from_iter(labels));
         let keys = serde_json::from_str::<NodeKeys>(&ask(session, "keys", String::new())?.0);
-        let mut node = Enrolment::new(name, labels, keys.map_err(|_| RemoteError::Invalid)?);
-        self.check(&node, earlier.as_ref())?;
-        node.secrets.extend(
-            earlier.filter(|it| it.keys == node.keys).into_iter().flat_map(|it| it.secrets),
-        );
+        let keys = keys.map_err(|_| RemoteError::Invalid)?;
+        let earlier = self.fleet.node(&host.name)?.filter(|it| !self.fleet.is_removed(it.id()));
+        self.check(&host.name, &keys, earlier.as_ref())?;
+        let node = earlier.map_or_else(|| self.fleet.new_enrolment(&host.name, keys), Ok)?;
         let settings = &self.fleet.settings;
         let request = JoinRequest {
             membership: self.fleet.membership(&node)?,
             from: settings.from.clone(),
-            signers: settings.signers.clone(),
+            name: node.name.clone(),
+            root: self.fleet.keys.signer.clone(),
             policy: self.policy.clone(),
             replace: self.args.replace,
             metrics: self.args.metrics.clone(),
@@ -116,31 +110,30 @@ impl Enrolling<'_> {
         };
         let (_, stderr) = ask(session, "join", json!(request).to_string())?;
         self.fleet.add(&node)?;
-        let labels = Vec::from_iter(node.labels).join(", ");
-        let outcome =
-            if labels.is_empty() { "enrolled".to_owned() } else { format!("enrolled as {labels}") };
         let warnings = stderr.lines().filter(|it| it.starts_with("warning: "));
-        Ok(Vec::from_iter([outcome.as_str()].into_iter().chain(warnings)).join("\n"))
+        Ok(Vec::from_iter(["enrolled"].into_iter().chain(warnings)).join("\n"))
     }
 
-    fn check(&self, node: &Enrolment, earlier: Option<&Enrolment>) -> Result<(), CommandError> {
+    fn check(
+        &self,
+        name: &str,
+        keys: &NodeKeys,
+        earlier: Option<&Enrolment>,
+    ) -> Result<(), CommandError> {
         let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
-        let twin = members.iter().find(|(id, name)| id == node.id() && *name != node.name);
-        let earlier = earlier.filter(|_| !self.args.replace);
+        let twin = members.iter().find(|(id, other)| *id == keys.id && other != name);
         let reason = if let Some((_, twin)) = twin {
             format!(
                 "it has the keys of `{twin}`; on a copy of that machine, delete `/var/lib/runtime/agent` first"
             )
-        } else if earlier.is_some_and(|it| it.keys != node.keys) {
+        } else if earlier.is_some_and(|it| it.keys != *keys) {
             format!(
-                "`{}` is enrolled with other keys; if this machine replaces it, add `--replace`",
-                node.name
+                "`{name}` is enrolled with other keys; if this machine replaces it, run `runtime fleet remove {name}` first"
             )
-        } else if let Some(label) = earlier.and_then(|it| it.labels.difference(&node.labels).next())
-        {
-            format!("this would drop its label `{label}`; pass it again, or add `--replace`")
+        } else if self.fleet.is_removed(&keys.id) {
+            "it was removed from the fleet; if you still trust it, delete `/var/lib/runtime/agent/fleet` on it first".to_owned()
         } else {
-            members.push((node.id().clone(), node.name.clone()));
+            members.push((keys.id.clone(), name.to_owned()));
             return Ok(());
         };
         Err(CommandError::Refused(reason))

@@ -13,12 +13,13 @@ use runtime_command::interrupts::Interrupts;
 use runtime_command::output::CommandResult;
 use runtime_command::{files, program, set_flags};
 use runtime_distribution::DistributionError;
+use runtime_fleet::Member;
 use runtime_model::report::RunMode;
 use runtime_node::NodeError;
 use runtime_policy::{Policy, SignerUse, signer_row};
 use serde_json::json;
 
-use crate::cli::args::{AgentEnableArgs, JoinRequest, NodeOptions};
+use crate::cli::args::{AgentEnableArgs, JoinRequest, NodeOptions, StateOptions};
 use crate::cli::stdin;
 
 const UNIT_DIRECTORY: &str = "/etc/systemd/system";
@@ -116,7 +117,22 @@ pub(super) fn enable(
         )?,
         None => remove_units(HEALTH_UNIT)?,
     }
+    let is_member =
+        Member::open(&super::fleet::directory(&StateOptions::default(), environment)?)?.is_some();
+    if is_member {
+        // The pass has a unit of its own, so these limits hold only for what talks to the broker all day.
+        let unit = format!(
+            "# Written by `runtime agent enable`.\n[Unit]\nDescription=Start the agent when the fleet has news\n\
+             After=network.target\nStartLimitIntervalSec=0\n\n[Service]\nExecStart={program} agent listen --systemd\n\
+             Restart=always\nRestartSec=10\nMemoryMax=200M\n\n[Install]\nWantedBy=multi-user.target\n"
+        );
+        files::write(&Path::new(UNIT_DIRECTORY).join(LISTEN_UNIT), unit.as_bytes())?;
+    }
     systemctl(&["daemon-reload"])?;
+    if is_member {
+        systemctl(&["enable", LISTEN_UNIT])?;
+        systemctl(&["restart", "--no-block", LISTEN_UNIT])?;
+    }
     for name in [PASS_UNIT].into_iter().chain(args.health.map(|_| HEALTH_UNIT)) {
         systemctl(&["enable", &format!("{name}.timer")])?;
         systemctl(&["restart", "--no-block", &format!("{name}.timer")])?;
@@ -129,7 +145,7 @@ pub(super) fn enable(
     if environment.variable(&["https_proxy", "all_proxy"]).is_some() {
         remark += "warning: the timer does not use your proxy; set `https_proxy` with `systemctl edit runtime-agent`\n";
     }
-    remark += "the agent is enabled, and its first pass has started: see `runtime agent status` and `journalctl -u runtime-agent`\n";
+    remark += "the agent is enabled, and its first run has started: see `runtime agent status` and `journalctl -u runtime-agent`\n";
     Ok(CommandResult::remark(remark, json!({ "settings": args.settings })))
 }
 
@@ -146,13 +162,13 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
     let earlier = earlier.transpose()?.map(|(settings, _)| settings).unwrap_or_default();
     let settings = AgentSettings {
         from: request.from,
-        labels: request.membership.labels.iter().cloned().collect(),
+        host: Some(request.name),
         metrics: request.metrics.or(earlier.metrics),
         ..earlier
     };
     let (signers, owners, interval, health) =
-        (request.signers, Vec::new(), request.interval, request.health);
-    let args = AgentEnableArgs {
+        (vec![request.root], Vec::new(), request.interval, request.health);
+    let mut args = AgentEnableArgs {
         settings,
         signers,
         owners,
@@ -169,19 +185,10 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
         files::write(Path::new(POLICY_PATH), policy.as_bytes())?;
         environment.policy = Some(POLICY_PATH.into());
     }
-    super::fleet::join(&request.membership, &environment)?;
-    // The pass has a unit of its own, so these limits hold only for what talks to the broker all day.
-    let unit = format!(
-        "# Written by `runtime fleet enrol`.\n[Unit]\nDescription=Start a pass when the fleet has news\n\
-         After=network.target\nStartLimitIntervalSec=0\n\n[Service]\nExecStart={} agent listen --systemd\n\
-         Restart=always\nRestartSec=10\nMemoryMax=200M\n\n[Install]\nWantedBy=multi-user.target\n",
-        installed_program(&environment)?
-    );
-    files::write(&Path::new(UNIT_DIRECTORY).join(LISTEN_UNIT), unit.as_bytes())?;
-    let enabled = enable(&args, &environment)?;
-    systemctl(&["enable", LISTEN_UNIT])?;
-    systemctl(&["restart", "--no-block", LISTEN_UNIT])?;
-    Ok(enabled)
+    let directory = super::fleet::directory(&StateOptions::default(), &environment)?;
+    args.settings.ca_file =
+        Member::join(&directory, &request.membership)?.or(args.settings.ca_file);
+    enable(&args, &environment)
 }
 
 /// Returns the path of a lasting copy of this program. Only a package manager changes the program of a package.
@@ -216,7 +223,7 @@ pub(super) fn disable(environment: &Environment) -> Result<CommandResult, Comman
     [PASS_UNIT, HEALTH_UNIT].into_iter().try_for_each(remove_units)?;
     systemctl(&["daemon-reload"])?;
     Ok(CommandResult::remark(
-        "the agent is disabled; a pass that has started goes on to its end\n".to_owned(),
+        "the agent is disabled; a run that has started goes on to its end\n".to_owned(),
         json!({}),
     ))
 }
@@ -326,7 +333,7 @@ fn new_policy(
         policy.operator_keys().filter(|(_, key)| args.signs_secrets && !args.signers.contains(key))
     {
         remark += &format!(
-            "warning: the policy still trusts `{name}`, which is no signer of the fleet; `--policy` replaces it\n"
+            "warning: the policy still trusts `{name}`, which the fleet cannot revoke; `--policy` replaces it\n"
         );
     }
     for key in &args.signers {
@@ -338,9 +345,9 @@ fn new_policy(
             remark += &format!(
                 "note: the policy has this key as the signer `{name}`, and stays as it is\n"
             );
-            if args.signs_secrets && !policy.may_sign_secrets(key) {
+            if args.signs_secrets && !(policy.may_sign_secrets(key) && policy.may_sign_keys(key)) {
                 remark += &format!(
-                    "warning: the signer `{name}` lacks `secrets` in `may`, so the node refuses its secrets\n"
+                    "warning: the signer `{name}` needs `secrets` and `keys` in `may`, or the node refuses secrets or releases\n"
                 );
             }
         } else {

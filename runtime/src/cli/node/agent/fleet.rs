@@ -13,7 +13,7 @@ use super::context;
 use super::enable::PASS_UNIT;
 use crate::cli::args::{AgentListenArgs, StateOptions};
 
-fn directory(
+pub(super) fn directory(
     state: &StateOptions,
     environment: &Environment,
 ) -> Result<std::path::PathBuf, CommandError> {
@@ -23,13 +23,6 @@ fn directory(
 pub(super) fn keys(environment: &Environment) -> Result<CommandResult, CommandError> {
     let keys = json!(Member::keys(&directory(&StateOptions::default(), environment)?)?);
     Ok(CommandResult::data(format!("{keys}\n"), keys))
-}
-
-pub(super) fn join(
-    membership: &runtime_fleet::Membership,
-    environment: &Environment,
-) -> Result<(), CommandError> {
-    Ok(Member::join(&directory(&StateOptions::default(), environment)?, membership)?)
 }
 
 pub(super) fn listen(
@@ -56,7 +49,7 @@ pub(super) fn listen(
             command
                 .args(args.secrets_dir.iter().map(|it| format!("--secrets-dir={}", it.display())));
         }
-        output.remark("a pass starts\n");
+        output.remark("the agent starts\n");
         move || {
             let _ =
                 command.status().inspect_err(|error| tracing::warn!(%error, "cannot start a pass"));

@@ -4,7 +4,7 @@
 mod enable;
 mod fleet;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use runtime_agent::PassRequest;
 use runtime_command::environment::Environment;
@@ -14,7 +14,7 @@ use runtime_model::report::RunMode;
 use runtime_node::NodeRequest;
 
 use super::context;
-use crate::cli::args::{AgentCommand, AgentRunArgs, AgentStatusArgs, RunArgs};
+use crate::cli::args::{AgentCommand, AgentRunArgs, RunArgs, StateOptions};
 
 pub(super) fn run(
     command: &AgentCommand,
@@ -28,22 +28,25 @@ pub(super) fn run(
         AgentCommand::Listen(args) => fleet::listen(args, environment, output),
         AgentCommand::Keys => fleet::keys(environment),
         AgentCommand::Join => enable::join(environment),
-        AgentCommand::Status(args) => status(args, environment),
+        AgentCommand::Status(args) => runtime_agent::status(&state_dir(&args.state, environment)?),
+        AgentCommand::Pause { reason, duration, state } => {
+            runtime_agent::pause(&state_dir(state, environment)?, reason, *duration)
+        }
+        AgentCommand::Resume(state) => {
+            runtime_agent::pause(&state_dir(state, environment)?, "", Default::default())
+        }
     }
 }
 
-fn status(
-    args: &AgentStatusArgs,
-    environment: &Environment,
-) -> Result<CommandResult, CommandError> {
-    if !environment.is_root && args.state.root.is_none() && args.state.state_dir.is_none() {
+fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf, CommandError> {
+    if !environment.is_root && state.root.is_none() && state.state_dir.is_none() {
         let message = "only root can read the state of the agent".to_owned();
         return Err(CommandError::Usage {
             message,
             hint: "run it with `sudo`, or name a `--state-dir`".to_owned(),
         });
     }
-    runtime_agent::status(&context::state_request(&args.state, environment)?.state_dir)
+    Ok(context::state_request(state, environment)?.state_dir)
 }
 
 fn pass(

@@ -1,0 +1,82 @@
+//! Undoes the runs of the releases that an operator has rolled back.
+
+use runtime_model::error_kind::ErrorKind;
+use runtime_model::report::{Outcome, Report};
+use runtime_node::NodeError;
+
+use crate::pass::Pass;
+use crate::state::{ReleaseRun, Revision};
+
+/// Numbers of runs that the state lists: of one release, and of all. The node has dropped older logs anyway.
+const MAX_RUNS_OF_RELEASE: usize = 10;
+const MAX_RUNS: usize = 200;
+
+impl Pass<'_> {
+    /// Notes a run that a rollback must undo. The undo of a repair would only bring the drift back.
+    pub(crate) fn note_run(&mut self, index: usize, revision: &Revision, report: &Report) {
+        let (Revision::Bundle { release, .. }, Some(run)) = (revision, &report.run) else { return };
+        let (manifest, runs) = (self.state.manifests[index].name.clone(), &mut self.state.runs);
+        if report.resources.iter().any(|it| it.outcome == Outcome::Changed && !it.drift)
+            && !crate::apply::is_undone(report)
+            && runs.iter().filter(|it| it.release == *release && it.manifest == manifest).count()
+                < MAX_RUNS_OF_RELEASE
+        {
+            runs.push(ReleaseRun {
+                manifest,
+                release: *release,
+                content: revision.file_name(),
+                run: run.clone(),
+            });
+            runs.drain(..runs.len().saturating_sub(MAX_RUNS));
+        }
+    }
+
+    /// Undoes those runs, the newest first. Their manifests then get the wanted release like a first one.
+    ///
+    /// # Errors
+    /// If another run has the lock. The next pass goes on.
+    pub(crate) fn roll_back(&mut self) -> Result<(), NodeError> {
+        while let Some(position) = self.state.accepted.as_ref().and_then(|(_, release)| {
+            self.state.runs.iter().rposition(|it| release.has_rolled_back(it.release))
+        }) {
+            let ReleaseRun { manifest, release, content, run } = self.state.runs[position].clone();
+            let manifest = self.state.manifests.iter_mut().find(|it| it.name == manifest);
+            // The wanted release may have the same bundle for this node.
+            if let Some(manifest) =
+                manifest.filter(|it| it.is_leaving || it.wanted.file_name() != content)
+            {
+                (manifest.current, manifest.has_tried_other) = (None, true);
+                manifest.is_assigned &= !manifest.is_leaving;
+                (self.had_revision, self.request.keeps_undo_logs) = (false, true);
+                self.save();
+                let (problem, access) = match self.undo_with_report(run.as_str()) {
+                    Ok(report) => (
+                        runtime_report::cause(&report).map(|it| it.message),
+                        restored_access(&report),
+                    ),
+                    Err(error) if error.kind() == ErrorKind::Locked => return Err(error),
+                    Err(NodeError::NoLog { .. }) => (
+                        Some("the node no longer has the record of its run".to_owned()),
+                        Vec::new(),
+                    ),
+                    Err(error) => (Some(error.to_string()), Vec::new()),
+                };
+                if let Some(taken) = &mut self.state.taken {
+                    taken.not_undone.extend(
+                        problem.map(|it| {
+                            format!("cannot undo all of release {}: {it}", release.number)
+                        }),
+                    );
+                    taken.restored_access.extend(access);
+                }
+            }
+            self.state.runs.remove(position);
+        }
+        Ok(())
+    }
+}
+
+fn restored_access(undo: &Report) -> Vec<String> {
+    let lines = undo.resources.iter().flat_map(|it| &it.log);
+    lines.filter_map(|line| line.strip_prefix("warning: ")).map(str::to_owned).collect()
+}
