@@ -13,7 +13,7 @@ use crate::tools::{FOR_SITE, install, lacks_micromamba_for};
 use crate::{Failure, setup};
 
 const CONTENTS: &str = "docs/README.md";
-const TYPE_INDEX: &str = "docs/reference/types/README.md";
+const INDEXES: [&str; 2] = ["docs/reference/types/README.md", "docs/reference/roles/README.md"];
 const SDK_README: &str = "modules/sdk/README.md";
 const API_PAGE: &str = "# API of the SDK\n\nAll traits, types and functions of [`runtime_sdk`](api/runtime_sdk/index.html).\n";
 
@@ -152,10 +152,10 @@ fn table_of_contents() -> Result<(String, Vec<String>), Failure> {
         if page == SDK_README {
             summary += "- [API of the SDK](api.md)\n";
         }
-        if page == TYPE_INDEX {
-            let index = read(&workspace().join(TYPE_INDEX))?;
+        if INDEXES.contains(&page.as_str()) {
+            let index = read(&workspace().join(&page))?;
             for (start, type_page) in
-                index.lines().filter_map(|row| first_link(TYPE_INDEX, row.strip_prefix("| ")?))
+                index.lines().filter_map(|row| first_link(&page, row.strip_prefix("| ")?))
             {
                 summary += &format!("  - {start}]({type_page})\n");
                 pages.push(type_page);

@@ -155,12 +155,12 @@ fn changes(pending: &[Changed]) -> NodeResult<Vec<Change>> {
             (_, None) => "another package replaces it",
             _ => "a newer version exists",
         };
-        Ok(Change::new(
+        Change::new(
             &package.name,
             package.before.clone().map(Value::from),
             package.after.clone().map(Value::from),
             reason,
-        )?)
+        )
     };
     pending.iter().map(change).collect()
 }

@@ -54,7 +54,7 @@ pub fn type_page(
     let name = &description.type_name;
     let providers: Vec<_> =
         providers.iter().filter(|provider| provider.type_name == *name).collect();
-    let readme = readme.replace(PAGES_DIRECTORY, "");
+    let readme = readme.replace(PAGES_DIRECTORY, "").replace("../../docs/", "../../");
     let mut sections = readme.split("\n## ").skip(1).map(|section| format!("\n## {section}"));
 
     let mut text =
