@@ -78,7 +78,7 @@ fn members_get_their_variables_and_facts() {
 fn rollback_undoes_releases_on_the_nodes() {
     let mut fleet = converged(3);
     let publish = format!("{PUBLISH} --waves 100");
-    let (keys, job) = ("/root/.ssh/authorized_keys", "/etc/cron.d/cleanup");
+    let (keys, job) = ("/root/.ssh/authorized_keys", "/etc/jobs/cleanup");
     fleet.write("site.hcl", &(site("one", 0, false) + &file(keys, r#""ann""#)));
     fleet.run(&publish).expect(0, "");
     let with_job = site("two", 0, false) + &file(keys, r#""bob""#) + &file(job, r#""rm""#);
@@ -105,11 +105,12 @@ fn rollback_undoes_releases_on_the_nodes() {
         .expect(3, "n002: has not rolled back yet");
     assert!(text.contains("n001: cannot undo all of release 5") && text.contains(job), "{text}");
     fleet.run("fleet status").expect(3, "failed: cannot undo all of release 5");
-    Outcome::of(fleet.agent("run", 1).arg("--again"), "").expect(0, "");
     fleet.compile(&site("three", 0, false));
     fleet.run(&format!("bundle push site.tar {} --key ops.key", fleet.releases())).expect(0, "");
     fleet.pass_all();
     assert_eq!([fleet.count_with(job, "rm"), fleet.count_with("/etc/motd", "three")], [0, 3]);
+    fleet.run("fleet status").expect(3, "failed: cannot undo all of release 5");
+    Outcome::of(fleet.agent("run", 1).arg("--again"), "").expect(0, "");
     let history = fleet.run("fleet status --json").expect(0, "rollback to release 4, by ops");
     assert_eq!(history.matches("(rolled back)").count(), 2);
 }

@@ -467,6 +467,7 @@ fn distributions_select_native_package_provider() {
     arch: pacman
     centos-7: dnf
     debian-12: apt
+    debian-13: apt
     debian-sid: apt
     fedora-42: dnf
     linuxmint-22: apt

@@ -155,7 +155,8 @@ impl Pass<'_> {
                 || (it.rollout.is_some() && !bundles.iter().all(is_proven)),
             answered_gate: None,
             soak_failure: None,
-            not_undone: Vec::new(),
+            // It may be a key that still logs in, so only a person dismisses it.
+            not_undone: self.state.not_undone().cloned().collect(),
             restored_access: Vec::new(),
         });
         let wanted =

@@ -127,7 +127,7 @@ fn change_operators(
         FleetOperatorCommand::Remove { name } => {
             block_on(fleet.remove_operator(name))?;
             format!(
-                "the login of `{name}` has ended. The nodes trust that key until the next release: run `runtime fleet publish` now\n"
+                "the login of `{name}` has ended. The nodes trust that key until the next release, so go on now:\n  1. `runtime fleet status` shows whether that key has signed the newest release\n  2. if you do not trust that release, run `runtime fleet rollback`: a new release alone keeps what it has added\n  3. run `runtime fleet publish`\n"
             )
         }
     };
