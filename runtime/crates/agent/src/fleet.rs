@@ -18,7 +18,7 @@ impl Pass<'_> {
         }
     }
 
-    /// Takes the list of keys from a release, whoever has signed the release.
+    /// Stores the key list of a release. The list has its own signature, so the signer of the release does not matter.
     pub(crate) fn learn_keys(&mut self, assignment: &Assignment) -> Result<(), DistributionError> {
         if let Some((member, signed)) = self.member.zip(assignment.keys.as_ref())
             && member.learn_keys(signed, |key| self.own_policy.may_sign_keys(key))?

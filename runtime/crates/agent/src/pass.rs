@@ -52,7 +52,7 @@ pub(crate) struct Pass<'a> {
     pub(crate) member: Option<&'a Member>,
     /// The policy as its file has it.
     pub(crate) own_policy: Policy,
-    /// That policy with the operators of the fleet.
+    /// `own_policy`, plus a signer for each operator of the fleet.
     pub(crate) policy: Policy,
     /// A request without a bundle.
     pub(crate) request: NodeRequest,

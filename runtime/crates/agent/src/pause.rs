@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::state::AgentDirectory;
 
-/// Pauses the agent, once a pass that has begun is over. No `duration` ends a pause. Tells the fleet.
+/// Pauses the agent, and reports the pause to its fleet. Waits for a running pass. A zero `duration` ends a pause.
 pub fn pause(
     state_dir: &Path,
     reason: &str,

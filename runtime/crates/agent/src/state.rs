@@ -70,7 +70,7 @@ pub(crate) struct TakenRelease {
     pub(crate) answered_gate: Option<i64>,
     /// A failure during its rollout. It counts even if a repair has mended it.
     pub(crate) soak_failure: Option<String>,
-    /// What a rollback has left of earlier releases.
+    /// One message for each run that a rollback could not undo completely.
     pub(crate) not_undone: Vec<String>,
     pub(crate) restored_access: Vec<String>,
 }
