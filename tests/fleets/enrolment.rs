@@ -35,7 +35,7 @@ fn enrolled_machines_take_releases_and_secrets() {
             "",
         )
     };
-    enrol("all --policy policy.hcl").expect(0, "web1, web2: enrolled\n");
+    enrol("all --policy policy.hcl --interval 20m").expect(0, "web1, web2: enrolled\n");
     wait_until(|| fleet.run("fleet status never").text == "0 nodes\n");
 
     // The first release of a node cannot be taken back, and a repair must not hide that it does not last.
@@ -65,6 +65,7 @@ fn enrolled_machines_take_releases_and_secrets() {
     std::fs::rename(fleet.path("fleet/root.key"), fleet.path("offline")).unwrap();
     enrol("web2").expect(0, "web2: enrolled\n");
     assert_eq!((before.len(), numbers()), (1, before.clone()));
+    assert!(web2.read("/etc/systemd/system/runtime-agent.timer").contains("OnCalendar=*:0/20"));
 
     web2.shell(
         "touch /run/reboot-required; /usr/local/bin/runtime agent run; rm /run/reboot-required",

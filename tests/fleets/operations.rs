@@ -90,7 +90,7 @@ fn rollback_undoes_releases_on_the_nodes() {
     assert_eq!((open.0.wait().unwrap().code(), fleet.count_with(job, "rm")), (Some(1), 1));
     assert_snapshot!(fleet.run("fleet rollback --key ops.key").expect(0, ""), @r"
     release 4 rolls the nodes back to release 2
-    n000: `/root/.ssh/authorized_keys`: the earlier keys log in again
+    n000: `/root/.ssh/authorized_keys`: exactly its earlier keys log in again
     3 of 3 nodes are rolled back
     ");
     assert_eq!([fleet.count_with(job, "rm"), fleet.count_with(keys, "ann")], [0, 3]);
@@ -98,6 +98,11 @@ fn rollback_undoes_releases_on_the_nodes() {
 
     // A complete one. One node cannot undo all of it, and one is down until the next release.
     fleet.run(&publish).expect(0, "");
+    // Repairs do not push out the record of the release.
+    for _ in 0..11 {
+        fleet.write("n000/root/etc/motd", "drift");
+        fleet.pass(0).expect(0, "");
+    }
     fleet.write(&format!("n001/root{job}"), "edited");
     fleet.listeners[2] = None;
     let text = fleet
@@ -164,7 +169,7 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     let fleet = converged(2);
     let on_node = |line: &str| Outcome::of(fleet.command(line).current_dir(fleet.path("n001")), "");
     let hotfix = |text: &str| {
-        fleet.write("n001/site.hcl", &site(text, 0, false));
+        fleet.write("n001/site.hcl", &(site(text, 0, false) + &file("/etc/key", "1")));
         on_node("apply --root root --state-dir state --policy policy.hcl").expect(0, "")
     };
     assert!(hotfix("first").contains("runtime agent pause"));
@@ -176,8 +181,15 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     fleet.pass(1).expect(0, "is paused");
     assert_eq!(fleet.count_with("/etc/motd", "hotfix"), 1);
     on_node("agent resume --state-dir state").expect(0, "");
-    wait_until(|| fleet.run("fleet status").code == Some(0));
+    wait_until(|| fleet.run("fleet status").text.contains("no longer declared: file.key"));
     assert_eq!(fleet.count_with("/etc/motd", "two"), 2);
+    fleet.pass(1).expect(0, "");
+    fleet.run("fleet status").expect(3, "warning: after a run by hand");
+    Outcome::of(fleet.agent("run", 1).arg("--again"), "").expect(0, "");
+    fleet.run("fleet status").expect(0, "");
+
+    fleet.compile(&file("/etc/other", "1"));
+    fleet.run(&format!("{PUBLISH} --waves 100")).expect(0, "n001: no longer declared: file.motd");
 }
 
 #[test]
@@ -186,7 +198,11 @@ fn removed_node_gets_no_secret_from_an_old_checkout() {
     put_secret(&fleet, "old");
     fleet.pass_all();
     checkout(&fleet, "old");
+    fleet.listeners[0] = None;
+    put_secret(&fleet, "old");
+    fleet.run("fleet --fleet old status n000").expect(3, "the last change of the secret `token`");
     fleet.run("fleet remove n001").expect(0, "");
+    fleet.run("fleet status").expect(3, "not enrolled: n001");
     let mut put = fleet.command("fleet --fleet old secret put token --to all --key ops.key");
     Outcome::of(&mut put, "new").expect(0, "left out: n001");
     // The server's own configuration has the accounts without the revocation.
@@ -219,8 +235,9 @@ fn lost_key_and_login_end_without_ssh() {
     fleet.run("fleet --fleet laptop hold stop").expect(74, "this login was revoked");
     fleet.run("fleet status").expect(3, "release 2 is signed by a key of no operator");
     fleet.compile(&site("ann", 0, false));
+    fleet.run(PUBLISH).expect(4, "--trust-release 2");
     fleet
-        .run(&format!("{PUBLISH} --waves 100 --timeout 6s --max-failed 50"))
+        .run(&format!("{PUBLISH} --trust-release 2 --waves 100 --timeout 6s --max-failed 50"))
         .expect(0, "release 3 is complete");
     fleet.run("fleet status n002").expect(3, "silent");
     fleet.pass(2).expect(0, "");

@@ -189,6 +189,7 @@ fn node_that_differs_is_not_ok() {
     warning: only reports, and its plan has changes
       1 node: n000
     release 2 on 2, release 1 on 1
+    warning: these hosts are not enrolled: other
     3 nodes: 3 warning, 0 ok
     ");
 }

@@ -412,7 +412,10 @@ fn confirmation_uses_login_that_run_has_set_up() {
         resource("file", "keys", r#"path = "/home/admin/.ssh/authorized_keys"; content = """#),
     );
     let (code, output) = hosts.typed("apply site.hcl --on web1 --confirm 5s");
-    assert!(code == Some(1) && output.contains("the earlier keys log in again"), "{output}");
+    assert!(
+        code == Some(1) && output.contains("exactly its earlier keys log in again"),
+        "{output}"
+    );
     hosts.write("site.hcl", site.concat());
     let (code, output) = hosts.typed("apply site.hcl --on web1");
     assert!(code == Some(0) && output.contains("a login as `ann` on port 2222"), "{output}");

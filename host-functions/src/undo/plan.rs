@@ -395,7 +395,7 @@ fn warning(
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(_), _)
             if path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys") =>
         {
-            Some("the earlier keys log in again")
+            Some("exactly its earlier keys log in again")
         }
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state), _)
             if path.starts_with(b"/etc/sudoers") && state.kind != PathKind::Directory =>

@@ -342,6 +342,7 @@ impl Pass<'_> {
         let cause = runtime_report::cause(&report).map(|it| it.message);
         self.note_failure(index, revision, cause);
         self.note_run(index, revision, &report);
+        self.note_undeclared(index, revision, &report);
         // A manifest in git may get another name. Nothing repairs the objects of the old one.
         let manifest = &mut self.state.manifests[index];
         if let Some(last_run) = manifest.last_run.take_if(|it| it.owner != report.owner) {
@@ -371,6 +372,26 @@ impl Pass<'_> {
                 .map(|it| it.message.clone()),
         });
         Some(report)
+    }
+
+    /// Keeps the notes about objects that are left in place, since nobody reads the report of an agent.
+    fn note_undeclared(&mut self, index: usize, revision: &Revision, report: &Report) {
+        if is_undone(report) || self.settings.report_only {
+            return;
+        }
+        // The same revision cannot have dropped an object, so a person has applied another one in between.
+        let current = self.state.manifests[index].current.as_ref();
+        let is_by_hand = self.was_paused || current.is_some_and(|it| it.has_same_content(revision));
+        for note in report.notes.iter().filter(|note| note.kind == Some(NoteKind::Undeclared)) {
+            if is_by_hand {
+                self.state.leftovers.insert(format!(
+                    "after a run by hand, {}; remove it if it must go, and run `runtime agent run --again`",
+                    note.message
+                ));
+            } else if let Some(taken) = &mut self.state.taken {
+                taken.notes.push(note.message.clone());
+            }
+        }
     }
 
     fn note_failure(&mut self, index: usize, revision: &Revision, failure: Option<String>) {

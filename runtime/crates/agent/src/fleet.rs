@@ -73,6 +73,7 @@ pub(crate) fn node_state(
         manifests().any(|it| it.last_run.as_ref().is_some_and(|it| it.counts.would_change > 0));
     source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
     source_errors.extend(manifests().find_map(|it| it.last_run.as_ref()?.reboot.clone()));
+    source_errors.extend(state.leftovers.iter().cloned());
     let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
     failures.extend(state.not_undone().cloned());
     let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
@@ -97,7 +98,7 @@ pub(crate) fn node_state(
         is_affected: state.taken.as_ref().is_some_and(|it| it.has_changes),
         failures,
         warnings: source_errors,
-        restored_access: state.taken.iter().flat_map(|it| it.restored_access.clone()).collect(),
+        notes: state.taken.iter().flat_map(|it| it.notes.clone()).collect(),
         summaries: manifests()
             .filter_map(|it| Some(format!("{}: {}", it.name, it.last_run.as_ref()?.summary)))
             .collect(),

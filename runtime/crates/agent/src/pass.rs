@@ -65,6 +65,8 @@ pub(crate) struct Pass<'a> {
     pub(crate) gate: Option<Gate>,
     /// True if the node has kept to a revision before this pass.
     pub(crate) had_revision: bool,
+    /// True if a pause has ended since the last pass.
+    pub(crate) was_paused: bool,
 }
 
 /// Shows the steps of a pass as they end, and keeps their results.
@@ -129,7 +131,7 @@ pub fn run(
             Policy::load(path, request.builtins)
         });
     let (mut is_source_ok, mut source_errors) = (false, None);
-    state.pause.take_if(|it| it.is_over() && !args.health_only);
+    let was_paused = state.pause.take_if(|it| it.is_over() && !args.health_only).is_some();
     match policy {
         _ if state.pause.is_some() => {
             output.text(&format!(
@@ -157,6 +159,7 @@ pub fn run(
                 had_source: false,
                 gate: None,
                 had_revision,
+                was_paused,
             };
             pass.trust_operators();
             if !args.health_only {
@@ -233,6 +236,7 @@ impl Pass<'_> {
         let signals =
             Interruptions::forward_to(&self.request.interrupt).map_err(NodeError::Thread)?;
         if self.args.again {
+            self.state.leftovers.clear();
             self.state
                 .taken
                 .iter_mut()

@@ -67,7 +67,7 @@ impl Pass<'_> {
                             format!("cannot undo all of release {}: {it}", release.number)
                         }),
                     );
-                    taken.restored_access.extend(access);
+                    taken.notes.extend(access);
                 }
             }
             self.state.runs.remove(position);

@@ -157,7 +157,7 @@ impl Pass<'_> {
             soak_failure: None,
             // It may be a key that still logs in, so only a person dismisses it.
             not_undone: self.state.not_undone().cloned().collect(),
-            restored_access: Vec::new(),
+            notes: Vec::new(),
         });
         let wanted =
             due.map(|_| bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect());

@@ -40,6 +40,9 @@ pub(crate) struct AgentState {
     #[serde(default)]
     pub(crate) runs: Vec<ReleaseRun>,
     pub(crate) pause: Option<Pause>,
+    /// Warnings about objects that a run by hand has added, and that no release declares. A person dismisses them.
+    #[serde(default)]
+    pub(crate) leftovers: BTreeSet<String>,
     pub(crate) last_pass: Option<PassRecord>,
 }
 
@@ -72,7 +75,7 @@ pub(crate) struct TakenRelease {
     pub(crate) soak_failure: Option<String>,
     /// One message for each run that a rollback could not undo completely.
     pub(crate) not_undone: Vec<String>,
-    pub(crate) restored_access: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 /// The members of an assignment that give it its place in a channel.

@@ -40,6 +40,9 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
             .iter()
             .map(|(_, it)| format!("accepted: {}, valid until {}", it.title(), it.expiry())),
     );
+    lines.extend(
+        state.leftovers.iter().map(|it| format!("warning: {}", host_access::terminal::line(it))),
+    );
     let accepted = state.accepted.as_ref().map(|(_, it)| it.release());
     if accepted.is_some() && accepted != state.taken_release() {
         lines.push("  its rollout has not reached this node".to_owned());

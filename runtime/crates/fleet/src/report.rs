@@ -46,8 +46,8 @@ pub struct NodeState {
     pub failures: Vec<String>,
     /// Other reasons why it needs a person, such as a source that it cannot read.
     pub warnings: Vec<String>,
-    /// Each access that a rollback to its release has made valid again.
-    pub restored_access: Vec<String>,
+    /// What its release has left in place, and each access that a rollback has made valid again.
+    pub notes: Vec<String>,
     /// One line for each manifest.
     pub summaries: Vec<String>,
     /// Addresses of the resources that this pass has changed.
@@ -131,7 +131,7 @@ impl NodeState {
         for list in [
             &mut self.failures,
             &mut self.warnings,
-            &mut self.restored_access,
+            &mut self.notes,
             &mut self.summaries,
             &mut self.changes,
         ] {
@@ -181,13 +181,13 @@ mod tests {
         let (own, other) = (KeyPair::new_user(), KeyPair::new_user());
         let node = NodeId::try_from(own.public_key()).unwrap();
         let texts = vec!["\u{1b}[2J\"\\".repeat(9_000); 999];
-        let [failures, warnings, restored_access, summaries, changes] =
+        let [failures, warnings, notes, summaries, changes] =
             std::array::from_fn(|_| texts.clone());
         let secrets = (0..999).map(|it| (u32::MAX - it, 9_999_999_999_999)).collect();
         let state = NodeState {
             failures,
             warnings,
-            restored_access,
+            notes,
             facts: serde_json::value::to_raw_value(&"a".repeat(MAX_FACTS_BYTES - 2)).ok(),
             summaries,
             changes,

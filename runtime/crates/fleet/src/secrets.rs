@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::broker::{GET_SECRETS, PARALLEL_REQUESTS, SECRETS};
 use crate::files::{self, PRIVATE};
-use crate::{Broker, Enrolment, Member, NodeId, Result};
+use crate::{Broker, Enrolment, KeyList, Member, NodeId, Result};
 
 /// Limit of all sealed secrets of a node, in bytes. A message of NATS has at most 1 MiB.
 const MAX_SEALED_BYTES: usize = 1_000_000;
@@ -143,6 +143,29 @@ impl Broker {
     async fn stored_secrets(&self, node: &NodeId) -> Result<SignedSecrets> {
         Ok(serde_json::from_slice(&self.get(&SECRETS.get_subject(node.as_str())).await?.value)
             .unwrap_or_default())
+    }
+
+    /// Adds the changes of secrets that a colleague has made, and that this checkout lacks.
+    pub(crate) async fn add_secret_numbers(
+        &self,
+        nodes: &mut [Enrolment],
+        keys: &KeyList,
+    ) -> Result<()> {
+        let ids = Vec::from_iter(nodes.iter().map(|node| node.id().clone()));
+        let requests = Vec::from_iter(ids.iter().map(|id| self.stored_secrets(id)));
+        let mut answers = stream::iter(requests).buffered(PARALLEL_REQUESTS);
+        for node in nodes {
+            for signed in answers.try_next().await?.unwrap_or_default().into_values() {
+                if let Ok(secret) = SealedSecret::verified(signed.as_bytes())
+                    && secret.node == *node.id()
+                    && keys.name_of(&secret.signer).is_some()
+                {
+                    let number = node.secrets.entry(secret.name).or_default();
+                    *number = secret.number.max(*number);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns the names of those nodes for which the broker has a value of a secret.

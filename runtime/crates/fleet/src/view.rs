@@ -1,6 +1,6 @@
 //! The newest report of each member, and the rollout. It lives in memory, and the broker can give all of it again.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -94,7 +94,9 @@ pub struct FleetView {
     pub hold_revision: u64,
     /// The newest release in the registry, if an operator has signed it.
     pub release: Option<Assignment>,
-    registry_problem: Option<String>,
+    /// Number of the newest release, if no operator has signed it.
+    pub foreign_release: Option<u64>,
+    pub registry_problem: Option<String>,
     registry_read: Option<Instant>,
     /// Seconds since 1970.
     pub refreshed: i64,
@@ -240,6 +242,7 @@ impl FleetView {
             is_publishing,
             hold_revision,
             release,
+            foreign_release: None,
             registry_problem,
             registry_read,
             hold,
@@ -313,12 +316,12 @@ impl FleetView {
         if let Some(keys) = self.release.as_ref().and_then(|it| it.keys.clone()) {
             self.fleet.learn_keys(keys.as_bytes());
         }
-        if let Some(foreign) =
-            self.release.take_if(|it| self.fleet.keys.name_of(&it.signer).is_none())
-        {
+        let foreign = self.release.take_if(|it| self.fleet.keys.name_of(&it.signer).is_none());
+        self.foreign_release = foreign.map(|it| it.number);
+        if let Some(number) = self.foreign_release {
             self.registry_problem = Some(format!(
-                "release {} is signed by a key of no operator; replace it with `runtime fleet publish` or `runtime fleet rollback`",
-                foreign.number
+                "release {number} is signed by a key of no operator; undo it with `runtime fleet rollback`, \
+                 or keep its changes with `runtime fleet publish --trust-release {number}`"
             ));
         }
         Ok(())
@@ -397,7 +400,8 @@ impl FleetView {
     }
 
     async fn reload(&mut self, broker: &Broker) -> Result<()> {
-        let enrolments = self.fleet.nodes()?;
+        let mut enrolments = self.fleet.nodes()?;
+        broker.add_secret_numbers(&mut enrolments, &self.fleet.keys).await?;
         let mut earlier = HashMap::<_, _>::from_iter(
             self.nodes.drain(..).map(|it| (it.enrolment.id().clone(), it.report)),
         );
@@ -447,6 +451,17 @@ impl FleetView {
 
     pub fn node(&self, name: &str) -> Option<&NodeView> {
         self.nodes.iter().find(|it| it.name() == name)
+    }
+
+    /// Returns the hosts of the inventory that are not enrolled.
+    pub fn unenrolled_hosts(&self) -> Vec<&str> {
+        let members = HashSet::<_>::from_iter(self.nodes.iter().map(NodeView::name));
+        self.fleet
+            .labels
+            .keys()
+            .map(String::as_str)
+            .filter(|name| !members.contains(name))
+            .collect()
     }
 
     pub fn search(&self, query: &str) -> Vec<&NodeView> {

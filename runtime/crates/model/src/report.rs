@@ -157,6 +157,8 @@ pub enum NoteKind {
     HeldBack,
     /// This undo takes back the run that began at this time.
     Undoes { run: RunId, began: String },
+    /// An object is no longer declared, and is left in place.
+    Undeclared,
     /// The bundle does not use this row of the policy.
     UnusedRow { row: String },
 }

@@ -19,6 +19,9 @@ use super::error::StoreError;
 /// File in the directory of a log that says that its undo has ended: `true` if no step failed.
 const UNDO_ENDED_FILE: &str = "ended";
 
+/// Exists in the log of a run that has only repaired drift.
+const REPAIR_FILE: &str = "repair";
+
 /// First entry of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -126,6 +129,11 @@ impl UndoLogs {
         write_json(&directory.join(UNDO_ENDED_FILE), &has_succeeded)
     }
 
+    /// Notes that the run with the log in `directory` has only repaired drift.
+    pub fn mark_repair(directory: &Path) -> Result<(), StoreError> {
+        write_json(&directory.join(REPAIR_FILE), &true)
+    }
+
     /// Removes one log with its old contents.
     pub fn remove(directory: &Path) -> Result<(), StoreError> {
         // Without its header, a rest of it is no log.
@@ -133,10 +141,18 @@ impl UndoLogs {
         fs::remove_dir_all(directory).map_err(failed("remove", directory))
     }
 
-    /// Removes the oldest logs until the others fit the limits, and returns the runs of those.
+    /// Removes logs until the others fit the limits, and returns the runs of those. Repairs go first, then the oldest.
     pub fn prune(&self, limits: UndoLimits) -> Result<BTreeSet<RunId>, StoreError> {
         let (mut retained, mut bytes, mut is_full) = (BTreeSet::new(), 0, false);
-        for (_, directory) in self.directories().into_iter().rev() {
+        let mut directories = self.directories();
+        directories.reverse();
+        // Otherwise a file that drifts each hour would push out the change that somebody wants to roll back.
+        if let [_newest, earlier @ ..] = &mut directories[..] {
+            earlier.sort_by_cached_key(|(_, directory)| {
+                read_json::<bool>(&directory.join(REPAIR_FILE)).is_some()
+            });
+        }
+        for (_, directory) in directories {
             let files = fs::read_dir(&directory)
                 .into_iter()
                 .flatten()

@@ -229,6 +229,9 @@ pub struct FleetPublishArgs {
     /// Let the nodes delete more than half of the objects of a manifest
     #[arg(long)]
     pub allow_removals: bool,
+    /// Build on this release, although its operator was removed
+    #[arg(long, value_name = "NUMBER")]
+    pub trust_release: Option<u64>,
     #[command(flatten)]
     pub sources: SourceOptions,
 }

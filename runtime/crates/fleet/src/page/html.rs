@@ -230,7 +230,7 @@ fn timeline_entry(NodeReport { time, state, .. }: &NodeReport) -> Markup {
                 @if let Some(release) = state.release { strong { "release " (release.number) } }
                 (state.summaries.join("; "))
             }
-            @for cause in state.failures.iter().chain(&state.restored_access) { p.message { (cause) } }
+            @for cause in state.failures.iter().chain(&state.notes) { p.message { (cause) } }
             @if !state.changes.is_empty() {
                 p.quiet { (if state.has_drift { "Repaired drift: " } else { "Changed: " }) (state.changes.join(", ")) }
             }

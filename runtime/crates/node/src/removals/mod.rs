@@ -456,7 +456,7 @@ pub(crate) fn stuck_report(
 
 fn left_in_place_note(id: &ResourceId, why: &str) -> Note {
     let message = format!("no longer declared: {id}, left in place because {why}");
-    Note { kind: None, severity: Severity::Info, message, hint: None }
+    Note { kind: Some(NoteKind::Undeclared), severity: Severity::Info, message, hint: None }
 }
 
 /// Adds a deletion and its modules.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use host_access::PATH;
 use runtime_model::catalog::{Catalog, CatalogState, Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{Action, Note, Outcome, ResourceReport, Severity};
+use runtime_model::report::{Action, Note, NoteKind, Outcome, ResourceReport, Severity};
 use runtime_state::journal::{CloseReason, ObligationStatus, OpenObligation, ResourceRecord};
 use runtime_state::{StateView, Store};
 
@@ -234,7 +234,7 @@ fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
         .take(MAX_INDIVIDUAL_NOTES)
         .chain((more > 0).then(|| format!("{more} more")));
     let note = |object| Note {
-        kind: None,
+        kind: Some(NoteKind::Undeclared),
         severity: Severity::Info,
         message: format!("no longer declared: {object}, left in place"),
         hint: None,

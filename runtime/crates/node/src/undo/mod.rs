@@ -339,8 +339,13 @@ pub(crate) fn end_log(
         Some(log) => report.summary().changed > 0 || log.read()?.has_changes(),
         None => false,
     };
-    if let Some(log) = own.filter(|_| !has_changes) {
-        UndoLogs::remove(&log.directory)?;
+    let mut changed =
+        report.resources.iter().filter(|it| it.outcome == Outcome::Changed).peekable();
+    let is_repair = changed.peek().is_some() && changed.all(|resource| resource.drift);
+    match own {
+        Some(log) if !has_changes => UndoLogs::remove(&log.directory)?,
+        Some(log) if is_repair => UndoLogs::mark_repair(&log.directory)?,
+        _ => {}
     }
     if !request.keeps_undo_logs {
         store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;

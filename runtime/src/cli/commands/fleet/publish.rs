@@ -131,8 +131,23 @@ impl<'a> Publisher<'a> {
             }
         };
         let data = json!({ "release": release.number, "progress": progress, "hold": hold });
-        Ok(CommandResult { exit, ..CommandResult::data(text, data) })
+        let notes = grouped_lines(&rollout.view, |node| match &node.report {
+            Some(report) if node.release() == Some(release) => report.state.notes.clone(),
+            _ => Vec::new(),
+        });
+        Ok(CommandResult { exit, ..CommandResult::data(notes + &text, data) })
     }
+}
+
+/// Returns each line of the nodes once, with the names of the nodes that have it.
+fn grouped_lines(view: &FleetView, lines_of: impl Fn(&NodeView) -> Vec<String>) -> String {
+    let all = view.nodes.iter().flat_map(|node| {
+        lines_of(node).into_iter().map(|line| (line.clone(), (node.name(), line)))
+    });
+    let row = |group: Vec<(&str, String)>| {
+        format!("{}: {}\n", host_list(group.iter().map(|(name, _)| *name)), group[0].1)
+    };
+    group_by(all).into_iter().map(row).collect()
 }
 
 pub(super) fn publish(
@@ -153,6 +168,15 @@ pub(super) fn publish(
     };
     let (publisher, mut view) = Publisher::new(&args.rollout, fleet, environment, output)?;
     rollout::check_start(&view)?;
+    // A new release would hide it, while the nodes keep all that it has added.
+    if view.foreign_release.is_some() && view.foreign_release != args.trust_release {
+        let problem = view.registry_problem.unwrap_or_default();
+        return Err(CommandError::Refused(problem));
+    }
+    output.text(&super::warning(
+        "these hosts are not enrolled, and get nothing",
+        view.unenrolled_hosts(),
+    ));
     let mut compiler =
         ReleaseCompiler { args, file, view: &view, environment, output, preparations: Vec::new() };
     let (bundles, _downloads) = (compiler.bundles()?, compiler.preparations);
@@ -255,21 +279,14 @@ pub(super) fn rollback(
         |node: &&NodeView| node.release() == Some(release) && node.status != NodeStatus::Failed;
     let lines =
         |node: &NodeView| match node.report.as_ref().filter(|_| node.release() == Some(release)) {
-            Some(report) => [&report.state.restored_access[..], &report.state.failures].concat(),
+            Some(report) => [&report.state.notes[..], &report.state.failures].concat(),
             None => vec![format!(
                 "has not rolled back yet ({})",
                 node.causes.first().map_or("no report", String::as_str)
             )],
         };
-    let all = view
-        .nodes
-        .iter()
-        .flat_map(|node| lines(node).into_iter().map(|line| (line.clone(), (node.name(), line))));
-    let row = |group: Vec<(&str, String)>| {
-        format!("{}: {}\n", host_list(group.iter().map(|(name, _)| *name)), group[0].1)
-    };
     let done = Vec::from_iter(view.nodes.iter().filter(is_done).map(NodeView::name));
-    let text = String::from_iter(group_by(all).into_iter().map(row))
+    let text = grouped_lines(&view, lines)
         + &format!("{} of {} are rolled back\n", done.len(), count(view.nodes.len(), "node"));
     let exit = if done.len() == view.nodes.len() { Exit::Done } else { Exit::NotConverged };
     Ok(CommandResult {

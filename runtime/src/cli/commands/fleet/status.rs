@@ -101,6 +101,11 @@ fn overview(view: &FleetView) -> Vec<String> {
         ));
     }
     lines.extend(Some(view.releases()).filter(|it| it.contains(',')));
+    lines.extend(
+        super::warning("these hosts are not enrolled", view.unenrolled_hosts())
+            .lines()
+            .map(str::to_owned),
+    );
     let counts =
         NodeStatus::ALL.into_iter().filter(|it| view.count(*it) > 0 || *it == NodeStatus::Ok);
     let counts = Vec::from_iter(counts.map(|it| format!("{} {}", view.count(it), it.as_str())));
@@ -139,9 +144,7 @@ pub(super) fn show(name: &str, mut fleet: FleetDirectory) -> Result<CommandResul
             .into_iter()
             .chain(state.summaries.clone());
         lines.push(Vec::from_iter(parts).join("; "));
-        lines.extend(
-            state.failures.iter().chain(&state.restored_access).map(|it| format!("  ! {it}")),
-        );
+        lines.extend(state.failures.iter().chain(&state.notes).map(|it| format!("  ! {it}")));
         lines.extend(
             (!state.changes.is_empty()).then(|| format!("  ~ {}", state.changes.join(", "))),
         );

@@ -166,8 +166,10 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
         metrics: request.metrics.or(earlier.metrics),
         ..earlier
     };
-    let (signers, owners, interval, health) =
-        (vec![request.root], Vec::new(), request.interval, request.health);
+    let kept = |unit| if request.replace { None } else { timer_interval(unit) };
+    let (signers, owners) = (vec![request.root], Vec::new());
+    let (interval, health) =
+        (request.interval.or(kept(PASS_UNIT)), request.health.or(kept(HEALTH_UNIT)));
     let mut args = AgentEnableArgs {
         settings,
         signers,
@@ -178,7 +180,6 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
         signs_secrets: true,
     };
     args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))?;
-    refuse_lost_settings(&args)?;
     let mut environment = environment.clone();
     if let Some(policy) = &request.policy {
         files::make_directory(Path::new("/etc/runtime"))?;
@@ -236,14 +237,10 @@ fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CommandError> {
     }
     let (earlier, new) =
         (AgentSettings::read(Path::new(SETTINGS_PATH))?.0.values(), args.settings.values());
-    let timer = |name: &str| {
-        fs::read_to_string(Path::new(UNIT_DIRECTORY).join(format!("{name}.timer"))).ok()
-    };
-    let has_interval = timer(PASS_UNIT)
-        .is_some_and(|it| !it.contains(&format!("={}\n", calendar(DEFAULT_INTERVAL))));
+    let has_interval = timer_interval(PASS_UNIT).is_some_and(|it| it != DEFAULT_INTERVAL);
     let of_timers = [
         ("interval", has_interval && args.interval.is_none()),
-        ("health", timer(HEALTH_UNIT).is_some() && args.health.is_none()),
+        ("health", timer_interval(HEALTH_UNIT).is_some() && args.health.is_none()),
     ];
     let lost =
         earlier.keys().filter(|name| !new.contains_key(*name)).cloned().chain(set_flags(of_timers));
@@ -254,6 +251,13 @@ fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CommandError> {
             "pass all options again, or add `--replace`",
         )),
     }
+}
+
+/// Returns the period of a timer that [`write_units`] has written.
+fn timer_interval(name: &str) -> Option<Duration> {
+    let text = fs::read_to_string(Path::new(UNIT_DIRECTORY).join(format!("{name}.timer"))).ok()?;
+    let seconds = text.lines().find_map(|line| line.strip_prefix("RandomizedDelaySec="))?;
+    seconds.parse().ok().map(Duration::from_secs)
 }
 
 /// Returns the path of this program, if it can stay in a unit of root.
