@@ -93,6 +93,9 @@ impl Rule {
     fn provider(&self) -> Result<Provider> {
         let active = if is_live() { Provider::active()? } else { Vec::new() };
         match active[..] {
+            [] if self.action == Action::Allow && !self.from.contains(ANY) => Err(Error::Skipped(
+                "no firewall is active, so this port is open to everybody in spite of `from`; declare a `firewall`".to_owned(),
+            )),
             [] => Err(Error::Skipped(
                 "no firewall is active, so all ports are open; declare a `firewall`".to_owned(),
             )),

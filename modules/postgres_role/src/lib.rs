@@ -161,5 +161,11 @@ impl Simple for Role {
              DROP ROLE {name}"
         ))
         .run()
+        .map_err(|error| match error {
+            Error::Failed(error) => error
+                .hint("its login is turned off; if it owns a database, drop that database, or give it another owner")
+                .into(),
+            error => error,
+        })
     }
 }

@@ -14,8 +14,9 @@
 # - By using the role, you accept the terms of the authority. certbot renews the certificates without a run.
 # - HTTP is redirected to HTTPS. A proxy passes on WebSockets, and the headers `Host` and `X-Forwarded-*`.
 # - Put the files of a static site there with the type `tree`, or in any other way.
-# - Each site is a file in `/etc/nginx/conf.d`, which nginx checks first. Other sites stay. If one has the same name, the site of the role wins.
-# - A request for an unknown name gets Debian's default page over HTTP, and the first site over HTTPS.
+# - Each site is a file in `/etc/nginx/sites-enabled`, which nginx checks before the file is written.
+# - Other sites stay. If one has the same name as a site of the role, the run fails until you delete the old site.
+# - A request for an unknown name goes to the first site that listens on its address and port. The sites of the role come last.
 # - A proxy site already has `location /`, so `extra_config` can only add other locations.
 # - A site that leaves `sites` is deleted, with its certificate.
 
@@ -84,11 +85,15 @@ resource "acme_certificate" "site" {
   meta { removed = "delete" }
 }
 
-# Of two sites with the same name, nginx takes the one in the first file.
+# The first site of a port answers for unknown names, so these files come last.
 resource "file" "site" {
   for_each = var.sites
-  path     = "/etc/nginx/conf.d/00-${each.key}.conf"
-  validate = ["/usr/sbin/nginx", "-t"]
+  path     = "/etc/nginx/sites-enabled/zz-${each.key}"
+  # nginx only warns about a second site with the same name, and ignores that site.
+  validate = concat(
+    ["/bin/sh", "-c", "nginx -t || exit; for name; do ! nginx -t 2>&1 | grep -F \"conflicting server name \\\"$name\\\"\" || exit; done", "-"],
+    [each.key], each.value.aliases,
+  )
   content  = <<-EOT
     server {
       listen 80;

@@ -14,7 +14,7 @@
 # - Before you change an `owner`, hand its tables over with `REASSIGN OWNED BY old TO new`.
 # - Without `from`, the role opens nothing. With it, those networks can reach the databases of the role, with TLS and a password.
 #   For containers on this server, use `172.16.0.0/12`.
-# - A change of `extra_config`, and the first or last network in `from`, restart the server.
+# - A change of `extra_config`, and the first or last network in `from`, restart the server. A value from `ALTER SYSTEM` overrides `extra_config`.
 # - **No database is ever deleted.** If one leaves `databases`, its login is turned off, and each run fails until you drop the database by hand.
 # - Debian 12 has version 15, and Debian 13 has 17. `validate` and `compile` do not know the system, so they need `version` or `--target`.
 # - For backups, see `prepare` in the role `backup`.
@@ -63,9 +63,11 @@ resource "package" "postgresql" {
   name = "postgresql-${var.version}"
 }
 
-resource "file" "settings" {
+# The last value of a setting counts, and a new block goes to the end of the file.
+resource "block" "settings" {
   for_each = local.settings == "" ? [] : ["role"]
-  path     = "${local.directory}/conf.d/role.conf"
+  path     = "${local.directory}/postgresql.conf"
+  name     = "role postgresql"
   content  = "${local.settings}\n"
   validate = ["/usr/lib/postgresql/${var.version}/bin/postgres", "-C", "port", "-D", local.directory]
   meta {
@@ -102,7 +104,7 @@ resource "service" "postgresql" {
   enabled   = true
   reload_on = [block.access]
   meta {
-    subscribe = [file.settings]
+    subscribe = [block.settings]
     health {
       command = ["/usr/bin/pg_isready"]
       tries   = 30

@@ -12,7 +12,7 @@
 # - **Keys and groups are exact.** A person loses all other keys and groups, also those from before the role. Read the first plan.
 # - A person with `sudo` needs no password for it. Accounts that the role does not name stay as they are.
 # - Other files of sudo stay. If one still makes a person without `sudo` root, the run fails.
-# - **When somebody leaves**, move the name from `people` to `leavers`. The account is deleted, whoever has created it, and the home is kept.
+# - **When somebody leaves**, move the name from `people` to `leavers`. The account is deleted, whoever has created it, and the home passes to root.
 #   If the person is still logged in, the run locks the account and fails, until you end the session with `pkill -u NAME`.
 #   If you only drop the name, the keys and sudo go too, but an account from before the role is kept.
 

@@ -13,6 +13,7 @@
 # - If the server already has this interface, pass its key as `private_key`, and list all its peers. Otherwise the run refuses to replace its file.
 # - The firewall also applies inside the tunnel. To let the peers reach all ports, give the role `firewall` `open = { vpn = { interface = "wg0" } }`.
 # - `gateway` works with nftables, ufw and Docker, and only for IPv4. With firewalld, use its own masquerading.
+#   After you turn it off, the kernel forwards packets until the next boot.
 # - The unit `wireguard-wg0` takes the place of `wg-quick@wg0`. A change restarts the interface, so the tunnel pauses for up to 15 seconds.
 # - A container whose kernel lacks WireGuard needs the package `wireguard-go`.
 

@@ -21,7 +21,7 @@ END
 test "$(login ada.l@10.0.0.2 'sudo whoami; echo $SHELL')" = "root
 /bin/bash"
 not login bob@10.0.0.2 true; not login eve@10.0.0.2 true
-test "$(id -Gn bob)" = bob; test -d /home/eve
+test "$(id -Gn bob)" = bob; test "$(stat -c '%u %a' /home/eve)" = '0 700'
 
 change 'sudo = true' 'sudo = false'
 not login ada.l@10.0.0.2 sudo -n true

@@ -22,6 +22,15 @@ cp site.hcl right.hcl; sed -i 's|root = |extra_config = "wrong", &|' site.hcl
 exits 1 apply; systemctl restart "$ROLE"; test "$(get https://www.test)" = static
 cp right.hcl site.hcl
 
+if [ "$ROLE" = nginx ]; then
+    # A hand-made site keeps the requests for unknown names, and is not replaced silently.
+    rm /etc/nginx/sites-enabled/default
+    echo 'server { listen 80; server_name old.test; return 200 old; }' > /etc/nginx/sites-enabled/old
+    systemctl restart nginx; test "$(get 10.0.0.2)" = old
+    sed -i 's|root = |aliases = ["old.test"], https = false, &|' site.hcl; exits 1 apply
+    cp right.hcl site.hcl
+fi
+
 # The sites go, also if the server stays.
 sed -i /^removed/d site.hcl; runtime apply; sed -i '4,$d' site.hcl; exits 2 apply --allow-removals; sleep 1
 not outside curl -sfk --max-time 3 https://www.test; pgrep -x "$ROLE"

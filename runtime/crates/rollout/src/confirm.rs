@@ -187,6 +187,7 @@ fn other_login_note(user: Option<&str>, port: Option<u16>) -> Option<Note> {
     let parts =
         [user.map(|user| format!("as `{user}`")), port.map(|port| format!("on port {port}"))];
     let way = Vec::from_iter(parts.into_iter().flatten()).join(" ");
-    let hint = "use it in the `address` of the host from now on";
+    let (user, port) = (user.unwrap_or("USER"), port.map(|port| format!(":{port}")).unwrap_or_default());
+    let hint = &format!("from now on, give the host `address = \"ssh://{user}@ADDRESS{port}\"` in the inventory");
     (!way.is_empty()).then(|| warning(format!("the run is confirmed by a login {way}"), Some(hint)))
 }

@@ -255,10 +255,10 @@ impl<'a> ResourceTurn<'a> {
         if self.end_if_object_stays().await {
             return Ok(());
         }
-        let departing_user = self.departing_user();
         if !self.run.failed.contains(self.resolved.id()) && self.repeat_check().await? {
             return self.report_open_obligations().await;
         }
+        let departing_user = self.departing_user();
         self.run.traces.module_starts();
         loop {
             let mut attempt = match self.attempt().await {

@@ -297,9 +297,27 @@ impl ResourceTurn<'_> {
         true
     }
 
-    /// Returns the account that this turn deletes.
+    /// Returns the account of this resource, which this turn may delete.
     pub(super) fn departing_user(&self) -> Option<User> {
-        self.run.node.user(&self.account_to_delete()?).ok()?
+        self.run.node.user(&self.user_name()?).ok()?
+    }
+
+    fn is_declared_by_others(&self, path: &Key) -> bool {
+        self.resolved.declared_by_others().any(|claim| claim.domain == PATH && claim.key == *path)
+    }
+
+    /// Gives the home, mail and crontab of a deleted user to root, since the next new user gets the same id.
+    fn give_files_to_root(&mut self, user: &User) {
+        let (name, mut retirement) = (self.user_name().unwrap_or_default(), self.retirement());
+        let spooled =
+            USER_SPOOL_DIRECTORIES.map(|directory| format!("{directory}/{name}").into_bytes());
+        let removed = if self.is_undeclared() { Vec::from_iter(self.run.removed_paths.iter()) } else { Vec::new() };
+        for path in removed.into_iter().chain(&spooled).chain([&user.home.clone().into_bytes()]) {
+            let error = retirement.give_to_root(path, user.id).err();
+            self.report.log.extend(
+                error.map(|error| format!("warning: a later user with this id gets its files: {error}")),
+            );
+        }
     }
 
     /// Completes a deletion, or reports that the object stays. `departing_user` is the account as
@@ -313,6 +331,12 @@ impl ResourceTurn<'_> {
                 self.user_name().filter(|_| has_failed && self.run.mode == RunMode::Apply)
             {
                 self.report.log.push(self.lock_account(&name));
+            }
+            if (self.report.outcome, self.report.action) == (Outcome::Changed, Action::Delete)
+                && let Some(user) = departing_user
+                && !self.is_declared_by_others(&Key::from(user.home.as_str()))
+            {
+                self.give_files_to_root(&user);
             }
             return;
         }
@@ -340,23 +364,13 @@ impl ResourceTurn<'_> {
                     }));
                 }
                 let home = Key::from(user.home.as_str());
-                if self
-                    .resolved
-                    .declared_by_others()
-                    .any(|claim| claim.domain == PATH && claim.key == home)
+                if self.is_declared_by_others(&home)
                 {
                     self.report
                         .log
                         .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));
                 }
-                let spooled = USER_SPOOL_DIRECTORIES
-                    .map(|directory| format!("{directory}/{name}").into_bytes());
-                for path in self.run.removed_paths.iter().chain(&spooled).chain([&home.0]) {
-                    let error = retirement.give_to_root(path, user.id).err();
-                    self.report.log.extend(error.map(|error| {
-                        format!("warning: a later user with this id gets its files: {error}")
-                    }));
-                }
+                self.give_files_to_root(&user);
             }
             (Outcome::Failed | Outcome::Refused, departing_user)
                 if has_changed_nothing
