@@ -73,7 +73,7 @@ pub struct HostContext {
     pub(crate) secret_usage: SecretUsage,
     /// During a refresh, the addresses of the resources whose changes cause it.
     pub refresh_causes: Option<Vec<String>>,
-    /// True once the guest has named the command that takes its change back.
+    /// True once the guest has named the command that rolls its change back.
     pub(crate) has_undo_command: bool,
     /// Last error of a host call, which can be shown although the messages of the guest are
     /// withheld.

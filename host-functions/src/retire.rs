@@ -32,7 +32,7 @@ fn has_no_values(text: &[u8]) -> bool {
     str::from_utf8(text).is_ok_and(|text| text.lines().all(is_empty))
 }
 
-/// Changes for one resource whose deletion the policy allows. An undo takes them back.
+/// Changes for one resource whose deletion the policy allows. An undo rolls them back.
 pub struct Retirement(HostContext);
 
 impl Retirement {

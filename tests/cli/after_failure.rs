@@ -53,7 +53,7 @@ fn failed_resource_can_be_renamed() {
 #[test]
 fn release_settles_failed_change() {
     let node = failed();
-    node.run(&["release", "site"]).success();
+    node.run(&["disown", "site"]).success();
     Ledger::read(&node.state_dir()).assert_settled();
     assert_contains(&node.run(&["recover"]).success(), "recover: 0 recovered, 0 unresolved");
 }

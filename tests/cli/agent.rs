@@ -128,17 +128,16 @@ impl Agent {
 fn release_is_pushed_applied_and_pulled() {
     let agent = Agent::new();
     agent.push(&motd("one"));
-    assert_snapshot!(agent.pass(), @r#"
+    assert_snapshot!(agent.pass(), @"
     exit 0
     --- stdout
     site: release 1 of `stable`
     apply of site
 
       + file.motd created
-          ensure = "file"
 
     apply: 1 created
-    "#);
+    ");
     let pull = format!("bundle pull ./stable --signer {} -o pulled.tar", agent.key("ops"));
     assert!(
         agent
@@ -251,10 +250,10 @@ fn failed_release_is_taken_back_and_not_tried_again() {
     agent.push(&motd("one"));
     let _ = agent.pass().success();
     agent.push(&broken);
-    assert!(agent.pass().exits_with(1).stdout.contains("its changes are taken back"));
-    agent.assert_keeps("one", 3, "was taken back on this node");
+    assert!(agent.pass().exits_with(1).stdout.contains("; rolled back"));
+    agent.assert_keeps("one", 3, "was rolled back on this node");
     let _ = agent.typed("bundle renew ./stable --key ops.key").success();
-    agent.assert_keeps("one", 3, "was taken back on this node");
+    agent.assert_keeps("one", 3, "was rolled back on this node");
     agent.write("root/srv/.keep", "");
     agent.push(&broken);
     agent.assert_keeps("two", 0, "");
@@ -267,7 +266,7 @@ fn failed_release_is_taken_back_and_not_tried_again() {
     let _ = agent.pass().exits_with(1);
     assert_eq!(agent.read("root/etc/motd"), "two");
     agent.push(&motd("three"));
-    agent.assert_keeps("drift", 3, "was taken back on this node");
+    agent.assert_keeps("drift", 3, "was rolled back on this node");
     let _ = agent.pass_with("--again").success();
     assert_eq!(fs::read_dir(agent.path("state/agent/revisions")).unwrap().count(), 1);
 }
@@ -301,7 +300,7 @@ fn key_of_another_team_takes_no_manifest_away() {
     for _ in 0..2 {
         agent.assert_keeps("drift", 3, "`site` is no longer assigned");
     }
-    let _ = agent.typed("release site").success();
+    let _ = agent.typed("disown site").success();
     let _ = agent.pass().success();
 }
 
@@ -426,7 +425,7 @@ fn failed_release_is_taken_back_as_a_whole() {
     push("two", "/none/c");
     let _ = agent.pass().exits_with(1);
     assert_eq!([agent.read("root/etc/motd"), agent.read("root/etc/b")], ["one", "one"]);
-    agent.assert_keeps("one", 3, "was taken back on this node");
+    agent.assert_keeps("one", 3, "was rolled back on this node");
     push("three", "/etc/c");
     agent.assert_keeps("three", 0, "");
 }
@@ -550,7 +549,7 @@ fn release_that_cuts_the_node_off_is_undone() {
     let _ = agent.pass().success();
     agent.push(&(motd("two") + &link("../nowhere")));
     assert!(agent.pass().exits_with(3).stderr.contains("has cut this node off"));
-    agent.assert_keeps("one", 3, "was taken back on this node");
+    agent.assert_keeps("one", 3, "was rolled back on this node");
 }
 
 #[test]

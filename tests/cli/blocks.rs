@@ -298,7 +298,7 @@ fn inspect_shows_blocks_of_module() {
       files.read   /srv/**  to compare its files
       files.write  /srv/**  to write its files
 
-    policy row that grants them
+    policy rule that grants them
       module "all_types" {
         digest = "sha256:[digest]"
         files { read = ["/srv/**"] }

@@ -131,7 +131,7 @@ fn copy_declares_same_resources() {
     let addresses = |site: &str| {
         node.write("site.hcl", site);
         let _ = node.run(&["compile", "-o", "site.wasm.tar"]).success();
-        node.run(&["graph", "site.wasm.tar"]).success().stdout
+        node.run(&["inspect", "site.wasm.tar", "--graph=dot"]).success().stdout
     };
     let _ = node.run(&["role", "copy", "ssh"]).success();
     assert_eq!(

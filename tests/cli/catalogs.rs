@@ -32,7 +32,7 @@ fn examples_compile_to_stored_catalogs() {
         let node = node();
         let path = |path: std::path::PathBuf| path.into_os_string().into_string().unwrap();
         let directory = top.join("docs/examples").join(&name);
-        if std::fs::read_to_string(directory.join("site.hcl")).unwrap().contains("--allow-url") {
+        if std::fs::read_to_string(directory.join("site.hcl")).unwrap().contains("allow_urls") {
             // Its sources are on other machines. tests/services/examples.rs applies it with others.
             continue;
         }

@@ -294,7 +294,7 @@ fn all_independent_errors_are_reported() {
       --> site.hcl:22:10
        |
     22 | resource "fil" "c" {
-       |          ^^^^^ no module for this type
+       |          ^^^^^
        |
        = help: did you mean `file`?
 
@@ -327,6 +327,7 @@ fn all_independent_errors_are_reported() {
     35 |   content = 3.5
        |             ^^^
        |
+       = help: put the number in quotes, such as `"0644"`
 
     error: `timeout` must be a duration from 1 ms to 24 h
       --> site.hcl:37:20

@@ -6,7 +6,7 @@ use testkit::{CommandOutput, TestNode};
 
 use crate::cli::node;
 
-/// Applies one resource of this variant of the guest `errand`, under the row of `module inspect`.
+/// Applies one resource of this variant of the guest `errand`, under the rule of `module inspect`.
 fn apply(node: &TestNode, component: &[u8]) -> CommandOutput {
     node.write("root/srv/a/.keep", "");
     node.write("errand.wasm", component);

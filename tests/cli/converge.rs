@@ -69,8 +69,7 @@ fn plan_shows_changes_without_applying() {
           mode   = "0755"
 
       + file.note will be created
-          ensure = "file"
-          mode   = "0640"
+          mode = "0640"
           content:
             +one
             +two
@@ -80,10 +79,7 @@ fn plan_shows_changes_without_applying() {
     plan: 2 to create, 1 skipped
     "#);
     assert_eq!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]).code, Some(2));
-    assert_eq!(
-        node.run(&["apply", "site.wasm.tar", "--noop", "--detailed-exitcode"]).code,
-        Some(2)
-    );
+    assert_eq!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]).code, Some(2));
     assert_eq!(snapshot(&node), before);
 }
 
@@ -94,16 +90,13 @@ fn second_apply_finds_nothing_to_do() {
     exit 0
     --- stdout
     apply of site
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       + file.directory created
           ensure = "directory"
           mode   = "0755"
 
       + file.note created
-          ensure = "file"
-          mode   = "0640"
+          mode = "0640"
 
       > file.gated is skipped: `control { if }` is false on this node
 
@@ -144,7 +137,7 @@ fn drift_is_reported_and_repaired() {
     node.run(&["apply", "site.wasm.tar"]).success();
     node.write("root/srv/note", "one\nthree\n");
     let before = snapshot(&node);
-    assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--noop", "--detailed-exitcode"]), @"
+    assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]), @"
     exit 2
     --- stdout
     plan of site
@@ -181,14 +174,14 @@ fn drift_is_reported_and_repaired() {
 #[test]
 fn json_records_end_with_result() {
     let node = compiled(SITE);
-    assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--json", "--parallelism", "1"]), @r#"
+    assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--json", "--set=parallelism=1"]), @r#"
     exit 0
     --- stdout
     {"record":"begun","version":1,"seq":0,"command":"plan","total":3}
     {"record":"resource","version":1,"seq":1,"resource":{"action":"create","changes":[{"after":"directory","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0755","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.directory","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:2"}}
     {"record":"resource","version":1,"seq":2,"resource":{"action":"create","changes":[{"after":"sha256:[digest]","attribute":"content","before":null,"diff":"@@ -0,0 +1,2 @@\n+one\n+two\n","reason":"set on creation"},{"after":"file","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0640","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.note","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:8"}}
     {"record":"resource","version":1,"seq":3,"resource":{"action":"skip","changes":[],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.gated","incomplete_preview":null,"is_unselected":true,"limits":null,"log":[],"outcome":"skipped","prerequisites":[],"reason":"`control { if }` is false on this node","refresh":null}}
-    {"record":"result","version":1,"seq":4,"command":"plan","exit":0,"outcome":"done","data":{"bundle":"sha256:[digest]","ended":"[time]","files_read":0,"mode":"noop","modules":{"file":"sha256:[digest]"},"notes":[],"owner":"site","report_version":2,"run":null,"serial":0,"started":"[time]","summary":{"cannot_plan":0,"changed":0,"drifted":0,"failed":0,"no_provider":0,"not_reached":0,"refused":0,"skipped":1,"total":3,"unchanged":0,"unmet":0,"unresolved":0,"would_change":2}}}
+    {"record":"result","version":1,"seq":4,"command":"plan","exit":0,"outcome":"done","data":{"bundle":"sha256:[digest]","ended":"[time]","files_read":0,"mode":"noop","modules":{"file":"sha256:[digest]"},"notes":[],"owner":"site","report_version":2,"run":null,"serial":0,"started":"[time]","summary":{"blocked":0,"changed":0,"drifted":0,"failed":0,"skipped":1,"stuck":0,"total":3,"unchanged":0,"unknown":0,"would_change":2}}}
     "#);
 }
 
@@ -201,19 +194,19 @@ fn contradicting_claim_is_refused() {
         "other",
         "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"mine\\n\"\n}\n",
     );
-    assert_snapshot!(node.run(&["apply", "other.wasm.tar"]), @r"
+    assert_snapshot!(node.run(&["apply", "other.wasm.tar"]), @"
     exit 4
     --- stderr
     refused: `file.note` of `other` cannot claim path `/srv/note`: already claimed by `file.note` of `site` with another `content`
-    hint: declare the object in only one manifest or identically in both, or release it with `runtime release`
+    hint: declare the object in only one manifest or identically in both, or give it up with `runtime disown`
     ");
     assert_snapshot!(node.run(&["apply", "other.wasm.tar", "--json"]), @r#"
     exit 4
     --- stdout
-    {"record":"error","version":1,"seq":0,"command":"apply","exit":4,"outcome":"refused","error":{"causes":[],"hint":"declare the object in only one manifest or identically in both, or release it with `runtime release`","message":"`file.note` of `other` cannot claim path `/srv/note`: already claimed by `file.note` of `site` with another `content`"}}
+    {"record":"error","version":1,"seq":0,"command":"apply","exit":4,"outcome":"refused","error":{"causes":[],"hint":"declare the object in only one manifest or identically in both, or give it up with `runtime disown`","message":"`file.note` of `other` cannot claim path `/srv/note`: already claimed by `file.note` of `site` with another `content`"}}
     --- stderr
     refused: `file.note` of `other` cannot claim path `/srv/note`: already claimed by `file.note` of `site` with another `content`
-    hint: declare the object in only one manifest or identically in both, or release it with `runtime release`
+    hint: declare the object in only one manifest or identically in both, or give it up with `runtime disown`
     "#);
     assert_eq!(node.read("root/srv/note"), "one\ntwo\n");
 }
@@ -241,26 +234,20 @@ resource "file" "free" {
 }
 "#,
     );
-    assert_snapshot!(node.run(&["apply", "site.wasm.tar"]), @r#"
+    assert_snapshot!(node.run(&["apply", "site.wasm.tar"]), @"
     exit 1
     --- stdout
     apply of site
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       ! file.lost failed
-          ensure = "file"
           error: path: the parent directory does not exist
           hint: declare the parent directory as well, or set `parents = true`
-          state: nothing was changed
 
       ? file.later is blocked: requires `file.lost` (failed)
-
       + file.free created
-          ensure = "file"
 
     apply: 1 created, 1 failed, 1 blocked
-    "#);
+    ");
     assert_eq!(node.read("root/etc/free"), "free\n");
     assert!(!node.path("root/etc/later").exists());
 }
@@ -351,11 +338,11 @@ fn executable_provides_custom_fact() {
     }
     node.write(
         "site.hcl",
-        "resource \"file\" \"a\" {\n  path    = \"/etc/row\"\n  content = \"row ${facts.custom.rack.row}\"\n}\n",
+        "resource \"file\" \"a\" {\n  path    = \"/etc/rule\"\n  content = \"rule ${facts.custom.rack.row}\"\n}\n",
     );
     node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
     node.run(&["apply", "site.wasm.tar"]).success();
-    assert_eq!(node.read("root/etc/row"), "row 4");
+    assert_eq!(node.read("root/etc/rule"), "rule 4");
     assert_eq!(node.run(&["facts", "custom.rack.row"]).success().stdout, "4\n");
     node.write(script, "#!/bin/sh\nexit 3\n");
     let output = node.run(&["apply", "site.wasm.tar"]).to_string();

@@ -28,7 +28,7 @@ resource "file" "motd" {
 const WRAPPER: &str = r#"#!/bin/sh
 case "$1 $*" in
 *--root*) ;;
-plan\ *|apply\ *|accept\ *|recover\ *|history\ *|show\ *|why\ *|release\ *) set -- "$@" --root root --state-dir state ;;
+plan\ *|apply\ *|accept\ *|recover\ *|history\ *|show\ *|why\ *|disown\ *) set -- "$@" --root root --state-dir state ;;
 facts\ *) set -- "$@" --root root ;;
 esac
 exec PROGRAM "$@"
@@ -41,7 +41,7 @@ const TESTED_ELSEWHERE: [&str; 23] = [
     "runtime run --on web -- uptime",
     "runtime run --on all -- sh -c 'df -h / | tail -n 1'",
     "runtime validate site.hcl --on all --since HEAD",
-    "runtime undo --noop",
+    "runtime undo --dry-run",
     "runtime undo",
     "runtime undo 3fa9 --packages",
     "runtime undo --on web1 --yes",
@@ -59,7 +59,7 @@ const TESTED_ELSEWHERE: [&str; 23] = [
     "runtime history --on web1 --on web2",
     "runtime why nginx --on web1",
     "runtime facts --on db1 > db1-facts.json",
-    "runtime release site --on web1",
+    "runtime disown site --on web1",
     "runtime recover --on web1",
 ];
 

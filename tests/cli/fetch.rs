@@ -176,7 +176,7 @@ fn role_from_git_reads_no_other_files() {
     commit(&node);
     assert!(run(&node, &["fetch", "site.hcl", "--update"]).starts_with("exit 0"));
     let allowed = node.path("secrets").display().to_string();
-    let output = run(&node, &["validate", "site.hcl", "--allow-source", &allowed]);
+    let output = run(&node, &["validate", "site.hcl", &format!("--set=allow_sources={}", allowed)]);
     assert!(
         output.contains("main.hcl:5:13") && output.contains("the path leads outside"),
         "{output}"

@@ -64,13 +64,11 @@ fn new_key_changes_only_its_resources() {
           parents = "/srv"
 
       + file.page["api"] will be created
-          ensure = "file"
           content:
             +api on testos
             \ No newline at end of file
 
       + file.page["www"] will be created
-          ensure = "file"
           content:
             +www on testos
             \ No newline at end of file
@@ -116,7 +114,7 @@ fn instance_is_named_everywhere() {
     node.run(&["apply", "site.wasm.tar"]).success();
     assert_eq!(node.read("root/etc/a"), "hush");
     let address = r#"file.a["b \"c\"/\u0024{d}"]"#;
-    assert_snapshot!(node.run(&["graph", "site.wasm.tar", "--around", address]), @r##"
+    assert_snapshot!(node.run(&["inspect", "site.wasm.tar", "--graph=dot", "--around", address]), @r##"
     exit 0
     --- stdout
     digraph "site" {
@@ -128,7 +126,7 @@ fn instance_is_named_everywhere() {
       "file.a[\"b \\\"c\\\"/\\u0024{d}\"]" -> "file.b" [label="require"];
     }
     "##);
-    assert_snapshot!(node.run(&["graph", "site.wasm.tar", "--around", "file.a"]), @r#"
+    assert_snapshot!(node.run(&["inspect", "site.wasm.tar", "--graph=dot", "--around", "file.a"]), @r#"
     exit 64
     --- stderr
     usage error: the bundle has no resource `file.a`
@@ -146,11 +144,11 @@ fn instance_is_named_everywhere() {
 
     plan: 1 to update, 1 unchanged
     "#);
-    assert_snapshot!(node.run(&["release", "site", "path:/etc/a"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site", "path:/etc/a"]), @r#"
     exit 0
     --- stdout
     file.a["b \"c\"/\u0024{d}"]: path /etc/a
-    release: 1 claim of `site` released
+    disown: 1 claim of `site` given up
     "#);
     let stdout = node.run(&["show", "--json"]).success().stdout;
     assert!(!stdout.contains("hush"), "{stdout}");
@@ -281,7 +279,7 @@ fn hint_never_suggests_destructive_attributes() {
     5 |           count      = 3
       |           ^^^^^
       |
-      = help: use `for_each` with a map or a list of strings
+      = help: write `for_each` with a list of strings or a map, and read `each.key` and `each.value`
 
     error: the resource type `file` has no attribute `depends_on`
      --> site.hcl:6:11

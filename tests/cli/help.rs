@@ -49,115 +49,111 @@ fn type_reference_matches_descriptors() {
 
 #[test]
 fn short_help_names_every_command() {
-    assert_snapshot!(node().run(&["-h"]), @r"
+    assert_snapshot!(node().run(&["-h"]), @"
     exit 0
     --- stdout
-    Manage machines declaratively, with resource types that run in a sandbox
+    Bring Linux servers to the state that you declare
 
-    Usage: runtime [OPTIONS] <COMMAND>
+    Usage: runtime COMMAND [OPTIONS]
 
-    Commands:
+    Everyday commands:
       init      Start a project
-      compile   Compile a manifest to a bundle
+      plan      Show the changes that `apply` would make
+      apply     Make the changes, on this machine or over ssh
+      undo      Roll back the changes of a run
+      history   List the recorded runs of this node
+      help      Show the page of a command, resource type, role or job
+
+    Write manifests:
       validate  Check whether a manifest or a bundle is valid
+      rehearse  Try the changes on a temporary copy of the machine
       test      Test manifests, without a node or on throwaway machines
       fmt       Format manifests
-      fetch     Fetch the roles and modules of a manifest, and pin its downloads
-      lsp       Serve an editor that uses the language server protocol
-      inspect   Show the contents of a bundle
-      graph     Draw the dependency graph of a bundle
-      hosts     List the hosts that `--on` can name
-      console   Evaluate expressions in a manifest, and show where their values come from
       role      List and copy the built-in roles
-      plan      Show the changes that `apply` would make
-      rehearse  Apply to a throwaway copy of this node, and report what happens
-      apply     Apply a manifest or a bundle to this node
-      undo      Take back the changes of a run
-      confirm   Keep a run that was applied with `--confirm`
-      accept    Take over a change that somebody made on this node
-      recover   Recover changes that an earlier run did not finish
-      history   List the recorded runs of this node
+      fetch     Fetch the roles and modules of a manifest, and pin its downloads
+      console   Evaluate expressions in a manifest, and show where their values come from
+      export    Write a manifest of what this machine has
+      accept    Copy a manual edit on this machine into the manifest
+      lsp       Start the language server, for completion in your editor
+
+    Inspect and repair servers:
+      hosts     List the hosts that `--on` can name
+      facts     Show the facts of this node
       show      Show the details of a run
       why       Show which manifest manages an object, and what changed it last
-      release   Release the claims of a manifest on this node
-      facts     Show the facts of this node
-      export    Write a manifest of what this machine has
       run       Run a command as root, here or on other machines
-      policy    Suggest a policy for this node, or explain one
-      agent     Let this machine fetch its configuration, and repair drift
-      key       Make and show the keys that sign modules and releases
+      confirm   Cancel the automatic rollback of `apply --confirm`
+      recover   Recover changes that an earlier run did not finish
+      disown    Let a manifest stop managing an object, and keep the object
+
+    Without ssh, and for large fleets:
+      compile   Compile a manifest to a bundle
+      inspect   Show the resources of a manifest or bundle, or draw their order
       bundle    Publish bundles as a signed release, and fetch them
-      fleet     Manage thousands of nodes through NATS: reports, rollouts in waves, and secrets
+      agent     Let this machine fetch its configuration, and correct drift
+      fleet     Roll releases out to thousands of nodes, and see their reports
+      key       Make and show the keys that sign modules and releases
+
+    Resource types of your own:
       module    Create, build, inspect, check and publish modules
+      policy    Suggest a policy for this node, or explain one
 
-    Options:
-      -h, --help     Print help (see more with '--help')
-      -V, --version  Print version
-
-    Global options:
-          --json          Print versioned JSON records on stdout, one per line, instead of text
-          --color <WHEN>  Control when to use colour [default: auto] [possible values: auto, always,
-                          never]
-      -v, --verbose...    Use verbose output; repeat for debug messages
-
-    See `runtime COMMAND --help` for examples of each command.
+    New here? Run `runtime help tutorial`. `runtime COMMAND -h` lists the options.
     ");
 }
 
 #[test]
 fn missing_command_is_usage_error() {
-    assert_snapshot!(node().run(&[]), @r"
+    assert_snapshot!(node().run(&[]), @"
     exit 64
     --- stderr
-    Manage machines declaratively, with resource types that run in a sandbox
+    Bring Linux servers to the state that you declare
 
-    Usage: runtime [OPTIONS] <COMMAND>
+    Usage: runtime COMMAND [OPTIONS]
 
-    Commands:
+    Everyday commands:
       init      Start a project
-      compile   Compile a manifest to a bundle
+      plan      Show the changes that `apply` would make
+      apply     Make the changes, on this machine or over ssh
+      undo      Roll back the changes of a run
+      history   List the recorded runs of this node
+      help      Show the page of a command, resource type, role or job
+
+    Write manifests:
       validate  Check whether a manifest or a bundle is valid
+      rehearse  Try the changes on a temporary copy of the machine
       test      Test manifests, without a node or on throwaway machines
       fmt       Format manifests
-      fetch     Fetch the roles and modules of a manifest, and pin its downloads
-      lsp       Serve an editor that uses the language server protocol
-      inspect   Show the contents of a bundle
-      graph     Draw the dependency graph of a bundle
-      hosts     List the hosts that `--on` can name
-      console   Evaluate expressions in a manifest, and show where their values come from
       role      List and copy the built-in roles
-      plan      Show the changes that `apply` would make
-      rehearse  Apply to a throwaway copy of this node, and report what happens
-      apply     Apply a manifest or a bundle to this node
-      undo      Take back the changes of a run
-      confirm   Keep a run that was applied with `--confirm`
-      accept    Take over a change that somebody made on this node
-      recover   Recover changes that an earlier run did not finish
-      history   List the recorded runs of this node
+      fetch     Fetch the roles and modules of a manifest, and pin its downloads
+      console   Evaluate expressions in a manifest, and show where their values come from
+      export    Write a manifest of what this machine has
+      accept    Copy a manual edit on this machine into the manifest
+      lsp       Start the language server, for completion in your editor
+
+    Inspect and repair servers:
+      hosts     List the hosts that `--on` can name
+      facts     Show the facts of this node
       show      Show the details of a run
       why       Show which manifest manages an object, and what changed it last
-      release   Release the claims of a manifest on this node
-      facts     Show the facts of this node
-      export    Write a manifest of what this machine has
       run       Run a command as root, here or on other machines
-      policy    Suggest a policy for this node, or explain one
-      agent     Let this machine fetch its configuration, and repair drift
-      key       Make and show the keys that sign modules and releases
+      confirm   Cancel the automatic rollback of `apply --confirm`
+      recover   Recover changes that an earlier run did not finish
+      disown    Let a manifest stop managing an object, and keep the object
+
+    Without ssh, and for large fleets:
+      compile   Compile a manifest to a bundle
+      inspect   Show the resources of a manifest or bundle, or draw their order
       bundle    Publish bundles as a signed release, and fetch them
-      fleet     Manage thousands of nodes through NATS: reports, rollouts in waves, and secrets
+      agent     Let this machine fetch its configuration, and correct drift
+      fleet     Roll releases out to thousands of nodes, and see their reports
+      key       Make and show the keys that sign modules and releases
+
+    Resource types of your own:
       module    Create, build, inspect, check and publish modules
+      policy    Suggest a policy for this node, or explain one
 
-    Options:
-      -h, --help     Print help (see more with '--help')
-      -V, --version  Print version
-
-    Global options:
-          --json          Print versioned JSON records on stdout, one per line, instead of text
-          --color <WHEN>  Control when to use colour [default: auto] [possible values: auto, always,
-                          never]
-      -v, --verbose...    Use verbose output; repeat for debug messages
-
-    See `runtime COMMAND --help` for examples of each command.
+    New here? Run `runtime help tutorial`. `runtime COMMAND -h` lists the options.
     ");
 }
 
@@ -184,12 +180,11 @@ fn usage_errors_name_expected_input() {
 
     For more information, try '--help'.
     ");
-    assert_snapshot!(node().run(&["plan", "b", "--parallelism", "0"]), @r"
+    assert_snapshot!(node().run(&["plan", "b", "--set=parallelism=0"]), @"
     exit 64
     --- stderr
-    error: invalid value '0' for '--parallelism <N>': 0 is not in 1..=256
-
-    For more information, try '--help'.
+    usage error: the setting `parallelism` is invalid
+    hint: expected a number from 1 to 256
     ");
     assert_snapshot!(node().run(&["compile", "site.hcl", "-o", "b", "--module", "Bad=x.wasm"]), @r"
     exit 64

@@ -106,7 +106,7 @@ fn empty_history_creates_no_state() {
     no runs are recorded on this node
     "#);
     node.run(&["show", "0"]).exits_with(64);
-    assert_snapshot!(node.run(&["release", "site"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site"]), @r#"
     exit 64
     --- stderr
     usage error: unknown owner `site`
@@ -152,7 +152,7 @@ fn show_starts_with_failure_cause() {
         first.join("\n").contains("`file.lost` failed: the parent directory does not exist"),
         "{output}"
     );
-    assert_snapshot!(output, @r#"
+    assert_snapshot!(output, @"
     exit 0
     --- stdout
     run [run]: apply of `broken`, failed
@@ -161,20 +161,13 @@ fn show_starts_with_failure_cause() {
     serial 0, bundle [short], began [time], took [duration], by [user]
 
       ! file.lost failed
-          content = "sha256:[short]…" (set on creation)
-          ensure  = "file" (does not exist)
           error: path: the parent directory does not exist
           hint: declare the parent directory as well, or set `parents = true`
-          state: nothing was changed
-          where: module file, phase apply
-          module: file [short]
-          used: [duration] of 5 min, [size] of [size]
 
       ? file.later is blocked: requires `file.lost` (failed)
-          module: file [short]
 
     apply: 1 failed, 1 blocked
-    "#);
+    ");
 }
 
 #[test]
@@ -186,25 +179,17 @@ fn show_lists_every_resource() {
     --- stdout
     run [run]: apply of `site`, converged
     serial 0, bundle [short], began [time], took [duration], by [user]
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       + file.directory created
-          ensure = "directory" (does not exist)
-          module: file [short]
-          used: [duration] of 5 min, [size] of [size]
+          ensure = "directory"
 
       + file.note created
-          content = "sha256:[short]…" (set on creation)
-          ensure  = "file" (does not exist)
-          mode    = "0640" (set on creation)
-          module: file [short]
-          used: [duration] of 5 min, [size] of [size]
+          mode = "0640"
 
     apply: 2 created
     "#);
     node.run(&["apply", "site.wasm.tar"]).success();
-    let newest = node.run(&["show"]).success();
+    let newest = node.run(&["show", "-v"]).success();
     assert!(
         newest.stdout.contains("= file.note is unchanged")
             && newest.stdout.contains("used: [duration] of"),
@@ -273,63 +258,63 @@ fn unknown_run_is_usage_error() {
 #[test]
 fn release_frees_one_or_all_claims() {
     let node = with_runs();
-    assert_snapshot!(node.run(&["release", "site", "--noop"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site", "--dry-run"]), @"
     exit 0
     --- stdout
     file.directory: path /srv
     file.note: path /srv/note
-    release: 2 claims of `site` would be released
-    "#);
-    assert_snapshot!(node.run(&["release", "site", "path:/srv/note", "--json"]), @r#"
+    disown: 2 claims of `site` would be given up
+    ");
+    assert_snapshot!(node.run(&["disown", "site", "path:/srv/note", "--json"]), @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"release","exit":0,"outcome":"done","data":{"forgotten":["file.note"],"lapsed":[],"noop":false,"owner":"site","released":[{"claim":{"domain":"path","key":"/srv/note","qualifier":""},"resource":"file.note"}],"run":"[run]"}}
+    {"record":"result","version":1,"seq":0,"command":"disown","exit":0,"outcome":"done","data":{"forgotten":["file.note"],"lapsed":[],"noop":false,"owner":"site","released":[{"claim":{"domain":"path","key":"/srv/note","qualifier":""},"resource":"file.note"}],"run":"[run]"}}
     "#);
     node.run(&["apply", "other.wasm.tar"]).success();
     assert_eq!(node.read("root/srv/note"), "mine\n", "the object is free for another owner");
     node.run(&["apply", "site.wasm.tar"]).exits_with(4);
-    assert_snapshot!(node.run(&["release", "site"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site"]), @"
     exit 0
     --- stdout
     file.directory: path /srv
-    release: 1 claim of `site` released
-    "#);
+    disown: 1 claim of `site` given up
+    ");
     assert!(node.root().join("srv").is_dir(), "existing objects must remain");
-    assert_snapshot!(node.run(&["show"]).success(), @r#"
+    assert_snapshot!(node.run(&["show"]).success(), @"
     exit 0
     --- stdout
-    run [run]: release of `site`, released
+    run [run]: disown of `site`, released
     began [time], took [duration]
 
       file.directory: path /srv
 
     release: 1 claim released
-    "#);
-    assert_snapshot!(node.run(&["release", "site"]), @r#"
+    ");
+    assert_snapshot!(node.run(&["disown", "site"]), @r#"
     exit 0
     --- stderr
     `site` has no claims on this node
     "#);
-    assert_snapshot!(node.run(&["release", "site", "path:/srv/note"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site", "path:/srv/note"]), @r#"
     exit 0
     --- stderr
     `site` has no claim on the path `/srv/note`
       claimed by `file.note` of `other`
     "#);
     let history = node.run(&["history", "--limit", "1"]).success();
-    assert!(history.stdout.contains("release  site   released"), "{history}");
+    assert!(history.stdout.contains("disown  site   released"), "{history}");
 }
 
 #[test]
 fn release_suggests_known_owner() {
     let node = with_runs();
-    assert_snapshot!(node.run(&["release", "sitee"]), @r#"
+    assert_snapshot!(node.run(&["disown", "sitee"]), @r#"
     exit 64
     --- stderr
     usage error: unknown owner `sitee`
     hint: did you mean `site`?
     "#);
-    assert_snapshot!(node.run(&["release", "site", "/srv/note"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site", "/srv/note"]), @r#"
     exit 64
     --- stderr
     error: invalid value '/srv/note' for '[DOMAIN:KEY]': expected DOMAIN:KEY, such as `path:/etc/motd`
@@ -341,19 +326,19 @@ fn release_suggests_known_owner() {
 #[test]
 fn release_suggests_held_objects() {
     let node = with_runs();
-    assert_snapshot!(node.run(&["release", "site", "path:/srv/notes"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site", "path:/srv/notes"]), @r#"
     exit 64
     --- stderr
     usage error: `site` has no claim on the path `/srv/notes`
     hint: did you mean `path:/srv/note`?
     "#);
-    assert_snapshot!(node.run(&["release", "site", "unit:nginx.service", "--noop"]), @r#"
+    assert_snapshot!(node.run(&["disown", "site", "unit:nginx.service", "--dry-run"]), @r#"
     exit 64
     --- stderr
     usage error: `site` has no claim on the unit `nginx.service`
     hint: known here: `path:/srv`, `path:/srv/note`
     "#);
-    assert_snapshot!(node.run(&["release", "broken", "path:/srv/note"]), @"
+    assert_snapshot!(node.run(&["disown", "broken", "path:/srv/note"]), @"
     exit 64
     --- stderr
     usage error: `broken` has no claim on the path `/srv/note`, which is claimed by `file.note` of `site`
@@ -367,16 +352,16 @@ fn locked_state_prevents_release() {
     let lock = std::fs::File::open(node.state_dir().join("lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
     for arguments in
-        [&["release", "site"][..], &["release", "site", "--noop"], &["history"], &["show"]]
+        [&["disown", "site"][..], &["disown", "site", "--dry-run"], &["history"], &["show"]]
     {
         let output = node.run(arguments).exits_with(75);
         assert!(output.stderr.contains("holds the lock of the state directory"), "{output}");
     }
     drop(lock);
     assert!(
-        node.run(&["release", "site", "--noop"])
+        node.run(&["disown", "site", "--dry-run"])
             .success()
             .stdout
-            .contains("release: 2 claims of `site` would be released")
+            .contains("disown: 2 claims of `site` would be given up")
     );
 }

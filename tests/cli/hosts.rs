@@ -126,7 +126,7 @@ fn no_value_is_silently_another() {
         console(&["ops/site.hcl", "--host=web1", "var.zone"])
             .exits_with(65)
             .stderr
-            .contains("not beside the file of hosts")
+            .contains("not beside the inventory")
     );
 
     node.write("host_vars/web1.yaml", "zone: ENC[AES256_GCM,data:a]\nsops: { mac: a }");

@@ -122,7 +122,7 @@ fn editor_gets_errors_as_user_types() {
     editor.change(&valid.replace("}\"\n", "}\"\n  retry { tries = \"three\" }\n"));
     insta::assert_debug_snapshot!(editor.errors(), @r#"
     [
-        "4: `tries` must be integer, not a string",
+        "4: `tries` must be integer, not a string\nwrite the number without quotes",
     ]
     "#);
     editor.change(&valid.replace("}\"\n", "}\"\n  retry {\n"));

@@ -41,12 +41,13 @@ fn run_with_few_addresses(node: &TestNode, arguments: &[&str]) -> CommandOutput 
 fn every_parallelism_has_instance_slots() {
     let node = compiled();
     for parallelism in ["1", "256"] {
-        let output =
-            node.run(&["plan", "site.wasm.tar", "-v", "--parallelism", parallelism]).success();
+        let output = node
+            .run(&["plan", "site.wasm.tar", "-v", &format!("--set=parallelism={parallelism}")])
+            .success();
         assert!(!output.stderr.contains(WITHOUT_SLOTS), "{parallelism}: {output}");
     }
-    let failed_run = node.run(&["plan", "site.wasm.tar", "--parallelism", "257"]).exits_with(64);
-    assert!(failed_run.stderr.contains("257 is not in 1..=256"), "{failed_run}");
+    let failed_run = node.run(&["plan", "site.wasm.tar", "--set=parallelism=257"]).exits_with(64);
+    assert!(failed_run.stderr.contains("from 1 to 256"), "{failed_run}");
 }
 
 #[test]
@@ -55,7 +56,7 @@ fn run_works_without_instance_slots() {
     for parallelism in ["1", "256"] {
         let output = run_with_few_addresses(
             &node,
-            &["plan", "site.wasm.tar", "-v", "--parallelism", parallelism],
+            &["plan", "site.wasm.tar", "-v", &format!("--set=parallelism={parallelism}")],
         )
         .success();
         let line = output.stderr.lines().find(|line| line.contains(WITHOUT_SLOTS));

@@ -61,15 +61,10 @@ fn manifest_and_bundle_are_distinguished() {
     let node = node();
     node.write("site.hcl", SITE);
     node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
-    for command in ["inspect", "graph"] {
-        let output = node.run(&[command, "site.hcl"]).exits_with(65);
-        assert!(output.stderr.contains("the file is text, not a tar archive"), "{output}");
-        assert!(
-            output.stderr.contains("compile it first: `runtime compile MANIFEST -o BUNDLE`"),
-            "{output}"
-        );
-        assert!(!output.stderr.contains("damaged"), "{output}");
-    }
+    assert!(node.run(&["inspect", "site.hcl"]).success().stdout.contains("file."));
+    node.write("site.txt", SITE);
+    let output = node.run(&["inspect", "site.txt"]).exits_with(65);
+    assert!(output.stderr.contains("the file is text, not a tar archive"), "{output}");
     let output = node.run(&["compile", "site.wasm.tar", "-o", "again.wasm.tar"]).exits_with(65);
     assert_snapshot!(output, @r#"
     exit 65

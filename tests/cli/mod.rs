@@ -5,6 +5,7 @@
 mod accept;
 mod after_failure;
 mod agent;
+mod beginners;
 mod blocks;
 mod builtin_roles;
 mod bundle;

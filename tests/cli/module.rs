@@ -196,7 +196,7 @@ fn new_module_runs_within_grant() {
       files.read   /srv/**  to read the object
       files.write  /srv/**  to change the object
 
-    policy row that grants them
+    policy rule that grants them
       module "greeting" {
         digest = "sha256:[digest]"
         files { read = ["/srv/**"] }
@@ -221,7 +221,7 @@ fn new_module_runs_within_grant() {
     assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--policy", "empty.hcl"]), @r#"
     exit 4
     --- stderr
-    refused: no policy row allows the module `greeting` (sha256:[digest])
+    refused: no policy rule allows the module `greeting` (sha256:[digest])
     hint: to allow this, add to the policy file:
       module "greeting" {
         digest = "sha256:[digest]"
@@ -265,7 +265,7 @@ fn new_module_runs_within_grant() {
     "#);
     assert_eq!(node.read("root/srv/hello"), "Hello\n");
 
-    // `--dev` accepts another digest under a row, and grants no more than the row.
+    // `--dev` accepts another digest under a rule, and grants no more than the rule.
     let (krate, source) = (greeting_crate(), greeting_crate().join("src/lib.rs"));
     let edited = std::fs::read_to_string(&source).unwrap().replace("A file with", "A page with");
     std::fs::write(source, edited).unwrap();

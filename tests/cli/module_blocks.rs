@@ -22,7 +22,7 @@ fn rebuilt(component: &[u8]) -> Vec<u8> {
     [component, b"\0\x02\x01a".as_slice()].concat()
 }
 
-/// Writes the policy that `site.hcl` needs, after `rows`.
+/// Writes the policy that `site.hcl` needs, after `rules`.
 fn allow(node: &TestNode, rows: &str) {
     let output = node.command(&["policy", "suggest", "site.hcl"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
@@ -123,9 +123,9 @@ fn builtin_name_shares_no_records() {
     let row = ["differs from the built-in module", "module \"sysctl\" {", "digest = "];
     assert_says(&apply(&node).exits_with(4), &row);
     allow(&node, ALLOW_BUILTINS);
-    let refusal = ["`sysctl.a` is on record from the built-in type", "runtime release site"];
+    let refusal = ["`sysctl.a` is on record from the built-in type", "runtime disown site"];
     assert_says(&apply(&node).exits_with(4), &refusal);
-    let _ = node.run(&["release", "site"]).success();
+    let _ = node.run(&["disown", "site"]).success();
     assert_says(&apply(&node).success(), &["1 created"]);
 
     // The built-in type neither takes over the object of the module, nor deletes it.

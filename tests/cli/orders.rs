@@ -214,33 +214,28 @@ fn inspect_shows_edges_with_positions() {
 fn plan_shows_resources_awaiting_change() {
     let node = compiled(&every_edge());
     let plan = ["plan", "site.wasm.tar", "--policy", "policy.hcl"];
-    assert_snapshot!(node.run(&plan), @r#"
+    assert_snapshot!(node.run(&plan), @"
     exit 0
     --- stdout
     plan of site
 
       + file.a will be created
-          ensure = "file"
           content:
             +a
 
       + hostile.it will be created
-          path = (as declared)
 
       + file.reader will be created
-          ensure = "file"
-          note: the preview is incomplete: reads `hostile.it.stamp`, which is known only after the change of `hostile.it`
+          may change more: reads `hostile.it.stamp`, which is known only after the change of `hostile.it`
 
       + hostile.other will be created
-          path = (as declared)
 
       + file.z will be created
-          ensure = "file"
           content:
             +z
 
     plan: 5 to create
-    "#);
+    ");
     node.run(&["apply", "site.wasm.tar", "--policy", "policy.hcl"]).success();
     assert_eq!(node.read("root/srv/reader"), "db1: written by the hostile guest\n");
     node.run(&plan).success();

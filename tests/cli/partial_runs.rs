@@ -63,12 +63,11 @@ fn partial_run_deletes_nothing() {
     apply of site
 
       + file.new created
-          ensure = "file"
-          mode   = "0644"
+          mode = "0644"
 
-      > file.other is left out: a partial run deletes nothing that is no longer declared (and 1 more, shown with -v)
+      > file.other is skipped: a partial run deletes nothing that is no longer declared (and 1 more, shown with -v)
 
-    apply: 1 created, 4 left out
+    apply: 1 created, 4 skipped
     "#);
     assert!(node.run(&["history"]).stdout.contains(" partial "));
     assert!(node.run(&["apply", "site.hcl"]).success().stdout.contains("2 deleted"));
@@ -83,7 +82,7 @@ fn tree_keeps_files_that_are_left_out() {
     node.write("site.hcl", tree.to_owned() + &file("own", "").replace("/etc/", "/etc/t/"));
     let _ = node.run(&["apply", "site.hcl"]).success();
     let output = node.run(&["apply", "site.hcl", "--only", "tree.all"]).success().stdout;
-    assert!(output.contains("no changes, 1 left out"), "{output}");
+    assert!(output.contains("no changes, 1 skipped"), "{output}");
 }
 
 #[test]

@@ -311,13 +311,11 @@ fn unprivileged_run_changes_only_own_files() {
     plan of others
 
       + file.mine will be created
-          ensure = "file"
-          mode   = "0600"
+          mode = "0600"
           content:
             +mine
 
       + file.closed will be created
-          ensure = "file"
           content:
             +not mine
 
@@ -325,8 +323,7 @@ fn unprivileged_run_changes_only_own_files() {
           error: cannot inspect the path: the operating system refused: accessing the parent directories of `/srv/hidden/file`: Permission denied
 
       + file.given will be created
-          ensure = "file"
-          owner  = "root"
+          owner = "root"
           content:
             +for root
 
@@ -334,7 +331,6 @@ fn unprivileged_run_changes_only_own_files() {
           mode = "0644" -> "0666" (less permissive than declared)
 
       + file.after will be created
-          ensure = "file"
           content:
             +after
 
@@ -344,32 +340,23 @@ fn unprivileged_run_changes_only_own_files() {
     exit 1
     --- stdout
     apply of others
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       + file.mine created
-          ensure = "file"
-          mode   = "0600"
+          mode = "0600"
 
       ! file.closed failed
-          ensure = "file"
           error: cannot write the new file: the operating system refused: creating a staged file next to `/srv/closed/file`: Permission denied
-          state: nothing was changed
 
       ! file.hidden failed
           error: cannot inspect the path: the operating system refused: accessing the parent directories of `/srv/hidden/file`: Permission denied
-          state: nothing was changed
 
       ! file.given failed
-          ensure = "file"
-          owner  = "root"
+          owner = "root"
           error: cannot write the new file: the operating system refused: changing the owner of `/srv/given`: Operation not permitted
-          state: nothing was changed
 
       ! file.theirs failed
           mode = "0644" -> "0666" (less permissive than declared)
           error: cannot set owner, group and mode: the operating system refused: changing the mode of `/srv/theirs`: Operation not permitted
-          state: nothing was changed
 
       ? file.after is blocked: requires `file.closed` (failed)
 
@@ -414,18 +401,15 @@ fn unprivileged_state_is_in_home() {
         }
         user_node.output(&mut command)
     };
-    assert_snapshot!(on_this_machine(Some("home/given")), @r#"
+    assert_snapshot!(on_this_machine(Some("home/given")), @"
     exit 2
     --- stdout
     apply of own
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       + file.note created
-          ensure = "file"
 
     apply: 1 created
-    "#);
+    ");
     assert_eq!(fs::read_to_string(&path).unwrap(), "one\n");
     let state = fs::metadata(user_node.path("home/given/runtime/state.db")).unwrap();
     assert_eq!((state.uid(), state.mode() & 0o7777), (ANN, 0o600));

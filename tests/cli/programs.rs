@@ -115,8 +115,6 @@ resource "exec" "idle" {
     exit 0
     --- stdout
     apply of site
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       ~ exec.made updated
           shell = "echo made > /srv/made; echo echoed" (`/srv/made` does not exist)
@@ -215,8 +213,6 @@ resource "exec" "failing" {
     exit 1
     --- stdout
     apply of site
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       ! exec.failing failed
           shell = "echo x >> /srv/tries; echo 'no luck' >&2; exit 3" (`always` is true)
@@ -329,7 +325,7 @@ resource "file" "config" {{
     let node = compiled(&manifest("good"));
     apply(&node).success();
     compile(&node, &manifest("bad"));
-    assert_snapshot!(apply(&node), @r"
+    assert_snapshot!(apply(&node), @"
     exit 1
     --- stdout
     apply of site
@@ -341,7 +337,6 @@ resource "file" "config" {{
             +bad
           error: validate: `/bin/sh` failed: the program exited with code 2
             not good
-          state: nothing was changed
 
     apply: 1 failed
     ");
@@ -400,39 +395,33 @@ resource "file" "after" {{
     let node = compiled(&manifest(
         "echo x >> /srv/asked; test $(grep -c x /srv/asked) -ge 2 && echo PAGE OK '| a=1' || exit 2",
     ));
-    assert_snapshot!(plan(&node), @r#"
+    assert_snapshot!(plan(&node), @"
     exit 0
     --- stdout
     plan of site
 
       + file.page will be created
-          ensure = "file"
           content:
             +hello
           health: checked after the change
 
       + file.after will be created
-          ensure = "file"
 
     plan: 2 to create
-    "#);
+    ");
     assert!(!node.root().join("srv/asked").exists(), "a plan must not run the command");
-    assert_snapshot!(apply(&node), @r#"
+    assert_snapshot!(apply(&node), @"
     exit 0
     --- stdout
     apply of site
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       + file.page created
-          ensure = "file"
           health: ok after 2 tries: PAGE OK
 
       + file.after created
-          ensure = "file"
 
     apply: 2 created
-    "#);
+    ");
     compile(&node, &manifest("echo PAGE CRITICAL; exit 2"));
     assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--health-only"]), @r"
     exit 1

@@ -80,43 +80,36 @@ fn role_declares_resources_for_each_use() {
     plan of site
 
       + role.web["api"].file.vhost will be created
-          ensure  = "file"
           parents = "/etc/sites"
           content:
             +listen 8080 as api
 
       + role.web["www"].file.vhost will be created
-          ensure  = "file"
           parents = "/etc/sites"
           content:
             +listen 80 as www
 
       + role.status.file.vhost will be created
-          ensure  = "file"
           parents = "/etc/sites"
           content:
             +listen 80 as status
 
       + role.web["api"].role.page.file.index will be created
-          ensure  = "file"
           parents = "/srv"
           content:
             +hello
 
       + role.web["www"].role.page.file.index will be created
-          ensure  = "file"
           parents = "/srv"
           content:
             +hello
 
       + role.status.role.page.file.index will be created
-          ensure  = "file"
           parents = "/srv"
           content:
             +hello
 
       + file.list will be created
-          ensure = "file"
           content:
             +api:8080
             +www:80
@@ -137,12 +130,10 @@ fn role_declares_resources_for_each_use() {
     plan of site
 
       + role.web["new"].file.vhost will be created
-          ensure = "file"
           content:
             +listen 81 as new
 
       + role.web["new"].role.page.file.index will be created
-          ensure = "file"
           content:
             +hello
 
@@ -307,16 +298,15 @@ fn manifest_can_be_a_directory() {
     let node = node();
     node.write("site/files.hcl", "resource \"file\" \"a\" {\n  path = var.path\n}\n");
     node.write("site/variables.hcl", "variable \"path\" {\n  default = \"/etc/a\"\n}\n");
-    assert_snapshot!(node.run(&["plan", "site"]), @r#"
+    assert_snapshot!(node.run(&["plan", "site"]), @"
     exit 0
     --- stdout
     plan of site
 
       + file.a will be created
-          ensure = "file"
 
     plan: 1 to create
-    "#);
+    ");
     node.write("site/more.hcl", "variable \"path\" {}\n");
     assert_snapshot!(node.run(&["validate", "site"]), @r#"
     exit 65
@@ -447,7 +437,7 @@ fn role_notifies_the_service_of_a_role_that_it_requires() {
         node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"])
     };
     roles("", "require = [role.server]\nnotify = [role.server]").success();
-    let graph = node.run(&["graph", "site.wasm.tar"]).success().stdout;
+    let graph = node.run(&["inspect", "site.wasm.tar", "--graph=dot"]).success().stdout;
     let order = ["file.main", "file.site", "service.server"].map(|name| graph.find(name).unwrap());
     assert!(order.is_sorted(), "{graph}");
     let cycle = roles("require = [role.site]", "require = [role.server]");

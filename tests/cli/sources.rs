@@ -58,9 +58,10 @@ fn allowed_url_is_downloaded_once() {
     3 |   first          = "https://localhost:PORT/pub/a"
       |                    ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^ the URL is not allowed
       |
-      = help: to allow the URL, pass `--allow-url https://localhost:PORT/pub/`
+      = help: to allow the URL, write `allow_urls = ["https://localhost:PORT/pub/"]` into `runtime.hcl`
     "#);
-    let allowed = ["--allow-url", &server.address("/pub/"), "--ca-file", "ca.pem"];
+    let allowed =
+        [&format!("--set=allow_urls={}", server.address("/pub/")), "--set=ca_file=ca.pem"];
     assert_snapshot!(compile_output(&node, &server, &allowed), @r"
     exit 0
     --- stdout
@@ -81,7 +82,7 @@ fn allowed_url_is_downloaded_once() {
 #[test]
 fn download_errors_show_their_position() {
     let (node, server) = stage("/pub/none");
-    let allowed = ["--allow-url", &server.address("/"), "--ca-file", "ca.pem"];
+    let allowed = [&format!("--set=allow_urls={}", server.address("/")), "--set=ca_file=ca.pem"];
     assert_snapshot!(compile_output(&node, &server, &allowed), @r#"
     exit 65
     --- stderr
@@ -99,9 +100,8 @@ fn download_errors_show_their_position() {
      --> site.hcl:3:20
       |
     3 |   first          = "https://localhost:PORT/pub/none"
-      |                    ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^ no trusted connection to `localhost:PORT`: invalid peer certificate: UnknownIssuer
+      |                    ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^ the server returned status 404
       |
-      = help: to trust your own certificates, pass `--ca-file FILE` or set `SSL_CERT_FILE`
     "#);
 }
 
@@ -119,7 +119,7 @@ fn environment_sets_proxy_and_certificates() {
             "--module",
             "multi_asset=multi_asset.wasm",
         ]);
-        command.args(["--allow-url", &server.address("/")]);
+        command.args([&format!("--set=allow_urls={}", server.address("/"))]);
         command
             .env("SSL_CERT_FILE", node.path("ca.pem"))
             .env("HTTPS_PROXY", proxy.address())
@@ -136,28 +136,25 @@ fn environment_sets_proxy_and_certificates() {
 #[test]
 fn invalid_source_options_are_rejected() {
     let (node, server) = stage("/pub/a");
-    assert_snapshot!(compile_output(&node, &server, &["--allow-url", "ftp://example.org"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--set=allow_urls=ftp://example.org"]), @"
     exit 64
     --- stderr
-    error: invalid value 'ftp://example.org' for '--allow-url <PREFIX>': unsupported scheme `ftp:`, expected `https:`
-
-    For more information, try '--help'.
+    usage error: the setting `allow_urls` is invalid
+    hint: unsupported scheme `ftp:`, expected `https:`
     ");
-    assert_snapshot!(compile_output(&node, &server, &["--max-source-size", "5"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--set=max_source_size=5"]), @"
     exit 64
     --- stderr
-    error: invalid value '5' for '--max-source-size <SIZE>': expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`
-
-    For more information, try '--help'.
+    usage error: the setting `max_source_size` is invalid
+    hint: expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`
     ");
-    assert_snapshot!(compile_output(&node, &server, &["--source-timeout", "25h"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--set=source_timeout=25h"]), @"
     exit 64
     --- stderr
-    error: invalid value '25h' for '--source-timeout <TIME>': expected a whole number with `s`, `m` or `h`, up to `24h`
-
-    For more information, try '--help'.
+    usage error: the setting `source_timeout` is invalid
+    hint: expected a whole number with `s`, `m` or `h`, up to `24h`
     ");
-    assert_snapshot!(compile_output(&node, &server, &["--allow-source", "nowhere"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--set=allow_sources=nowhere"]), @r"
     exit 74
     --- stderr
     error: cannot open the allowed directory `$TEST/nowhere`
@@ -175,11 +172,11 @@ fn fetch_pins_download_without_checksum() {
             server.address("/pub/a")
         ),
     );
-    let allowed = ["--allow-url", &server.address("/pub"), "--ca-file", "ca.pem"];
+    let allowed = [&format!("--set=allow_urls={}", server.address("/pub")), "--set=ca_file=ca.pem"];
     let run = |arguments: &[&str]| node.run(&[arguments, &allowed].concat()).to_string();
     assert!(run(&["apply", "site.hcl"]).contains("run `runtime fetch`"));
     assert!(
-        node.run(&["fetch", "site.hcl"]).to_string().contains("--allow-url")
+        node.run(&["fetch", "site.hcl"]).to_string().contains("allow_urls")
             && !node.path("runtime.lock").exists()
     );
     assert!(

@@ -105,11 +105,11 @@ impl ExternalModule {
     }
 }
 
-/// Returns the policy row suggested in the error message.
+/// Returns the policy rule suggested in the error message.
 fn row_in(refusal: &Output) -> String {
     let stderr = String::from_utf8_lossy(&refusal.stderr).into_owned();
     let (_, row) =
-        stderr.split_once("to the policy file:\n").unwrap_or_else(|| panic!("no row in {stderr}"));
+        stderr.split_once("to the policy file:\n").unwrap_or_else(|| panic!("no rule in {stderr}"));
     row.to_owned()
 }
 
@@ -192,7 +192,7 @@ fn module_template_tests_pass() {
 }
 
 /// Builds an example of `docs/other-languages` to `note.wasm` with a shell script, and applies it
-/// under the row of `module inspect`.
+/// under the rule of `module inspect`.
 fn assert_example_converges(file: &str, script: &str) {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let node = crate::cli::node();

@@ -38,7 +38,7 @@ fn enrolled_machines_take_releases_and_secrets() {
     enrol("all --policy policy.hcl --interval 20m").expect(0, "web1, web2: enrolled\n");
     wait_until(|| fleet.run("fleet status never").text == "0 nodes\n");
 
-    // The first release of a node cannot be taken back, and a repair must not hide that it does not last.
+    // The first release of a node cannot be rolled back, and a repair must not hide that it does not last.
     let check = r#"path = "/srv/c"; content = "c"; meta {; health { command = ["/usr/bin/test", "-s", "/srv/c"] }; }"#;
     fleet.compile(&resource("file", "c", check));
     let first = test_fleet::Process(fleet.command(&PUBLISH.replace("1s", "10m")).spawn().unwrap());

@@ -175,6 +175,8 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     assert!(hotfix("first").contains("runtime agent pause"));
     on_node("agent pause hotfix --for 2h --state-dir state").expect(0, "");
     assert!(!hotfix("hotfix").contains("warning"));
+    fleet.write("n001/extra.hcl", &file("/etc/extra", "1"));
+    on_node("apply extra.hcl --root root --state-dir state --policy policy.hcl").expect(0, "");
     fleet.run("fleet status").expect(3, "UTC: hotfix\n  1 node: n001");
     fleet.compile(&site("two", 0, false));
     fleet.run(PUBLISH).expect(0, "1 had no part");
@@ -184,7 +186,7 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     wait_until(|| fleet.run("fleet status").text.contains("no longer declared: file.key"));
     assert_eq!(fleet.count_with("/etc/motd", "two"), 2);
     fleet.pass(1).expect(0, "");
-    fleet.run("fleet status").expect(3, "warning: after a run by hand");
+    fleet.run("fleet status").expect(3, "has applied the manifest `extra`");
     Outcome::of(fleet.agent("run", 1).arg("--again"), "").expect(0, "");
     fleet.run("fleet status").expect(0, "");
 
@@ -218,6 +220,24 @@ fn removed_node_gets_no_secret_from_an_old_checkout() {
 }
 
 #[test]
+fn later_release_does_not_hide_a_thief() {
+    let fleet = converged(1);
+    fleet.run("key new bob").expect(0, "");
+    fleet.run("fleet operator add bob.pub").expect(0, "");
+    fleet.write("site.hcl", &(site("one", 0, false) + &file("/etc/key", r#""thief""#)));
+    fleet.run("fleet publish site.hcl --key bob.key --soak 1s").expect(0, "");
+    fleet.write("site.hcl", &site("two", 0, false));
+    fleet.run(PUBLISH).expect(0, "");
+
+    fleet.run("fleet operator remove bob").expect(0, "");
+    fleet.run(PUBLISH).expect(4, "--trust-release 2");
+    fleet.run("fleet status").expect(3, "has changes from a removed operator");
+    fleet.run("fleet rollback --key ops.key").expect(0, "back to release 1");
+    assert_eq!(fleet.count_with("/etc/key", "thief"), 0);
+    fleet.run("fleet status").expect(0, "");
+}
+
+#[test]
 fn lost_key_and_login_end_without_ssh() {
     let mut fleet = converged(3);
     fleet.run("key new bob").expect(0, "");
@@ -233,7 +253,7 @@ fn lost_key_and_login_end_without_ssh() {
     fleet.listeners[2] = None;
     fleet.run("fleet operator remove bob").expect(0, "");
     fleet.run("fleet --fleet laptop hold stop").expect(74, "this login was revoked");
-    fleet.run("fleet status").expect(3, "release 2 is signed by a key of no operator");
+    fleet.run("fleet status").expect(3, "is signed by a key of no operator");
     fleet.compile(&site("ann", 0, false));
     fleet.run(PUBLISH).expect(4, "--trust-release 2");
     fleet

@@ -184,7 +184,7 @@ fn node_that_differs_is_not_ok() {
     assert_snapshot!(stable(&fleet.run("fleet status").expect(3, "")), @r"
     warning: has not taken the last complete release
       1 node: n002
-    warning: is not in the file of hosts; add it, or run `runtime fleet remove`
+    warning: is not in the inventory; add it, or run `runtime fleet remove`
       1 node: n001
     warning: only reports, and its plan has changes
       1 node: n000

@@ -1,4 +1,4 @@
-//! A module runs only if the node's policy allows it. Each refusal contains the policy row that is
+//! A module runs only if the node's policy allows it. Each refusal contains the policy rule that is
 //! missing.
 
 use testkit::in_process_node::{assert_all, error_code, error_message};
@@ -15,7 +15,7 @@ fn suggested_policy_row_allows_module() {
     let error = node.try_apply("site").unwrap_err();
     let message = error_message(&error);
     assert_eq!(error_code(&error), 4, "{message}");
-    assert!(message.contains("no policy row allows the module `hostile`"), "{message}");
+    assert!(message.contains("no policy rule allows the module `hostile`"), "{message}");
     assert_eq!(node.exact(), before);
     node.allow_suggested_row("site");
     assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);

@@ -23,7 +23,7 @@ fn reads(finished: &MachineOutput) -> (usize, usize) {
 #[test]
 fn package_reads_are_cached_until_change() {
     let node = PackageTestMachine::new(Manager::Apt);
-    let run = |command: &str| reads(&node.site(command, &["-vv", "--parallelism", "1"]).success());
+    let run = |command: &str| reads(&node.site(command, &["-vv", "--set=parallelism=1"]).success());
     node.compile(THREE, &[]);
     assert_eq!(run("plan"), (1, 1), "with no package installed");
     run("apply");

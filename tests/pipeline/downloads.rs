@@ -121,8 +121,10 @@ fn only_allowed_addresses_are_requested() {
     let fixture = DownloadFixture::new(|_| Reply::body("a"));
     let error = fixture.refusal("/private/a?token=x");
     assert!(matches!(error, AcquireError::NotAllowed { .. }), "{error}");
-    let hint =
-        format!("to allow the URL, pass `--allow-url {}`", fixture.server.address("/private/"));
+    let hint = format!(
+        "to allow the URL, write `allow_urls = [\"{}\"]` into `runtime.hcl`",
+        fixture.server.address("/private/")
+    );
     assert_eq!(error.hint(), Some(hint));
     let plain = fixture.server.address("/pub/a").replacen("https", "http", 1);
     let error =
@@ -217,7 +219,7 @@ fn download_size_is_limited() {
     };
     for error in [fetch_error(Some(400_000)), fetch_error(Some(u64::MAX)), fetch_error(None)] {
         assert!(matches!(error, AcquireError::TooLarge { limit: 300_000 }), "{error}");
-        assert!(error.hint().unwrap().contains("--max-source-size"));
+        assert!(error.hint().unwrap().contains("max_source_size"));
     }
 }
 
@@ -228,7 +230,7 @@ fn slow_download_times_out() {
     fixture.settings.timeout = Duration::from_millis(700);
     let error = fixture.refusal("/pub/a");
     assert!(matches!(error, AcquireError::TimedOut { .. }), "{error}");
-    assert!(error.hint().unwrap().contains("--source-timeout"));
+    assert!(error.hint().unwrap().contains("source_timeout"));
 }
 
 #[test]
@@ -241,7 +243,7 @@ fn login_goes_only_beneath_its_prefix() {
             _ => Reply::status(401),
         }
     });
-    assert!(fixture.refusal("/pub/own/a").hint().unwrap().contains("--url-logins"));
+    assert!(fixture.refusal("/pub/own/a").hint().unwrap().contains("url_logins"));
     let base = fixture.server.address("/pub");
     fixture.settings.logins =
         format!("# ours\n{base}/own login a:b\n{base}/token  header Authorization: Bearer c\n")
@@ -297,7 +299,7 @@ fn untrusted_certificate_is_rejected() {
         matches!(&error, AcquireError::Tls { host, .. } if host.starts_with("localhost:")),
         "{error}"
     );
-    assert!(error.hint().unwrap().contains("--ca-file"));
+    assert!(error.hint().unwrap().contains("ca_file"));
     assert_eq!(fixture.server.requests(), []);
 }
 

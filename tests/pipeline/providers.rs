@@ -8,7 +8,7 @@ use serde_json::json;
 use testkit::in_process_node::{error_message, exit_code, of};
 use testkit::{InProcessNode, guests};
 
-/// Returns a policy row for a component, with the digest that `module inspect` prints.
+/// Returns a policy rule for a component, with the digest that `module inspect` prints.
 fn row(name: &str, component: &[u8], setting: &str) -> String {
     let digest = runtime_model::digest::ComponentDigest::of(component);
     format!("module \"{name}\" {{\n  digest = \"{digest}\"\n{setting}}}\n")
@@ -20,7 +20,7 @@ fn policy() -> String {
     row("gadget", guests::GADGET, FILES) + &row("gadget_shelf", guests::GADGET_SHELF, FILES)
 }
 
-/// Returns a node with both components, and policy rows for them.
+/// Returns a node with both components, and policy rules for them.
 fn node() -> InProcessNode {
     let mut node = bare();
     node.set_policy(&policy());
@@ -94,7 +94,7 @@ fn type_and_provider_need_policy_rows() {
     let mut node = bare();
     node.compile("site", &manifest(""));
     let error = node.try_noop("site").unwrap_err();
-    assert!(error.to_string().contains("no policy row allows the module `gadget`"), "{error}");
+    assert!(error.to_string().contains("no policy rule allows the module `gadget`"), "{error}");
     node.allow_suggested_row("site");
     let report = node.noop("site");
     let it = of(&report, "gadget.it");
@@ -112,7 +112,7 @@ fn type_and_provider_need_policy_rows() {
     assert_eq!(
         of(&node.apply("site"), "gadget.it").outcome,
         Outcome::Changed,
-        "the suggested row must be sufficient"
+        "the suggested rule must be sufficient"
     );
 }
 

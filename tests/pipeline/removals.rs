@@ -162,7 +162,7 @@ fn changed_object_stays() {
     let report = node.apply("site");
     let edited = of(&report, "file.edited");
     let reason = "it is no longer declared, but somebody has changed it since the last run (content); remove it by hand, or keep it with \
-                  `runtime release site path:/srv/edited`";
+                  `runtime disown site path:/srv/edited`";
     assert_eq!((edited.outcome, edited.reason.as_deref()), (Outcome::Stuck, Some(reason)));
     assert!(node.rooted("/srv/edited").exists() && !node.rooted("/srv/untouched").exists());
     assert_eq!(of(&node.noop("site"), "file.edited").outcome, Outcome::Stuck);

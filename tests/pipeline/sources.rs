@@ -227,7 +227,7 @@ fn refused_source_names_allowing_option() {
     request.sources.addresses.clear();
     let text = error_message(&fixture.compile_with(&request, SOUND).unwrap_err());
     assert!(
-        text.contains(&format!("pass `--allow-url {}`", fixture.server.address("/pub/"))),
+        text.contains(&format!("`allow_urls = [\"{}\"]`", fixture.server.address("/pub/"))),
         "{text}"
     );
 
@@ -235,7 +235,7 @@ fn refused_source_names_allowing_option() {
     let outside = SOUND.replace("\"file\"", "\"../shared\"");
     let text = fixture.refusal(&outside);
     let directory = fixture.node.directory().display().to_string();
-    assert!(text.contains(&format!("`--allow-source {directory}`")), "{text}");
+    assert!(text.contains(&format!("`allow_sources = [\"{directory}\"]`")), "{text}");
     let mut request = fixture.request();
     request.sources.directories = vec![fixture.node.directory().to_owned()];
     fixture.compile_with(&request, &outside).unwrap();

@@ -76,7 +76,7 @@ fn suggested_policy_refuses_other_samples() {
             is_allowed(&policy, sample) && (is_simple(sample) || !text.contains("\"**\"]")),
             "{text}"
         );
-        // Looking up an account needs no row: every user may read `/etc/passwd`.
+        // Looking up an account needs no rule: every user may read `/etc/passwd`.
         let only_looks_up = |other: &Catalog| {
             other.resources[0]
                 .effects

@@ -229,7 +229,7 @@ impl RecoveryFixture {
     /// Returns a command that applies the bundle, one resource at a time.
     pub fn apply(&self) -> Command {
         let mut command =
-            program(&self.node, &["apply", "--detailed-exitcode", "--parallelism", "1"]);
+            program(&self.node, &["apply", "--detailed-exitcode", "--set=parallelism=1"]);
         command.arg(self.node.bundle("site")).arg("--root").arg(self.node.path("root"));
         command.arg("--state-dir").arg(self.node.path("state"));
         command

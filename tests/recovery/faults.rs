@@ -312,7 +312,7 @@ resource "file" "second" {
 
 fn apply_two_files(node: &InProcessNode) -> std::process::Command {
     let mut command = crate::recovery::support::apply(node, "site");
-    command.args(["--parallelism", "1"]);
+    command.args(["--set=parallelism=1"]);
     command
 }
 

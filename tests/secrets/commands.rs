@@ -114,7 +114,7 @@ impl SecretsFixture {
         let mut first = None;
         for more in [&[][..], &["-vvv"], &["--json"], &["--json", "-vvv"]] {
             // An apply runs only once, because it changes the result of the next one.
-            if first.is_some() && arguments[0] == "apply" && !arguments.contains(&"--noop") {
+            if first.is_some() && arguments[0] == "apply" {
                 break;
             }
             let output = self.once(arguments, more);
@@ -228,7 +228,7 @@ fn new_secret_value_is_not_drift() {
     assert!(plan.contains("hidden"), "the plan must hide the existing content: {plan}");
     site.apply(0);
     assert_eq!(site.content("plain"), VALUES[4]);
-    site.expect(0, &["undo", "--noop"]);
+    site.expect(0, &["undo", "--dry-run"]);
     assert!(site.once(&["undo", "--forget"], &[]).status.success());
     site.assert_nothing_leaked();
 }
@@ -245,7 +245,7 @@ fn replacing_secret_does_not_reveal_it() {
     site.expect(0, &["plan", "site.wasm.tar"]);
     site.apply(0);
     assert_eq!(site.content("plain"), "nothing to hide\n");
-    site.expect(0, &["undo", "--noop"]);
+    site.expect(0, &["undo", "--dry-run"]);
     assert!(site.once(&["undo", "--forget"], &[]).status.success());
     site.assert_nothing_leaked();
 }

@@ -29,7 +29,7 @@ fn secret_needs_policy_row() {
     node.compile("site", &reads("content = secret(\"token\")"));
     let error = node.try_apply("site").unwrap_err();
     insta::assert_snapshot!(error_message(&error), @r#"
-    no policy row allows the manifest `site` to use the secret `token` in `file.a`
+    no policy rule allows the manifest `site` to use the secret `token` in `file.a`
     hint: to allow this, add to the policy file:
     secret "token" {
       owners  = ["site"]

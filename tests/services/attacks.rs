@@ -199,7 +199,7 @@ fn lost_policy_is_refused() {
             "the policy file of earlier runs is missing",
         );
     }
-    node.run(&["apply", "/root/site.hcl", "--without-policy"]).exits_with(0);
+    node.run(&["apply", "/root/site.hcl", "--policy=none"]).exits_with(0);
     node.run(&["apply", "/root/site.hcl"]).exits_with(0);
 }
 
@@ -254,7 +254,7 @@ fn secret_row_limits_files_and_modes() {
     };
     assert_contains(
         &site("/var/www/html/x", "0600").exits_with(4),
-        "no policy row allows the manifest `site` to use the secret `db` in `file.a`",
+        "no policy rule allows the manifest `site` to use the secret `db` in `file.a`",
     );
     assert_contains(&site("/srv/app/x", "0644").exits_with(1), "policy allows at most mode 0640");
     assert_eq!(node.machine.shell("find /srv/app /var/www -type f 2> /dev/null || true"), "");

@@ -122,7 +122,7 @@ fn certificate_is_renewed_and_replaced() {
     node.compile(&without);
     assert_contains(&node.site("apply").exits_with(3), "certificate.web is stuck");
     assert_eq!((fingerprint(&node), exist(&node)), (theirs.clone(), [true; 3]), "it stays");
-    let _ = node.run(&["release", "site", "path:/etc/ssl/private/web.key"]).success();
+    let _ = node.run(&["disown", "site", "path:/etc/ssl/private/web.key"]).success();
     node.compile(&site("www.example.org", 90));
     let output = node.site("apply").exits_with(1);
     assert_contains(&output, "but no run of this node created it");

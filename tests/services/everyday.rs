@@ -187,7 +187,7 @@ fn package_is_judged_by_its_declaration() {
     };
     assert_contains(&node.converges(&answer("tool/name")), "`tool` is already installed");
     node.compile(&(package("absent", "") + &answer("other/name")));
-    let graph = node.run(&["graph", "/root/site/site.wasm.tar"]).success().stdout;
+    let graph = node.run(&["inspect", "/root/site/site.wasm.tar", "--graph=dot"]).success().stdout;
     assert!(graph.find("debconf.a") < graph.find("package.a"), "{graph}");
 }
 

@@ -69,7 +69,7 @@ fn rules_follow_their_declaration(
     assert_eq!(open_ports(node), all);
     undo();
     assert_eq!(open_ports(node), first);
-    let _ = node.run(&["release", "site"]).success();
+    let _ = node.run(&["disown", "site"]).success();
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Modules of strangers that talk to servers: PostgreSQL, git and HTTP. Each runs under the row that
+//! Modules of strangers that talk to servers: PostgreSQL, git and HTTP. Each runs under the rule that
 //! `module inspect` prints. The judges are the servers and their logs.
 
 use testkit::guests;
@@ -493,7 +493,7 @@ fn account_with_two_secrets_lives_and_leaves() {
     };
     let both = format!("{header}{}{}", account("ann"), account("bob"));
 
-    // A row that lacks the second step refuses the change before the first.
+    // A rule that lacks the second step refuses the change before the first.
     let policy = machine.read("/etc/runtime/policy.hcl");
     machine.write(
         "/etc/runtime/policy.hcl",

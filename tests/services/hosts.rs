@@ -81,7 +81,7 @@ impl Hosts {
         let mut runtime = Command::new(env!("CARGO_BIN_EXE_runtime"));
         let has_hosts =
             !hosts.is_empty() || arguments.iter().any(|it| ["--on", "--plan"].contains(it));
-        let program = format!("--program={}", self.path("program").display());
+        let program = format!("--set=programs={}", self.path("program").display());
         let program = (has_hosts && arguments[0] != "validate").then_some(program);
         let (command, rest) = arguments.split_at(if arguments[0] == "module" { 2 } else { 1 });
         runtime.args(command).args(program).args(node).args(rest);
@@ -170,8 +170,8 @@ fn hosts_are_configured_over_ssh() {
 
     assert!(ask(&["export", "group:site"], &["db1"]).starts_with("resource \"group\" \"site\" {"));
     assert!(
-        ask(&["release", "site", "group:site", "--noop"], &["db1"])
-            .contains("1 claim of `site` would be released")
+        ask(&["disown", "site", "group:site", "--dry-run"], &["db1"])
+            .contains("1 claim of `site` would be given up")
     );
     assert!(ask(&["recover"], &["db1"]).contains("recover: 0 recovered"));
 
@@ -311,7 +311,7 @@ resource "file" "site" {
     std::fs::write(hosts.path("hosts.hcl"), known).unwrap();
     std::fs::write(hosts.path("site.hcl"), site).unwrap();
     let mut apply = hosts.command("apply", &["all"]);
-    let output = apply.args(["--undo-on-failure", "--max-failed=9"]).output().unwrap();
+    let output = apply.args(["--undo-on-failure", "--set=max_failed=9"]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(
         text.ends_with("4 hosts: 1 failed, 1 unreachable, 1 not run, 1 unchanged\n"),

@@ -101,22 +101,19 @@ fn plan_shows_whole_server() {
           mode   = "0755"
 
       + file.page will be created
-          ensure = "file"
-          mode   = "0644"
+          mode = "0644"
           content:
             +it works
 
       + file.conf will be created
-          ensure = "file"
-          mode   = "0644"
+          mode = "0644"
           content:
             +host=127.0.0.1
             +port=8080
             +dir=/srv/web
 
       + file.unit will be created
-          ensure = "file"
-          mode   = "0644"
+          mode = "0644"
           content:
             +[Service]
             +User=web
@@ -127,8 +124,7 @@ fn plan_shows_whole_server() {
       ~ service.web will be updated by systemd
           enabled = true (does not exist yet)
           ensure  = "running" (does not exist yet)
-          note: the preview is incomplete: the service does not exist on this node yet
-          first: reload systemd
+          may change more: the service does not exist on this node yet
           refresh: planned, triggered by file.conf, file.unit
 
     plan: 7 to create, 1 to update

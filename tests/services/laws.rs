@@ -151,7 +151,7 @@ fn snapshot(node: &ServiceTestMachine) -> BTreeSet<String> {
     node.machine.shell(script).lines().map(str::to_owned).collect()
 }
 
-/// Applies the compiled manifest, and takes the run back. Returns true if that was compared with
+/// Applies the compiled manifest, and rolls the run back. Returns true if that was compared with
 /// the earlier state.
 fn check_undo(node: &ServiceTestMachine, case: &str, violations: &mut Vec<String>) -> bool {
     let (before, (_, planned)) = (snapshot(node), run(node, "plan"));
@@ -211,7 +211,7 @@ fn check_removal(
         (code == Some(2) && !left.is_empty() && !is_named)
             .then(|| format!("{left:?} are left: {case}")),
     );
-    let _ = node.run(&["release", "leaving"]);
+    let _ = node.run(&["disown", "leaving"]);
 }
 
 fn permits(effect: &Effect, path: &str) -> bool {
@@ -416,7 +416,7 @@ fn undo_and_delete_samples(
             }
             is_undone.set(check_undo(node, &case, &mut violations));
             undone.extend(is_undone.get().then_some(builtin.name));
-            let _ = node.run(&["release", "site"]);
+            let _ = node.run(&["disown", "site"]);
             check_removal(node, &sample, &case, &mut violations);
         }
     }

@@ -33,6 +33,7 @@ mod local_users;
 mod machine_settings;
 mod openrc;
 mod package;
+mod pages;
 mod policies;
 mod publishing;
 mod queries;

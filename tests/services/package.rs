@@ -70,8 +70,8 @@ fn guide_manages_new_debian() {
     let page = |host: &str| {
         machine.shell(&format!("curl --silent --header 'Host: {host}' http://localhost/"))
     };
-    assert_eq!([page("www.example.org"), page("docs.example.org")], ["Mine.\n", "Manuals\n"]);
-    machine.shell("test -s /usr/share/man/man1/runtime-apply.1.gz && bash -n /usr/share/bash-completion/completions/runtime");
+    assert_eq!([page("www.example.org"), page("docs.example.org")], ["Welcome\n", "Manuals\n"]);
+    machine.shell("test -s /usr/share/man/man1/runtime-apply.1.gz && test -s /usr/share/doc/runtime/docs/reference/types/file.md && bash -n /usr/share/bash-completion/completions/runtime");
 
     // Only the static program has attached code, and only it shows a feature of a dependency that
     // we forgot to ask for.
@@ -84,7 +84,7 @@ fn guide_manages_new_debian() {
     machine.shell("runtime validate /root/regex.hcl");
 
     // The unit of the timer repairs a change by hand.
-    machine.shell("runtime release other; echo changed > /srv/www/docs.example.org/index.html");
+    machine.shell("echo changed > /srv/www/docs.example.org/index.html");
     machine.shell("systemctl start runtime-apply.service");
     assert_eq!([page("www.example.org"), page("docs.example.org")], ["Welcome\n", "Manuals\n"]);
 }

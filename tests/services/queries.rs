@@ -28,7 +28,7 @@ fn answers_reach_other_resources() {
           content = query.token.secret
         }"#;
     node.compile(site);
-    assert_contains(&node.site("plan").exits_with(2), "the preview is incomplete");
+    assert_contains(&node.site("plan").exits_with(2), "may change more:");
     let applied = node.converges(site).to_string();
     assert_eq!(
         node.machine.read("/srv/a"),

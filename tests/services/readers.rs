@@ -141,7 +141,7 @@ fn first_plan_counts_on_what_the_manifest_provides() {
         ),
     ];
     node.compile(&site.concat());
-    assert_contains(&node.site("plan").exits_with(2), "the preview is incomplete");
+    assert_contains(&node.site("plan").exits_with(2), "may change more:");
     let _ = node.converges(&site.concat());
 
     node.compile(
@@ -163,7 +163,7 @@ fn commands_run_one_at_a_time() {
     };
     let apply = |manifest: String| {
         node.compile(&manifest);
-        let _ = node.run(&["apply", "/root/site/site.wasm.tar", "--parallelism=3"]).success();
+        let _ = node.run(&["apply", "/root/site/site.wasm.tar", "--set=parallelism=3"]).success();
     };
     apply(commands(r#"shell = "mkdir /srv/lock && sleep 0.2 && rmdir /srv/lock""#));
     let meet = "touch /srv/${each.key} && until test -e /srv/1 -a -e /srv/2 -a -e /srv/3\\ndo sleep 0.1\\ndone";

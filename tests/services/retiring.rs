@@ -40,7 +40,7 @@ fn application_leaves_in_one_run() {
         resource(
             "exec",
             "once",
-            r#"command = ["/bin/touch", "/srv/app/rows"]; creates = "/srv/app/rows"; meta {; require = [file.data]; }"#,
+            r#"command = ["/bin/touch", "/srv/app/rules"]; creates = "/srv/app/rules"; meta {; require = [file.data]; }"#,
         ),
     ];
     let _ = apply(&node, &application.concat()).success();
@@ -108,11 +108,11 @@ fn leaver_cannot_log_in() {
     for name in ["eve", "joe"] {
         assert_contains(
             &node.site("plan").exits_with(3),
-            &format!("runtime release site user:{name}"),
+            &format!("runtime disown site user:{name}"),
         );
     }
     node.machine.shell(
-        "pkill -u joe sleep; runtime release site user:eve; while pgrep -u joe; do sleep 0.1; done",
+        "pkill -u joe sleep; runtime disown site user:eve; while pgrep -u joe; do sleep 0.1; done",
     );
     let _ = node.site("apply").exits_with(2);
     node.machine.shell("! id joe && id eve");
@@ -144,10 +144,10 @@ fn leaver_of_adopted_server_is_stuck_until_locked() {
     // Eve has a password, and Joe a key of his own.
     let plan = node.site("plan").exits_with(3);
     assert!(!plan.stdout.contains("user.ann") && logs_in(&node, "joe", "own"), "{plan}");
-    assert_contains(&plan, "runtime release site user:eve");
+    assert_contains(&plan, "runtime disown site user:eve");
     assert_contains(&plan, "usermod --lock --expiredate 1 joe");
     node.machine.shell("usermod --lock --expiredate 1 joe");
-    let _ = node.run(&["release", "site", "user:eve"]).success();
+    let _ = node.run(&["disown", "site", "user:eve"]).success();
     let _ = apply(&node, "").success();
     assert!(!logs_in(&node, "joe", "own"));
     node.machine.shell("id ann && id eve && id joe");
@@ -239,8 +239,8 @@ fn undo_runs_without_the_secret_of_its_command() {
     assert!(!logs_in("bob") && logs_in("eve"), "{left}");
     // The user of a login that stays is not deleted under it.
     node.machine.shell("! id ann && ! id bob && id eve");
-    assert_contains(&left, "runtime release site resource:exec.eve");
-    let _ = node.run(&["release", "site", "resource:exec.eve"]).success();
+    assert_contains(&left, "runtime disown site resource:exec.eve");
+    let _ = node.run(&["disown", "site", "resource:exec.eve"]).success();
     let _ = apply(&node, "").success();
     node.machine.shell("! id eve");
 }
@@ -254,8 +254,8 @@ fn what_no_run_created_stays() {
         (
             "true",
             ("mount", r#"path = "/srv/m"; device = "tmpfs"; fstype = "tmpfs""#),
-            "touch /srv/m/row",
-            "test -e /srv/m/row",
+            "touch /srv/m/rule",
+            "test -e /srv/m/rule",
         ),
         (
             "nft add table inet own",
@@ -298,11 +298,11 @@ fn command_is_taken_back_once_nobody_wants_its_effect() {
     }
     node.machine.shell("rmdir /srv/d");
     let _ = apply(&node, &create_directory).success();
-    let inode = node.machine.shell("touch /srv/d/row; stat -c %i /srv/d");
+    let inode = node.machine.shell("touch /srv/d/rule; stat -c %i /srv/d");
     let renamed = command("b", r#"shell = "mkdir /srv/d""#);
     let _ = apply(&node, &renamed).success();
     assert_contains(&apply(&node, "").exits_with(1), "Directory not empty");
-    assert_eq!(node.machine.shell("rm /srv/d/row; stat -c %i /srv/d"), inode);
+    assert_eq!(node.machine.shell("rm /srv/d/rule; stat -c %i /srv/d"), inode);
     assert_contains(&node.site("plan").exits_with(2), "exec.b will be deleted");
     let _ = apply(&node, "").success();
     assert!(!node.machine.has("/srv/d"));
@@ -369,7 +369,7 @@ fn mounted_tmpfs_and_earlier_entry_stay() {
     let node = ServiceTestMachine::systemd();
     for source in ["shm", "none"] {
         node.machine.shell(&format!(
-            "mkdir /srv/{source}; echo '{source} /srv/{source} tmpfs defaults 0 0' >> /etc/fstab; mount /srv/{source}; touch /srv/{source}/row"
+            "mkdir /srv/{source}; echo '{source} /srv/{source} tmpfs defaults 0 0' >> /etc/fstab; mount /srv/{source}; touch /srv/{source}/rule"
         ));
         let mount = format!(
             r#"path = "/srv/{source}"; device = "tmpfs"; fstype = "tmpfs"; options = ["noexec"]"#
@@ -378,7 +378,7 @@ fn mounted_tmpfs_and_earlier_entry_stay() {
         let _ = apply(&node, &resource("mount", source, &mount.replace("tmpfs", "ramfs")))
             .exits_with(1);
         let _ = apply(&node, "").success();
-        node.machine.shell(&format!("test -e /srv/{source}/row && grep /srv/{source} /etc/fstab"));
+        node.machine.shell(&format!("test -e /srv/{source}/rule && grep /srv/{source} /etc/fstab"));
     }
     // An entry that is not mounted was there before, too.
     node.machine.shell("mkdir /srv/idle; echo 'tmpfs /srv/idle tmpfs defaults 0 0' >> /etc/fstab");
@@ -413,7 +413,7 @@ fn evolve(
     manifests: &[String],
     judge: &str,
 ) -> testkit::machine::MachineOutput {
-    node.machine.shell(&format!("runtime release site > /dev/null 2>&1 || true; {state}"));
+    node.machine.shell(&format!("runtime disown site > /dev/null 2>&1 || true; {state}"));
     let output =
         manifests.iter().map(|manifest| apply(node, manifest)).reduce(|_, later| later).unwrap();
     assert_eq!(node.machine.run(&["sh", "-c", judge]).code, Some(0), "{judge}: {output}");
@@ -429,10 +429,10 @@ fn what_the_new_manifest_declares_stays() {
     let command = resource(
         "exec",
         "a",
-        r#"shell = "mkdir /srv/e; touch /srv/e/row"; creates = "/srv/e/row"; undo = ["/bin/sh", "-c", "rm -r /srv/e"]"#,
+        r#"shell = "mkdir /srv/e; touch /srv/e/rule"; creates = "/srv/e/rule"; undo = ["/bin/sh", "-c", "rm -r /srv/e"]"#,
     );
     assert_contains(
-        &evolve(&node, "true", &[command, file("a", "e/conf")], "test -e /srv/e/row").success(),
+        &evolve(&node, "true", &[command, file("a", "e/conf")], "test -e /srv/e/rule").success(),
         "no longer declared: exec.a",
     );
     let swapped =
@@ -621,8 +621,8 @@ fn object_that_others_need_stays() {
         )
     };
     let _ = evolve(&node, "touch /srv/l", &[line("a") + &line("b")], "sed -i s/a=1/a=2/ /srv/l");
-    assert_contains(&apply(&node, &line("b")).exits_with(3), "runtime release site path:/srv/l");
-    let _ = node.run(&["release", "site", "path:/srv/l"]).success();
+    assert_contains(&apply(&node, &line("b")).exits_with(3), "runtime disown site path:/srv/l");
+    let _ = node.run(&["disown", "site", "path:/srv/l"]).success();
     let _ = apply(&node, "").success();
     assert_eq!(node.machine.read("/srv/l"), "a=2\n");
 }
@@ -694,7 +694,7 @@ fn changed_object_with_a_secret_stays() {
         let _ = between.map(|manifest| apply(&node, &manifest).success());
         assert_contains(&apply(&node, "").exits_with(3), "is stuck");
         node.machine.shell(proof);
-        let _ = node.run(&["release", "site"]);
+        let _ = node.run(&["disown", "site"]);
     }
     node.machine.shell("userdel app; rm /etc/cron.d/a");
     let _ = apply(

@@ -57,7 +57,7 @@ fn no_request_fails_during_a_rollout() {
     assert!(web1.pid() != boots[0] && web2.pid() != boots[1]);
     assert!(apply("--var version=2 --reboot", 0).contains("3 hosts: 3 unchanged"));
 
-    let text = apply("--var version=3 --var status=500 --undo-on-failure --max-failed 9", 1);
+    let text = apply("--var version=3 --var status=500 --undo-on-failure --set max_failed=9", 1);
     assert!(text.contains("3 hosts: 1 failed, 1 not run, 1 unchanged"), "{text}");
     assert_eq!([page(web1), page(web2), in_service()], ["2", "2", "2\n"], "{text}");
 
@@ -116,7 +116,7 @@ fn saved_plan_is_applied_exactly() {
 
     web1: plan: 1 to update, 1 unchanged
     web2: plan: 2 to update
-    nowhere.invalid: cannot connect: ssh: Could not resolve hostname nowhere.invalid: Name or service not known; no file of hosts has this name or label
+    nowhere.invalid: cannot connect: ssh: Could not resolve hostname nowhere.invalid: Name or service not known; no inventory has this name or label
     3 hosts: 1 unreachable, 2 with changes; drift on web2
     ");
     let (_, markdown) = hosts.typed("show site.plan --markdown");
@@ -315,7 +315,7 @@ fn host_reads_facts_of_another() {
     assert_eq!(hosts.machines[0].1.read("/srv/a"), "web2");
     hosts.machines.pop();
     let (code, text) = hosts.typed("plan site.hcl --on web1");
-    assert!(code == Some(0) && text.contains("the facts of `web2` are 0 min old"), "{text}");
+    assert!(code == Some(0) && text.contains("no changes"), "{text}");
 }
 
 #[test]

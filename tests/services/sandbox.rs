@@ -20,7 +20,7 @@ fn ask(node: &ServiceTestMachine, script: &str, more: &str) -> MachineOutput {
 }
 
 /// Runs `script` as the `get` of a stranger's type, and returns the plan, which shows its output. `lines` go into
-/// the block `program`, and `row` into the row of the policy.
+/// the block `program`, and `rule` into the rule of the policy.
 fn probe(node: &ServiceTestMachine, script: &str, lines: &str, row: &str) -> MachineOutput {
     let get = "test -e /srv/marks/$NAME || exit 9; read text < /srv/marks/$NAME; echo $text";
     run_type(node, "plan", &MARK_TYPE.replace(get, script), lines, row)

@@ -1,5 +1,5 @@
 //! The types for applications, judged by the real servers and tools. Each runs as a foreign module
-//! under another name, with the row that `module inspect` prints, and the files that its tools read.
+//! under another name, with the rule that `module inspect` prints, and the files that its tools read.
 
 use testkit::guests;
 use testkit::machine::MachineOutput;

@@ -45,7 +45,7 @@ fn stopped_unit_finishes_resource() {
     assert!(node.machine.has("/var/slow") && !node.machine.has("/var/next"));
     let output = node.run(&["show"]);
     assert_contains(&output, "exec.slow updated");
-    assert_contains(&output, "exec.next was not reached");
+    assert_contains(&output, "exec.next is blocked");
     let _ = node.run(&["apply", "/etc/runtime/site.hcl"]).success();
     assert!(node.machine.has("/var/next"));
 }

@@ -47,7 +47,7 @@ fn no_directory_needs_to_be_executable() {
 fn hanging_sudo_stops_nobody() {
     let hosts = Hosts::new(&["web1", "web2"]);
     hosts.machines[0].1.shell("printf '#!/bin/sh\\nexec sleep 600\\n' > /usr/bin/sudo");
-    let (code, text) = hosts.typed("apply site.hcl --on web --login-timeout 15s");
+    let (code, text) = hosts.typed("apply site.hcl --on web --set login_timeout=15s");
     assert!(
         code == Some(1)
             && text.contains("web1: cannot connect: the login or `sudo` has not answered"),
@@ -151,7 +151,7 @@ fn one_run_has_two_architectures() {
             .contains("web2: no program runs on `Linux aarch64`")
     );
     let program = std::env::var("RUNTIME_ARM64").unwrap();
-    let (code, text) = hosts.typed(&format!("apply site.hcl --on web --program {program}"));
+    let (code, text) = hosts.typed(&format!("apply site.hcl --on web --set programs={program}"));
     assert_eq!(code, Some(0), "{text}");
     assert_eq!([hosts.machines[0].1.read("/srv/a"), arm.read("/srv/a")], ["x86_64", "aarch64"]);
 }

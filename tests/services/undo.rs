@@ -21,11 +21,11 @@ fn undo_steps_back_and_can_be_undone() {
     };
     let _ = node.converges(&site("one"));
     let _ = node.converges(&site("two"));
-    assert_contains(&node.run(&["undo", "--noop"]).success(), "+one");
+    assert_contains(&node.run(&["undo", "--dry-run"]).success(), "+one");
     assert_eq!(node.machine.read("/srv/a"), "two\n");
     let _ = node.run(&["undo"]).success();
     assert_eq!(node.machine.read("/srv/a"), "one\n");
-    assert_contains(&node.site("apply").exits_with(3), "is held back");
+    assert_contains(&node.site("apply").exits_with(3), "was rolled back");
 
     let undo = node.run(&["undo", "--json"]).success();
     assert!(node.machine.read("/srv/a") == "by hand\n" && !node.machine.has("/srv/new"), "{undo}");
@@ -53,18 +53,18 @@ fn what_others_have_changed_stays() {
         "no undo: nothing records what `/bin/sh` changes",
     );
     let _ = node.converges(&(site + &command));
-    node.machine.shell("echo more >> /srv/a; touch /srv/data/row");
+    node.machine.shell("echo more >> /srv/a; touch /srv/data/rule");
     let undo = node.run(&["undo"]).exits_with(3);
     for text in [
         "`/srv/a` stays, because somebody has changed it",
-        "it holds `/srv/data/row`",
+        "it holds `/srv/data/rule`",
         "it has run `/bin/sh`",
     ] {
         assert_contains(&undo, text);
     }
     assert_eq!(
-        node.machine.shell("cd /srv; ls -d a b data/row done 2> /dev/null | xargs"),
-        "a data/row done\n"
+        node.machine.shell("cd /srv; ls -d a b data/rule done 2> /dev/null | xargs"),
+        "a data/rule done\n"
     );
 }
 
@@ -150,12 +150,12 @@ fn failed_release_leaves_the_site_as_before() {
     node.compile(&site(500));
     assert_contains(
         &node.run(&["apply", BUNDLE, "--undo-on-failure"]).exits_with(1),
-        "its changes are taken back",
+        "; rolled back",
     );
     node.machine
         .shell(r#"python3 -c "import urllib.request as r; r.urlopen('http://127.0.0.1:81')""#);
     // Another compilation has another salt.
-    assert_contains(&node.manifest("apply", &site(500)).exits_with(3), "is held back");
+    assert_contains(&node.manifest("apply", &site(500)).exits_with(3), "was rolled back");
     let _ = node.converges(&site(204));
 }
 
@@ -172,7 +172,7 @@ fn new_package_goes_and_its_configuration_stays() {
     node.machine.shell("apt-get install -qq -y nftables > /dev/null");
     assert_contains(&node.manifest("plan", &removal), "no undo:");
     let _ = node.converges(&removal);
-    assert_contains(&node.run(&["undo", "--noop"]).exits_with(3), "`--packages`");
+    assert_contains(&node.run(&["undo", "--dry-run"]).exits_with(3), "`--packages`");
     let _ = node.run(&["undo", "--packages"]).success();
     assert!(node.machine.has("/usr/sbin/nft"));
 }

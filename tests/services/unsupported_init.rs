@@ -18,7 +18,7 @@ fn unsupported_system_is_skipped_with_reason() {
     let plan = node
         .run(&["plan", "/root/site/site.wasm.tar", "--root", "/srv/node", "--color", "never"])
         .exits_with(3);
-    assert_contains(&plan, "package.web has no provider");
+    assert_contains(&plan, "package.web is blocked: no Package provider");
     assert_contains(&plan, "no Package provider supports ID=nixos, ID_LIKE unset");
 }
 

@@ -127,7 +127,7 @@ fn manifests() -> Result<Vec<PathBuf>, Failure> {
         entries.flatten().map(|entry| entry.path().join("site.hcl")).collect();
     // Some directories have no manifest, and some manifests download their sources.
     manifests.retain(|manifest| {
-        fs::read_to_string(manifest).is_ok_and(|text| !text.contains("--allow-url"))
+        fs::read_to_string(manifest).is_ok_and(|text| !text.contains("allow_urls"))
     });
     manifests.sort();
     Ok(manifests)

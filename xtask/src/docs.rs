@@ -53,6 +53,23 @@ pub(crate) fn check_comments() -> Result<(), Failure> {
     ])
 }
 
+/// Returns the README, and each file that its links reach. A copy of these files has no dead link.
+pub(crate) fn linked_files() -> Result<Vec<String>, Failure> {
+    let (mut files, mut next) = (vec!["README.md".to_owned()], 0);
+    while let Some(page) = files.get(next).cloned() {
+        next += 1;
+        if page.ends_with(".md") {
+            for link in link_paths(&read(&workspace().join(&page))?) {
+                let target = resolve(&page, link);
+                if !files.contains(&target) {
+                    files.push(target);
+                }
+            }
+        }
+    }
+    Ok(files)
+}
+
 fn build_book(site: &Path) -> Result<(), Failure> {
     install(&[FOR_SITE])?;
     let book = built_directory()?.with_file_name("docs-build").join("book");

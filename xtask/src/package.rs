@@ -140,19 +140,8 @@ fn installed_tree(directory: &Path, program: &Path, target: Target) -> Result<Pa
     }
     command::run(&invocation(program, target, &["man", &text(&at("usr/share/man/man1"))])?)?;
     copy(&workspace().join("LICENSE"), &at("usr/share/doc/runtime/copyright"))?;
-    for guide in [
-        "guide.md",
-        "declared-types.md",
-        "module-authoring.md",
-        "publishing.md",
-        "agent.md",
-        "alerts.yaml",
-        "fleet.md",
-    ] {
-        copy(
-            &workspace().join("docs").join(guide),
-            &at(&format!("usr/share/doc/runtime/{guide}")),
-        )?;
+    for page in crate::docs::linked_files()? {
+        copy(&workspace().join(&page), &at("usr/share/doc/runtime").join(&page))?;
     }
     copy(&workspace().join("CHANGELOG.md"), &at("usr/share/doc/runtime/changelog"))?;
     compress(&at("usr/share/man/man1"))?;

@@ -61,14 +61,13 @@ pub(crate) const FOR_FLEETS: &[Tool] = &[
     tool!(Unpacked("docker-registry"), "the registry of a fleet", ["docker-registry", "--version"]),
 ];
 
-pub(crate) const FOR_BENCHES: &[Tool] = &[
-    MMDEBSTRAP,
-    tool!(
-        Debian("ansible-core"),
-        "the comparison with Ansible",
-        ["dpkg-query", "--list", "ansible-core"]
-    ),
-];
+const ANSIBLE: Tool = tool!(
+    Debian("ansible-core"),
+    "comparisons with Ansible",
+    ["dpkg-query", "--list", "ansible-core"]
+);
+
+pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP, ANSIBLE];
 
 pub(crate) const FOR_PACKAGES: &[Tool] = &[
     DPKG,
@@ -96,6 +95,7 @@ pub(crate) const FOR_UNPRIVILEGED_TESTS: &[Tool] = &[
 pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     MMDEBSTRAP,
     DPKG,
+    ANSIBLE,
     tool!(Debian("age"), "tests of encrypted variables", ["age", "--version"]),
     tool!(Debian("bindfs"), "tests on a FUSE file system", ["bindfs", "--version"]),
     tool!(Debian("git"), "tests of roles from repositories", ["git", "--version"]),

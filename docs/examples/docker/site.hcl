@@ -1,6 +1,6 @@
 # A Docker host with Docker's own packages.
 #
-# runtime apply site.hcl --allow-url https://download.docker.com/
+# runtime apply site.hcl --set allow_urls=https://download.docker.com/
 
 manifest {
   name    = "docker"

@@ -1,6 +1,6 @@
 # The Prometheus node exporter from its release archive. A new version replaces the files of the old one.
 #
-# runtime apply site.hcl --allow-url https://github.com/prometheus/
+# runtime apply site.hcl --set allow_urls=https://github.com/prometheus/
 
 manifest {
   name    = "exporter"

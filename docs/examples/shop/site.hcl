@@ -2,7 +2,7 @@
 #
 #   runtime plan site.hcl
 #   runtime apply site.hcl
-#   runtime compile site.hcl -o shop.wasm.tar && runtime graph shop.wasm.tar --format svg > shop.svg
+#   runtime inspect site.hcl --graph svg > shop.svg
 
 manifest {
   name = "shop"

@@ -25,7 +25,7 @@ use super::secret_form::SecretForm;
 /// `resolved`, the path after symbolic links in its parents.
 ///
 /// # Errors
-/// Returns the denial, which names the rule and a policy row that would allow the call.
+/// Returns the denial, which names the rule and a policy rule that would allow the call.
 pub fn authorize(
     context: &AuthorizationContext<'_>,
     request: &AccessRequest,

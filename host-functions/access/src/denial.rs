@@ -1,4 +1,4 @@
-//! Denied host calls: the rule that forbids the call, and the policy row that would allow it.
+//! Denied host calls: the rule that forbids the call, and the policy rule that would allow it.
 
 use std::fmt;
 
@@ -126,14 +126,14 @@ pub enum DenialRule {
     SensitiveAsset,
     /// The content may be a sensitive value, so the guest cannot read it.
     SensitiveContent,
-    /// The file holds a secret, and no row names it for the module.
+    /// The file holds a secret, and no rule names it for the module.
     SecretFile {
         /// Path under which the secret was written.
         path: Vec<u8>,
     },
     /// A file would keep its secret, and get another owner or a wider mode.
     SecretExposed,
-    /// The path of a file with a secret leads through a link, to a path that the `secret` row lacks.
+    /// The path of a file with a secret leads through a link, to a path that the `secret` rule lacks.
     SecretPath {
         /// Path without links.
         path: Vec<u8>,
@@ -182,12 +182,12 @@ pub struct Denial {
     pub changes: bool,
     /// Rule that forbids the call.
     pub rule: DenialRule,
-    /// Policy row that would allow the call, in the syntax of policy files. `None` if no row can.
+    /// Policy rule that would allow the call, in the syntax of policy files. `None` if no rule can.
     pub row: Option<String>,
 }
 
 impl Denial {
-    /// Returns a text that shows the operator the policy row to add, if a row helps.
+    /// Returns a text that shows the operator the policy rule to add, if a rule helps.
     pub fn hint(&self) -> Option<String> {
         self.row.as_ref().map(|row| format!("to allow this, add to the policy file:\n{row}"))
     }
@@ -201,7 +201,7 @@ impl Denial {
     }
 }
 
-/// Returns the policy row that would lift `rule`, if there is one.
+/// Returns the policy rule that would lift `rule`, if there is one.
 fn suggested_policy_row(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
     let setting = match rule {
         DenialRule::NotGranted { access, path, beneath } => {
@@ -361,7 +361,7 @@ impl fmt::Display for DenialRule {
             }
             DenialRule::RequestNotGranted { verb, .. } => write!(f, "policy does not grant the module `http.{verb}` for this request"),
             DenialRule::LocalAddress => f.write_str("the server has a loopback or link-local address, which both the call and the policy must spell out"),
-            DenialRule::SecretForm { form } => write!(f, "the `secret` row of the policy does not list `{form}` in `as`"),
+            DenialRule::SecretForm { form } => write!(f, "the `secret` rule of the policy does not list `{form}` in `as`"),
             DenialRule::PackageVersion => f.write_str("the resource's effects name a different version of the package"),
             DenialRule::AfterDenial => f.write_str("an earlier change of this resource was denied"),
             DenialRule::PackageWords { what } => f.write_str(what),
@@ -379,12 +379,12 @@ impl fmt::Display for DenialRule {
             DenialRule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
             DenialRule::SecretFile { .. } => f.write_str("the file holds a secret"),
             DenialRule::SecretExposed => f.write_str(
-                "the file holds a secret that policy limits, or that was moved here, so it gets no more readers: list them in `accounts` and `mode` of the `secret` row, or remove or replace the file",
+                "the file holds a secret that policy limits, or that was moved here, so it gets no more readers: list them in `accounts` and `mode` of the `secret` rule, or remove or replace the file",
             ),
             DenialRule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
-            DenialRule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),
-            DenialRule::SecretPath { path } => write!(f, "a link leads to `{}`, which the `secret` row of the policy does not list in `paths`", escape_bytes(path)),
-            DenialRule::SecretAccessList => f.write_str("its access list names an account, and the `secret` row of the policy limits them: run `setfacl -b` on the file"),
+            DenialRule::SecretAccount { name } => write!(f, "the `secret` rule of the policy does not list `{name}` in `accounts`"),
+            DenialRule::SecretPath { path } => write!(f, "a link leads to `{}`, which the `secret` rule of the policy does not list in `paths`", escape_bytes(path)),
+            DenialRule::SecretAccessList => f.write_str("its access list names an account, and the `secret` rule of the policy limits them: run `setfacl -b` on the file"),
             DenialRule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),
             DenialRule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),
             DenialRule::NoProvider => f.write_str("no provider was selected for the resource"),

@@ -20,7 +20,7 @@ pub const FILE_FLAGS: [&str; 3] = ["chown", "links", "setuid"];
 /// Capability with which a resource of a built-in type reads files that hold a secret.
 pub const READ_SECRET_FILES: &str = "files.secrets";
 
-/// Capability of a resource that names the command which takes its change back.
+/// Capability of a resource that names the command which rolls its change back.
 pub const UNDO_COMMAND_CAPABILITY: &str = "processes.undo";
 
 /// Returns true if a capability of a resource only qualifies another one, so that its module need
@@ -30,7 +30,7 @@ pub fn is_qualifier(capability: &str) -> bool {
         || capability.strip_prefix("files.").is_some_and(|flag| FILE_FLAGS.contains(&flag))
 }
 
-/// Rights that policy grants to one module. A policy row starts from [`Grant::none`].
+/// Rights that policy grants to one module. A policy rule starts from [`Grant::none`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
     /// True for modules embedded in this binary. For other modules, file access is confined to the

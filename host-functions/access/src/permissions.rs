@@ -95,7 +95,7 @@ impl SecretLimit {
         }
     }
 
-    /// Returns the limit of a file for which policy has both rows.
+    /// Returns the limit of a file for which policy has both rules.
     #[must_use]
     pub fn union(self, other: Self) -> Self {
         let rows = || self.forms.iter().chain(&other.forms);
@@ -163,10 +163,10 @@ impl Permissions {
     }
 }
 
-/// Component as named in messages and policy rows.
+/// Component as named in messages and policy rules.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ModuleLabel {
-    /// Name of its policy row or resource type.
+    /// Name of its policy rule or resource type.
     pub name: String,
     /// Digest of its bytes, `sha256:…`.
     pub digest: String,

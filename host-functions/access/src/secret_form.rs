@@ -126,12 +126,12 @@ impl fmt::Display for SecretForm {
     }
 }
 
-/// Forms that the rows of policy allow for one secret.
+/// Forms that the rules of policy allow for one secret.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AllowedForms {
     /// Forms in `as`.
     pub listed: Vec<SecretForm>,
-    /// True if a row has no `as`. It allows all forms to built-in modules, and none to others.
+    /// True if a rule has no `as`. It allows all forms to built-in modules, and none to others.
     pub has_open_row: bool,
 }
 

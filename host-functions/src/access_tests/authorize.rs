@@ -331,13 +331,13 @@ fn denial_suggests_policy_row() {
     assert_eq!(
         authorize_in(&permissions, Phase::Check, true, &with_wildcard).unwrap_err().row,
         None,
-        "a row with `*` would allow more"
+        "a rule with `*` would allow more"
     );
     permissions.effects.clear();
     assert_eq!(
         authorize_in(&permissions, Phase::Apply, true, &remove).unwrap_err().row,
         None,
-        "no row helps against its own effects"
+        "no rule helps against its own effects"
     );
 }
 

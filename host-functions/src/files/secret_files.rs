@@ -108,7 +108,7 @@ impl HostContext {
         let Some(widest) = widest_mode.filter(|widest| *widest != SecretLimit::ANY_MODE) else {
             return Ok(());
         };
-        // Only a resource that may use the secret has a row that names accounts.
+        // Only a resource that may use the secret has a rule that names accounts.
         let is_own = permissions.secret_limit.is_some()
             && self.node().secret_files().at(self.node().root(), resolved).is_some();
         let changes_ownership = !is_own && ownership(stat, desired).is_some();
@@ -205,8 +205,8 @@ impl HostContext {
             .map_or(Ok(()), |rule| Err(self.deny(request, rule)))
     }
 
-    /// Returns true if the `secret` rows of today's policy list the accounts and the mode that a marked
-    /// file would get. A row without `accounts` names nobody.
+    /// Returns true if the `secret` rules of today's policy list the accounts and the mode that a marked
+    /// file would get. A rule without `accounts` names nobody.
     fn policy_names_readers(
         &self,
         resolved: &ResolvedPath,

@@ -45,6 +45,7 @@ use std::fmt;
 use host_access::text::escape;
 pub use manager::PackageManager;
 use serde::{Deserialize, Serialize};
+pub use tools::current_phase;
 
 /// Maximum number of packages in one query or transaction.
 pub const MAX_PACKAGES: usize = 256;

@@ -58,7 +58,7 @@ impl HostContext {
             return Err(HostCallError::Unsupported(truncate(
                 format!(
                     "this node cannot confine queries ({failed}); to run those of this module without confinement, add \
-                     `processes {{ unconfined_queries = true }}` to its policy row"
+                     `processes {{ unconfined_queries = true }}` to its policy rule"
                 ),
                 MAX_ERROR_TEXT_BYTES,
             )));
@@ -80,7 +80,7 @@ impl HostContext {
             _ if !grant.builtin => "only the programs of built-in types run without it",
             WithoutSandbox::Never => "a plan runs no program without it; an apply does",
             WithoutSandbox::IfGranted if !grant.objects.unconfined_queries => {
-                "to run this program without it, add `processes { unconfined_queries = true }` to the module's row in the policy"
+                "to run this program without it, add `processes { unconfined_queries = true }` to the module's rule in the policy"
             }
             WithoutSandbox::IfGranted | WithoutSandbox::Always => return Ok(true),
         };

@@ -89,7 +89,7 @@ impl SecretFiles {
             for file in files {
                 let Some((_, name)) = split(&file.path) else { continue };
                 let named = marks.entry(name.to_vec()).or_default();
-                // The old content may stay, so only another row of the policy replaces its limit.
+                // The old content may stay, so only another rule of the policy replaces its limit.
                 let old = named
                     .iter()
                     .find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);

@@ -54,7 +54,7 @@ pub(crate) enum UndoAction {
     Refresh { service: ObjectName, is_reload: bool },
     /// The run has refreshed a resource with this command, or the module has named it for the end of an undo.
     Repeat(RecordedCommand),
-    /// The module has named this command to take its change back.
+    /// The module has named this command to roll its change back.
     Undo(RecordedCommand),
     /// The run has done something of which there is no record. The text says what.
     Irreversible(String),

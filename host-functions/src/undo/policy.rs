@@ -1,7 +1,7 @@
 //! Asks today's policy about each step of an undo.
 //!
-//! An undo needs no grant to reverse what the run was allowed to do. But `deny` and the `secret` rows hold for it, and
-//! so does the row of a module for the commands that the module has named.
+//! An undo needs no grant to reverse what the run was allowed to do. But `deny` and the `secret` rules hold for it, and
+//! so does the rule of a module for the commands that the module has named.
 
 use host_access::{Domain, Grant, ObjectGrant, PathPattern, SecretLimit};
 
@@ -17,10 +17,10 @@ pub trait UndoPolicy {
     /// Returns what a module may do, or why it is refused.
     fn grant(&self, module: &RecordedModule) -> Result<Grant, String>;
 
-    /// Returns the limit for a file at `path` that holds this secret, or `None` if no row allows such a file.
+    /// Returns the limit for a file at `path` that holds this secret, or `None` if no rule allows such a file.
     fn file_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit>;
 
-    /// Returns true if a row lets the resource with this address use the secret.
+    /// Returns true if a rule lets the resource with this address use the secret.
     fn allows_secret(&self, secret: &str, resource: &str) -> bool;
 }
 

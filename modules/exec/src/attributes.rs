@@ -31,7 +31,7 @@ pub struct Attributes {
     /// code 0. After the command it must exit with code 0, or the resource fails. The guard runs on
     /// a private copy of the node and changes nothing.
     pub unless: Option<Vec<Word>>,
-    /// Program and arguments that take the command back, in the same environment. `runtime undo`
+    /// Program and arguments that roll the command back, in the same environment. `runtime undo`
     /// runs it, and so does `removed = "delete"` once the resource is no longer declared. Without
     /// it, the command cannot be undone. The log of the run keeps it with its sensitive values,
     /// like an old content.

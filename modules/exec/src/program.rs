@@ -70,7 +70,7 @@ pub fn guard(words: &[Word], desired: &Desired, ids: Ids) -> Command {
     }
 }
 
-/// Returns the command that takes the change back, if there is one.
+/// Returns the command that rolls the change back, if there is one.
 pub fn undo(desired: &Desired, ids: Ids) -> Option<Command> {
     let command = with_shared_settings(command_from_words(desired.undo.as_ref()?), desired, ids);
     Some(Command {

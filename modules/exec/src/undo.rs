@@ -95,7 +95,7 @@ pub fn check(desired: &Desired, prior: Option<&Prior>) -> NodeResult<CheckResult
         return Ok(CheckResult::InSync(Reading::default()));
     }
     let line = word::command_line(&effective_state(desired).command);
-    let change = Change::new("undo", None, Some(line.into()), "it takes the command back")?;
+    let change = Change::new("undo", None, Some(line.into()), "it rolls the command back")?;
     Ok(CheckResult::NeedsApply(Needed::new(Action::Delete, vec![change], Work { ids: Some(ids) })))
 }
 

@@ -54,7 +54,7 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_command(desired)?;
     if desired.ensure == Presence::Absent && desired.undo.is_none() {
         return Err(Diagnostic::at("ensure", "`ensure = \"absent\"` needs `undo`")
-            .hint("name the command that takes this one back")
+            .hint("name the command that rolls this one back")
             .into());
     }
     for (attribute, guard) in

@@ -168,7 +168,10 @@ pub fn check_name(attribute: &str, word: &str) -> Result<(), Diagnostic> {
         "`{attribute}` must be 1 to {MAX_NAME_BYTES} letters, digits, `+`, `-`, `.`, `~`, `_`, `^` and `@`, starting with a letter or digit"
     );
     let diagnostic = Diagnostic::at(attribute, what);
-    Err(if attribute == "name" {
+    Err(if attribute == "name" && word.contains([' ', ',']) {
+        diagnostic
+            .hint("for several packages, write `for_each = [\"a\", \"b\"]` and `name = each.key`")
+    } else if attribute == "name" {
         diagnostic.hint("declare an architecture in `architecture`, and a version in `version`")
     } else {
         diagnostic

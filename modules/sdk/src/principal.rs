@@ -106,7 +106,7 @@ impl Principal {
     /// Returns the error for an invalid principal.
     pub fn refusal(attribute: &str) -> Diagnostic {
         Diagnostic::at(attribute, format!("`{attribute}` is not a valid name or numeric id"))
-            .hint("use an id from 0 to 4294967294, or a name without `:`, `/`, `,`, control characters and surrounding spaces")
+            .hint("use one name or one id, such as `www-data` or `33`; for `USER:GROUP`, set `owner` and `group` separately")
     }
 }
 

@@ -31,6 +31,10 @@ variable "sites" {
   description = "The sites, by their name in the DNS."
 
   validation {
+    condition     = alltrue([for name in keys(var.sites) : !strcontains(name, "/")])
+    error_message = "name each site without `https://`, such as `example.org`"
+  }
+  validation {
     condition     = alltrue([for site in values(var.sites) : (site.root == null) != (site.proxy == null)])
     error_message = "each site needs either `root` or `proxy`"
   }

@@ -16,9 +16,9 @@
 # - Put the files of a static site there with the type `tree`, or in any other way.
 # - Each site is a file in `/etc/nginx/sites-enabled`, which nginx checks before the file is written.
 # - Other sites stay. If one has the same name as a site of the role, the run fails until you delete the old site.
-# - A request for an unknown name goes to the first site that listens on its address and port. The sites of the role come last.
+# - A request for an unknown name goes to the first site that listens on its address and port. Your hand-made sites come before those of the role.
 # - A proxy site already has `location /`, so `extra_config` can only add other locations.
-# - A site that leaves `sites` is deleted, with its certificate.
+# - If you remove a site from `sites`, its configuration and its certificate are deleted.
 
 manifest {
   systems = ["debian-12", "debian-13"]
@@ -38,12 +38,20 @@ variable "sites" {
   description = "The sites, by their name in the DNS."
 
   validation {
+    condition     = alltrue([for name in keys(var.sites) : !strcontains(name, "/")])
+    error_message = "name each site without `https://`, such as `example.org`"
+  }
+  validation {
     condition     = alltrue([for site in values(var.sites) : (site.root == null) != (site.proxy == null)])
     error_message = "each site needs either `root` or `proxy`"
   }
   validation {
     condition     = alltrue([for site in values(var.sites) : (site.certificate == null) == (site.key == null)])
     error_message = "`certificate` and `key` belong together"
+  }
+  validation {
+    condition     = alltrue([for site in values(var.sites) : site.proxy == null || strcontains(site.proxy, "://")])
+    error_message = "`proxy` must be a URL, such as `http://127.0.0.1:3000`"
   }
 }
 
@@ -56,7 +64,7 @@ variable "email" {
 variable "acme_server" {
   type        = string
   default     = null
-  description = "Directory of another authority than Let's Encrypt."
+  description = "URL of another certificate authority than Let's Encrypt. It must speak the same protocol, ACME."
 }
 
 locals {
@@ -91,7 +99,7 @@ resource "file" "site" {
   path     = "/etc/nginx/sites-enabled/zz-${each.key}"
   # nginx only warns about a second site with the same name, and ignores that site.
   validate = concat(
-    ["/bin/sh", "-c", "nginx -t || exit; for name; do ! nginx -t 2>&1 | grep -F \"conflicting server name \\\"$name\\\"\" || exit; done", "-"],
+    ["/bin/sh", "-c", "test -x /usr/sbin/nginx || exit 0; nginx -t || exit; for name; do ! nginx -t 2>&1 | grep -F \"conflicting server name \\\"$name\\\"\" || exit; done", "-"],
     [each.key], each.value.aliases,
   )
   content  = <<-EOT

@@ -32,6 +32,8 @@ impl GlobalOptions {
             stderr_colour: colour(environment.stderr_colour),
             progress: environment.stderr_is_terminal && self.verbose == 0,
             verbosity: self.verbose,
+            stdout_width: environment.stdout_width,
+            stderr_width: environment.stderr_width,
         }
     }
 }
@@ -87,7 +89,7 @@ pub fn validate_request(
 
 fn for_target(request: CompileRequest, options: &CompileOptions) -> CompileRequest {
     let facts = options.target.clone().map_or(TargetFacts::Unknown, TargetFacts::File);
-    CompileRequest { facts, cache: options.cache_dir.clone().or(request.cache), ..request }
+    CompileRequest { facts, ..request }
 }
 
 /// Returns the request to compile the manifest of a run, without facts.
@@ -110,6 +112,29 @@ pub fn is_manifest(path: &Path) -> bool {
         // The request for the manifest reports an error.
         piped => !matches!(piped, Ok(Some(PipedSubject::Bundle(_)))),
     }
+}
+
+/// Fails with advice if `path` is a playbook, or does not exist.
+pub fn check_subject(path: &Path) -> Result<(), CommandError> {
+    let name = line(&path.display().to_string());
+    let (message, hint) = match path.extension().and_then(|extension| extension.to_str()) {
+        Some("yml" | "yaml") => (
+            format!("`{name}` is YAML, and `runtime` cannot run playbooks"),
+            "`runtime help from-ansible` shows how to turn a playbook into a manifest".to_owned(),
+        ),
+        _ if name == "-" || path.try_exists().unwrap_or(true) => return Ok(()),
+        _ if name == "site.hcl" => (
+            "this directory has no `site.hcl`".to_owned(),
+            "change to your project, name a manifest, or start a project with `runtime init`"
+                .to_owned(),
+        ),
+        None if !name.contains('/') => (
+            format!("there is no manifest `{name}`"),
+            format!("if `{name}` is a host, write `--on {name}`"),
+        ),
+        _ => return Ok(()),
+    };
+    Err(CommandError::Usage { message, hint })
 }
 
 /// Returns the bundle that `path` names.
@@ -176,7 +201,7 @@ pub(in crate::cli) fn inputs_request(
         host: inputs.host.clone(),
         facts: TargetFacts::Unknown,
         modules: inputs.modules.clone(),
-        sources: sources::settings(&inputs.sources, environment)?,
+        sources: sources::settings(environment)?,
         cache: environment.cache(),
         scratch: environment.scratch.clone(),
         unsaved,

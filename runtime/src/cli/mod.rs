@@ -12,6 +12,7 @@ mod node;
 pub mod reference;
 mod render;
 mod scaffold;
+mod settings;
 mod stdin;
 mod trace;
 mod usage;
@@ -35,17 +36,24 @@ pub fn main(arguments: &[OsString]) -> Exit {
         .try_get_matches_from(arguments)
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
     match parsed {
-        Ok(parsed) => run(&parsed, &environment),
+        Ok(parsed) => run(&parsed, environment),
         Err(message) => usage::write(&message, global_options_of(arguments).output(&environment)),
     }
 }
 
-fn run(arguments: &CommandLine, environment: &Environment) -> Exit {
-    let options = arguments.everywhere.output(environment);
+fn run(arguments: &CommandLine, environment: Environment) -> Exit {
+    let CommandLine { command, everywhere } = arguments;
+    let mut options = everywhere.output(&environment);
+    if !command.prints_prose() {
+        options.stdout_width = None;
+    }
     let output = CommandOutput::of_process(options);
-    let result = trace::start(options, environment)
-        .and_then(|()| commands::run(&arguments.command, environment, &output));
-    output.finish(arguments.command.name(), result)
+    let result = trace::start(options, &environment)
+        .and_then(|()| settings::read(command.project_directory().as_deref(), &everywhere.settings))
+        .and_then(|settings| {
+            commands::run(command, &Environment { settings, ..environment }, &output)
+        });
+    output.finish(command.name(), result)
 }
 
 /// Returns the options for reporting arguments that cannot be parsed.

@@ -3,7 +3,6 @@
 
 use std::fmt::Write as _;
 
-use clap::CommandFactory as _;
 use runtime_command::exit::Exit;
 
 use super::args::CommandLine;
@@ -47,7 +46,7 @@ impl HelpSection {
 
 /// Renders docs/reference/cli.md: the long help of every command, with common options at the end.
 pub fn commands() -> String {
-    let mut program = CommandLine::command();
+    let mut program = <CommandLine as clap::CommandFactory>::command();
     program.build();
     let helps = collect_helps(program.get_name(), &program);
     let mut text = INTRODUCTION.to_owned();
@@ -137,9 +136,7 @@ impl CommandHelp {
 /// Returns the help of `command`, and of all commands below it that are not hidden.
 fn collect_helps(name: &str, command: &clap::Command) -> Vec<CommandHelp> {
     let mut helps = vec![CommandHelp::new(name, command)];
-    for child in
-        command.get_subcommands().filter(|child| !child.is_hide_set() && child.get_name() != "help")
-    {
+    for child in command.get_subcommands().filter(|child| !child.is_hide_set()) {
         helps.extend(collect_helps(&format!("{name} {}", child.get_name()), child));
     }
     helps

@@ -1,5 +1,6 @@
 //! Writes what clap returns instead of arguments: the help, the version, or a usage error.
 
+use clap::error::{ContextKind, ErrorKind};
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult, OutputOptions};
 use serde_json::json;
@@ -27,20 +28,18 @@ pub(super) fn write(message: &clap::Error, options: OutputOptions) -> Exit {
     Exit::Usage
 }
 
-/// Replaces the tips for an unknown option that Ansible has.
+/// Replaces the tips for an unknown option or command that other tools have.
 fn with_ansible_tip(error: &clap::Error, text: String) -> String {
-    let option = error.get(clap::error::ContextKind::InvalidArg).map(ToString::to_string);
-    let tip =
-        match option.as_deref().filter(|_| error.kind() == clap::error::ErrorKind::UnknownArgument)
-        {
-            Some("--limit" | "-l") => "`--on` selects hosts: `--on web1`, or `--on 'web,!web3'`",
-            Some("--check" | "-C" | "--diff" | "-D") => {
-                "`runtime plan` changes nothing, and shows all differences"
-            }
-            Some("--extra-vars" | "-e") => "write `--var NAME=VALUE`, or `--var-file FILE`",
-            Some("--inventory" | "-i") => "write `--hosts FILE`",
-            _ => return text,
-        };
+    let word = match error.kind() {
+        ErrorKind::UnknownArgument => error.get(ContextKind::InvalidArg),
+        ErrorKind::InvalidSubcommand => error.get(ContextKind::InvalidSubcommand),
+        _ => None,
+    };
+    let Some(tip) =
+        word.and_then(|word| runtime_controller::advice_for_argument(&word.to_string()))
+    else {
+        return text;
+    };
     let paragraphs = text.split_inclusive("\n\n").filter(|it| !it.starts_with("  tip:"));
     String::from_iter(paragraphs).replacen("\n\n", &format!("\n\n  tip: {tip}\n\n"), 1)
 }

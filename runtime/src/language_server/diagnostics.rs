@@ -70,6 +70,9 @@ fn check(
     if name.ends_with(".test.hcl") {
         return manifest_tests::read(&name, text).err().unwrap_or_default();
     }
+    if name == "runtime.hcl" {
+        return manifest::read_variables(&name, "hcl", text).err().unwrap_or_default();
+    }
     if name == "hosts.hcl" {
         return manifest::read_hosts(&name, text).err().unwrap_or_default();
     }

@@ -115,6 +115,7 @@ const OFFERED: &[&str] = &[
     "podman",
     "prometheus",
     "python3",
+    "python3-apt",
     "python3-venv",
     "skopeo",
     "wireguard-go",

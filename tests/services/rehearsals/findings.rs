@@ -153,12 +153,9 @@ fn rehearsal_names_what_a_package_adds() {
     let version = node.machine.shell("dpkg-deb -f /srv/servers/memcached_* Version");
     insta::assert_snapshot!(stdout.replace(version.trim(), "VERSION"), @r#"
     rehearsal of site
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       + package.cache created
           version = "VERSION"
-          first: update the package index
           log: also installed: libevent-2.1-7
 
     changes that no resource declares:
@@ -169,7 +166,6 @@ fn rehearsal_names_what_a_package_adds() {
         file /etc/default/memcached is added
         file /etc/memcached.conf is added
 
-    a copy is not the node: guards, commands, package scripts and services can act differently there
     rehearsal: 1 created
     "#);
     assert_contains(&rehearse(&node, &manifest, &["--files"]), "file /usr/bin/memcached is added");
@@ -243,38 +239,33 @@ fn impossible_resources_are_not_rehearsed() {
     insta::assert_snapshot!(stdout.replace(&change, "OLD -> NEW"), @r#"
     rehearsal of site
     warning: the copy lacks these file systems: `/mnt/share` (ramfs)
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
-      ? sysctl.vm is not rehearsed: it changes the kernel, which the copy shares with the node
+      ? sysctl.vm has an unknown result: it changes the kernel, which the copy shares with the node
           values               = (changed) (`/etc/sysctl.d/60-vm.conf` does not exist)
           values.vm.swappiness = OLD -> NEW (the running kernel has another value)
           log: in the copy: cannot set the parameter `vm.swappiness`: the operating system refused: the parameter `vm.swappiness`: Permission denied
 
       + sysctl.net created
-          values                         = (as declared)
           values.net.ipv4.ip_default_ttl = "77"
 
-      ? file.after_vm is not rehearsed: requires `sysctl.vm` (not rehearsed)
-      ? swap.main is not rehearsed: it needs a block device
-      ? mount.data is not rehearsed: it needs a block device
+      ? file.after_vm has an unknown result: requires `sysctl.vm` (unknown)
+      ? swap.main has an unknown result: it needs a block device
+      ? mount.data has an unknown result: it needs a block device
 
       + mount.cache created
-          device = (as declared)
           ensure = "mounted"
 
-      ? file.shared is not rehearsed: the copy lacks `/mnt/share`
+      ? file.shared has an unknown result: the copy lacks `/mnt/share`
 
-      ? exec.fetch is not rehearsed: it needs the network
+      ? exec.fetch has an unknown result: it needs the network
           command = "/bin/sh -c 'bash -c '\\'': > /dev/tcp/192.0.2.1/80'\\'''" (`/srv/b` does not exist)
           log: in the copy: the command failed: exited with code 1, expected 0
           log: in the copy: the command printed: bash: connect: Network is unreachable
           log: bash: line 1: /dev/tcp/192.0.2.1/80: Network is unreachable
 
-      ? file.after_fetch is not rehearsed: requires `exec.fetch` (not rehearsed)
+      ? file.after_fetch has an unknown result: requires `exec.fetch` (unknown)
 
-    a copy is not the node: guards, commands, package scripts and services can act differently there
-    rehearsal: 2 created, 7 not rehearsed
+    rehearsal: 2 created, 7 unknown
     "#);
     let reboot = rehearse(&node, &shell_command("a", "systemctl reboot -ff", "always = true"), &[]);
     assert!(reboot.exits_with(3).stderr.contains("the copy has shut down"));
@@ -303,11 +294,9 @@ fn run_with_a_secret_withholds_new_names() {
     insta::assert_snapshot!(stdout, @r#"
     rehearsal of site
     warning: the copy could not reach `(withheld)`
-      hint: `--network` lets it download from any server
+      hint: `--set rehearsal_network=true` lets it download from any server
     note: some names are withheld, because they contain a sensitive value or come from a command that got one
       hint: `--reveal` shows them
-    note: this node has no policy: manifests may change anything with the built-in resource types
-      hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       ~ exec.a updated
           command = "/bin/sh -c 'sh /root/script'" (`/srv/a` does not exist)
@@ -323,7 +312,6 @@ fn run_with_a_secret_withholds_new_names() {
         file /etc/apt/(withheld) is added
         file /etc/motd is changed
 
-    a copy is not the node: guards, commands, package scripts and services can act differently there
     rehearsal: 1 updated; 1 problem
     "#);
     // A command without the secret makes these names.
@@ -397,7 +385,7 @@ fn shared_and_running_files_are_named() {
 fn only_a_stated_need_lets_the_apply_go_on() {
     let node = node();
     for (meta, result, is_applied) in
-        [("", "failed", false), ("meta { needs = [\"network\"] }", "is not rehearsed", true)]
+        [("", "failed", false), ("meta { needs = [\"network\"] }", "has an unknown result", true)]
     {
         let script = "touch /srv/ran; echo Network is unreachable >&2; exit 2";
         let manifest = shell_command("a", script, &format!("creates = \"/srv/a\"\n  {meta}"));

@@ -43,7 +43,7 @@ fn apply_after_rehearsal_does_what_the_node_needs() {
         .write("/root/site/site.hcl", guarded(&node, "a", "grep -q near /proc/net/dev", ""));
     let output =
         node.run(&["apply", "/root/site/site.hcl", "--rehearse", "--color", "never"]).success();
-    assert_contains(&output, "can act differently there\nrehearsal: no changes, 1 unchanged\n");
+    assert_contains(&output, "rehearsal: no changes, 1 unchanged\n");
     assert_contains(&output, "apply: 1 updated");
 }
 

@@ -61,7 +61,7 @@ fn sound_module_passes_all_rules() {
       passed     secret-stays
 
     warning: no step has needed the request `processes.run /bin/sh`
-    the module has run under this row:
+    the module has run under this rule:
     module "flawed" {
       digest = "DIGEST"
       files { read = ["/srv/**"] }

@@ -161,12 +161,12 @@ pub fn renamed(component: &[u8], old: &str, new: &str) -> Vec<u8> {
     bytes
 }
 
-/// Returns the `module` row in the output of `module inspect`.
+/// Returns the `module` rule in the output of `module inspect`.
 ///
 /// # Panics
 /// If it has none.
 pub fn policy_row(inspected: &str) -> String {
-    let (_, rest) = inspected.split_once("policy row that grants them\n").expect("a row");
+    let (_, rest) = inspected.split_once("policy rule that grants them\n").expect("a rule");
     rest.split_inclusive('\n').take_while(|line| line.starts_with(' ')).collect()
 }
 

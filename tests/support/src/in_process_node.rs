@@ -90,7 +90,7 @@ impl InProcessNode {
         self
     }
 
-    /// Adds a policy row that lets the module `name` read and write all files.
+    /// Adds a policy rule that lets the module `name` read and write all files.
     ///
     /// # Panics
     /// If no such module was added.
@@ -108,7 +108,7 @@ impl InProcessNode {
         self
     }
 
-    /// Replaces the rows of the node's policy. Built-in types keep all permissions that no row
+    /// Replaces the rules of the node's policy. Built-in types keep all permissions that no rule
     /// restricts.
     ///
     /// # Panics
@@ -123,16 +123,16 @@ impl InProcessNode {
         self.policy.as_deref()
     }
 
-    /// Adds the policy row that the refusal of the bundle `name` suggests.
+    /// Adds the policy rule that the refusal of the bundle `name` suggests.
     ///
     /// # Panics
-    /// If the bundle is not refused, or if the refusal suggests no row.
+    /// If the bundle is not refused, or if the refusal suggests no rule.
     #[track_caller]
     pub fn allow_suggested_row(&mut self, name: &str) {
-        let error = self.try_noop(name).expect_err("a run without a policy row must be refused");
+        let error = self.try_noop(name).expect_err("a run without a policy rule must be refused");
         assert_eq!(error_code(&error), 4, "{error}");
-        let hint = error.hint().expect("the refusal suggests a row");
-        let (_, row) = hint.split_once('\n').expect("the row has lines of its own");
+        let hint = error.hint().expect("the refusal suggests a rule");
+        let (_, row) = hint.split_once('\n').expect("the rule has lines of its own");
         self.set_policy(&format!("{}{row}\n", self.policy().unwrap_or_default()));
     }
 

@@ -34,5 +34,5 @@ mod command_output;
 mod tamper;
 mod test_node;
 
-/// The row of a policy that gives built-in types all permissions that no other row restricts.
+/// The rule of a policy that gives built-in types all permissions that no other rule restricts.
 pub const ALLOW_BUILTINS: &str = "builtins { allow = [\"*\"] }\n";

@@ -58,7 +58,7 @@ fn grant_applies_behind_links() {
     );
     assert!(
         denials[0].row.as_ref().unwrap().contains(r#"files { read = ["/etc/shadow"] }"#),
-        "the row is about where it leads"
+        "the rule is about where it leads"
     );
 }
 

@@ -9,8 +9,11 @@
 //! only after a syntax check.
 
 mod mount_flags;
+mod phase;
 mod sandbox;
 mod watch;
+
+pub use phase::current_phase;
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -230,6 +233,9 @@ impl NodeTools<'_> {
         if must_finish {
             self.move_to_scope(&child);
         }
+        let _running = (must_finish || invocation.mode == ToolMode::Fetch).then(|| {
+            phase::RunningTool::new(invocation.name(), files.as_ref().map(|files| &files.stdout))
+        });
         let watcher = ChildWatcher::of(&mut child)
             .map_err(|errno| HostCallError::system(errno, "watching a program"));
         let mut watcher = match watcher {

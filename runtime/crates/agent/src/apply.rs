@@ -1,4 +1,4 @@
-//! Applies one manifest in a pass: tries its new revision, or repairs drift towards the current one.
+//! Applies one manifest in a run: tries its new revision, or repairs drift towards the current one.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl Pass<'_> {
             Revision::Bundle { allow_older, allow_removals, .. } => (*allow_older, *allow_removals),
             Revision::Commit { .. } => (false, false),
         };
-        // If this pass is killed, a later one can take its run back.
+        // If this run is killed, a later one can roll its run back.
         let run = random_run_id();
         self.state.manifests[index].unfinished.push(run.clone());
         let had_tried_other =
@@ -142,7 +142,7 @@ impl Pass<'_> {
         is_abandoned
     }
 
-    /// Keeps the node from having a release in part, since an object may move between its manifests. Takes back
+    /// Keeps the node from having a release in part, since an object may move between its manifests. Rolls back
     /// those that have it. A release that has changed something is not tried again.
     fn abandon_release(&mut self, mut has_changed: bool) {
         self.is_wanted_confirmed = false;
@@ -232,7 +232,7 @@ impl Pass<'_> {
             return self.state.manifests[index].is_current_undone || !has_failed(self);
         }
         if has_failed(self) {
-            // That failure may be over, and is no result of this pass.
+            // That failure may be over, and is no result of this run.
             let earlier = self.log.exits.len();
             self.repair(index, &current);
             self.log.exits.truncate(earlier);
@@ -240,7 +240,7 @@ impl Pass<'_> {
         !has_failed(self)
     }
 
-    /// Takes a run back. Returns false if it has changed nothing.
+    /// Rolls a run back. Returns false if it has changed nothing.
     fn undo(&mut self, run: &str) -> bool {
         self.state.runs.retain(|it| it.run.as_str() != run);
         match self.undo_with_report(run) {
@@ -269,7 +269,7 @@ impl Pass<'_> {
 
     fn report_undone(&mut self, index: usize, revision: &Revision) {
         let (name, title) = (&self.state.manifests[index].name, revision.title());
-        self.log.not_converged(format!("`{name}` of {title} was taken back on this node; publish a correction, or run `runtime agent run --again`"));
+        self.log.not_converged(format!("`{name}` of {title} was rolled back on this node; publish a correction, or run `runtime agent run --again`"));
     }
 
     /// Applies the revision that the node keeps to.
@@ -410,7 +410,7 @@ impl Pass<'_> {
                 manifest.is_current_undone |= manifest.current.as_ref() == Some(revision);
                 return self.report_undone(index, revision);
             }
-            // The disk has damaged the bundle, so the next pass fetches it again.
+            // The disk has damaged the bundle, so the next run fetches it again.
             NodeError::Bundle(cause) if !cause.is_io() => {
                 let _ = std::fs::remove_file(self.directory.path_of(revision));
                 return self.log.error(&error);

@@ -1,4 +1,4 @@
-//! The agent as a member of a fleet: the gate and the secrets before a pass, and its report.
+//! The agent as a member of a fleet: the gate and the secrets before a run, and its report.
 
 use std::path::Path;
 
@@ -94,6 +94,7 @@ pub(crate) fn node_state(
         )
         .join(" "),
         release: state.taken_release(),
+        changed_by: state.runs.iter().map(|run| (run.signer.clone(), run.release)).collect(),
         answered_gate: state.taken.as_ref().and_then(|it| it.answered_gate),
         is_affected: state.taken.as_ref().is_some_and(|it| it.has_changes),
         failures,
@@ -112,7 +113,7 @@ pub(crate) fn node_state(
     }
 }
 
-/// Sends the report of a pass, or keeps it for later.
+/// Sends the report of a run, or keeps it for later.
 pub(crate) fn report(member: &Member, state: NodeState, log: &mut PassLog<'_>) {
     member.queue_report(state).unwrap_or_else(|error| log.error(&error.into()));
     send_reports(member).iter().for_each(|warning| log.output.remark(warning));

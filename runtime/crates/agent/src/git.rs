@@ -97,7 +97,7 @@ impl GitSource {
         timeout: Duration,
     ) -> Result<String, CommandError> {
         let mut command = git_command();
-        // A question of `ssh` would stop the pass.
+        // A question of `ssh` would stop the run.
         command.env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "/bin/false");
         command.envs(pass.settings.ca_file.iter().map(|it| ("GIT_SSL_CAINFO", it))).args(arguments);
         self.output(command, timeout)
@@ -208,8 +208,9 @@ impl GitSource {
         command
             .arg("fetch")
             .arg(manifest)
-            .args(pass.settings.allow_urls.iter().map(|it| format!("--allow-url={it}")));
-        command.args(pass.settings.ca_file.iter().map(|it| format!("--ca-file={}", it.display())));
+            .args(pass.settings.allow_urls.iter().map(|it| format!("--set=allow_urls={it}")));
+        command
+            .args(pass.settings.ca_file.iter().map(|it| format!("--set=ca_file={}", it.display())));
         self.output(command, FETCH_TIMEOUT)?;
         let fetched = read();
         for (kind, pins) in fetched.as_object().into_iter().flatten() {

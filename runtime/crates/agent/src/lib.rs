@@ -1,7 +1,7 @@
 //! The agent: a node fetches its own configuration (docs/agent.md). Other systems than Linux get only its settings.
 //!
-//! A pass asks its source what the node should run, and applies that. The state keeps the last good revision of each
-//! manifest, so that no pass needs the network to repair drift.
+//! A run asks its source what the node should run, and applies that. The state keeps the last good revision of each
+//! manifest, so that no run needs the network to repair drift.
 #![allow(clippy::disallowed_methods, reason = "the agent's own settings, state and metrics")]
 
 #[cfg(target_os = "linux")]
@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize};
 #[cfg(target_os = "linux")]
 pub use self::{
     pass::{PassRequest, run as run_pass},
-    pause::{pause, will_revert},
+    pause::{note_hotfix, pause, will_revert},
     settings::{SETTINGS_PATH, Source},
     state::fleet_directory,
     status::status,

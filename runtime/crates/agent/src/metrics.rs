@@ -118,10 +118,11 @@ fn render(state: &AgentState, unsent_reports: usize) -> String {
         runs().map(|(owner, it)| (owner, it.seconds)),
     );
     let outcomes = |(owner, run): (String, &RunRecord)| {
-        let mut counts = json!(run.counts);
-        counts["stuck"] = run.counts.stuck.into();
+        let counts = json!(run.counts);
         let counts = counts.as_object().cloned().unwrap_or_default().into_iter();
-        let counts = counts.filter(|(name, _)| !["total", "drifted"].contains(&name.as_str()));
+        let counts = counts.filter(|(name, _)| {
+            !["total", "drifted", "unresolved", "left_out"].contains(&name.as_str())
+        });
         counts.map(move |(name, count)| (format!("{owner},{}", label("outcome", name)), count))
     };
     all.gauge("resources", "Resources in its last run, by outcome.", runs().flat_map(outcomes));

@@ -1,4 +1,4 @@
-//! One pass of the agent: fetch, apply each manifest, and record.
+//! One run of the agent: fetch, apply each manifest, and record.
 
 use std::path::Path;
 use std::time::Duration;
@@ -22,17 +22,17 @@ use crate::settings::Source;
 use crate::state::{AgentDirectory, AgentState, ManifestState, PassRecord};
 use crate::{AgentSettings, fleet, metrics};
 
-/// Time for which a pass waits for another pass, or for somebody's apply.
+/// Time for which a run waits for another run, or for somebody's apply.
 pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 pub(crate) const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What the caller chooses for one pass.
+/// What the caller chooses for one run.
 pub struct PassRequest<'a> {
     /// File of the settings.
     pub config: &'a Path,
     /// True to fetch nothing, and to apply only if a health check fails.
     pub health_only: bool,
-    /// True to try a release again that was taken back.
+    /// True to try a release again that was rolled back.
     pub again: bool,
     pub allow_older: bool,
     pub allow_removals: bool,
@@ -57,19 +57,19 @@ pub(crate) struct Pass<'a> {
     /// A request without a bundle.
     pub(crate) request: NodeRequest,
     pub(crate) log: PassLog<'a>,
-    /// True if the source has named the wanted revisions in this pass.
+    /// True if the source has named the wanted revisions in this run.
     pub(crate) is_wanted_confirmed: bool,
     /// True if the source has answered before the next change.
     pub(crate) had_source: bool,
     /// The gate of the node's fleet, if it lets the node pass.
     pub(crate) gate: Option<Gate>,
-    /// True if the node has kept to a revision before this pass.
+    /// True if the node has kept to a revision before this run.
     pub(crate) had_revision: bool,
-    /// True if a pause has ended since the last pass.
+    /// True if a pause has ended since the last run.
     pub(crate) was_paused: bool,
 }
 
-/// Shows the steps of a pass as they end, and keeps their results.
+/// Shows the steps of a run as they end, and keeps their results.
 pub(crate) struct PassLog<'a> {
     pub(crate) output: &'a CommandOutput,
     pub(crate) exits: Vec<Exit>,
@@ -99,7 +99,7 @@ impl PassLog<'_> {
     }
 }
 
-/// Makes one pass. Its exit code is that of the worst step.
+/// Makes one run. Its exit code is that of the worst step.
 pub fn run(
     args: &PassRequest<'_>,
     environment: &Environment,
@@ -221,7 +221,7 @@ impl Pass<'_> {
         let earlier = Vec::from_iter(self.state.revisions().cloned());
         self.state.want(wanted);
         self.is_wanted_confirmed = true;
-        // A pass that is killed in its apply must not forget which number it has accepted.
+        // A run that is killed in its apply must not forget which number it has accepted.
         if !self.state.revisions().eq(&earlier) {
             self.save();
         }
@@ -305,6 +305,6 @@ impl Pass<'_> {
 
 pub(crate) fn unassigned_message(owner: &OwnerName) -> String {
     format!(
-        "`{owner}` is no longer assigned, so nothing repairs its objects; if that is right, run `runtime release {owner}`"
+        "`{owner}` is no longer assigned, so nothing repairs its objects; if that is right, run `runtime disown {owner}`"
     )
 }

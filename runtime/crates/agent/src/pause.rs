@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::state::AgentDirectory;
 
-/// Pauses the agent, and reports the pause to its fleet. Waits for a running pass. A zero `duration` ends a pause.
+/// Pauses the agent, and reports the pause to its fleet. Waits for a running run. A zero `duration` ends a pause.
 pub fn pause(
     state_dir: &Path,
     reason: &str,
@@ -45,4 +45,21 @@ pub fn will_revert(state_dir: &Path, owner: &OwnerName) -> bool {
     state.pause.as_ref().is_none_or(Pause::is_over)
         && state.last_pass.as_ref().is_some_and(|it| it.ended > unix_time() - 2 * 86_400)
         && repaired.filter_map(|it| it.last_run.as_ref()).any(|run| run.owner == *owner)
+}
+
+/// Leaves a warning if a person has applied another manifest during a pause, since no release reverts that manifest.
+pub fn note_hotfix(state_dir: &Path, owner: &OwnerName) -> Result<(), CommandError> {
+    let directory = AgentDirectory::of(state_dir);
+    let state = directory.read_state().unwrap_or_default();
+    let is_of_agent =
+        state.manifests.iter().filter_map(|it| it.last_run.as_ref()).any(|run| run.owner == *owner);
+    if is_of_agent || state.pause.as_ref().is_none_or(Pause::is_over) {
+        return Ok(());
+    }
+    let _lock = directory.lock()?;
+    let mut state = directory.read_state()?;
+    state.leftovers.insert(format!(
+        "during a pause, somebody has applied the manifest `{owner}`; undo it if it must go, and run `runtime agent run --again`"
+    ));
+    directory.write_state(&state)
 }

@@ -14,7 +14,9 @@ const MAX_RUNS: usize = 200;
 impl Pass<'_> {
     /// Notes a run that a rollback must undo. The undo of a repair would only bring the drift back.
     pub(crate) fn note_run(&mut self, index: usize, revision: &Revision, report: &Report) {
-        let (Revision::Bundle { release, .. }, Some(run)) = (revision, &report.run) else { return };
+        let (Revision::Bundle { release, signer, .. }, Some(run)) = (revision, &report.run) else {
+            return;
+        };
         let (manifest, runs) = (self.state.manifests[index].name.clone(), &mut self.state.runs);
         if report.resources.iter().any(|it| it.outcome == Outcome::Changed && !it.drift)
             && !crate::apply::is_undone(report)
@@ -24,6 +26,7 @@ impl Pass<'_> {
             runs.push(ReleaseRun {
                 manifest,
                 release: *release,
+                signer: signer.clone(),
                 content: revision.file_name(),
                 run: run.clone(),
             });
@@ -34,12 +37,13 @@ impl Pass<'_> {
     /// Undoes those runs, the newest first. Their manifests then get the wanted release like a first one.
     ///
     /// # Errors
-    /// If another run has the lock. The next pass goes on.
+    /// If another run has the lock. The next run goes on.
     pub(crate) fn roll_back(&mut self) -> Result<(), NodeError> {
         while let Some(position) = self.state.accepted.as_ref().and_then(|(_, release)| {
             self.state.runs.iter().rposition(|it| release.has_rolled_back(it.release))
         }) {
-            let ReleaseRun { manifest, release, content, run } = self.state.runs[position].clone();
+            let ReleaseRun { manifest, release, content, run, .. } =
+                self.state.runs[position].clone();
             let manifest = self.state.manifests.iter_mut().find(|it| it.name == manifest);
             // The wanted release may have the same bundle for this node.
             if let Some(manifest) =

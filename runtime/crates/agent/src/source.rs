@@ -213,7 +213,7 @@ impl Pass<'_> {
         let positions = self.state.positions.get(&assignment.channel).into_iter().flatten();
         let mut positions =
             positions.filter(|(key, _)| self.check_key(key, owners).is_ok()).map(|(_, it)| it);
-        // A later signature does not help an earlier push: a carrier may have had it renewed.
+        // A later signature does not help an earlier push: a registry may have had it renewed.
         let Some(last) = positions.find(|it| {
             (it.release.pushed_at, it.signed_at) > (assignment.pushed_at, assignment.signed_at)
         }) else {

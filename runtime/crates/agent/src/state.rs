@@ -1,4 +1,4 @@
-//! The agent's state between passes, in a directory of the node's state.
+//! The agent's state between runs, in a directory of the node's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -50,6 +50,7 @@ pub(crate) struct AgentState {
 pub(crate) struct ReleaseRun {
     pub(crate) manifest: String,
     pub(crate) release: ReleaseId,
+    pub(crate) signer: PublicKey,
     /// [`Revision::file_name`] of its bundle.
     pub(crate) content: String,
     pub(crate) run: RunId,
@@ -104,11 +105,11 @@ pub(crate) struct ManifestState {
     pub(crate) name: String,
     /// The newest revision from the source.
     pub(crate) wanted: Revision,
-    /// True if `wanted` has failed here and was taken back, so that no pass tries it again.
+    /// True if `wanted` has failed here and was rolled back, so that no run tries it again.
     pub(crate) is_held: bool,
     /// The revision towards which the node repairs drift.
     pub(crate) current: Option<Revision>,
-    /// True if somebody has taken `current` back, so that no pass applies it again.
+    /// True if somebody has rolled `current` back, so that no run applies it again.
     pub(crate) is_current_undone: bool,
     /// False once the node has settled on a release that lacks it.
     pub(crate) is_assigned: bool,
@@ -274,7 +275,7 @@ impl AgentState {
         self.taken.iter().flat_map(|it| &it.not_undone)
     }
 
-    /// Returns true if the node has taken a release whose rollout was open at the last pass.
+    /// Returns true if the node has taken a release whose rollout was open at the last run.
     pub(crate) fn is_soaking(&self) -> bool {
         let open = self.accepted.as_ref().filter(|(_, it)| it.rollout.is_some());
         open.is_some_and(|(_, it)| Some(it.release()) == self.taken_release())
@@ -312,7 +313,7 @@ impl AgentDirectory {
         self.revisions().join(revision.file_name())
     }
 
-    /// Creates the directory, and keeps other passes out while the file is open. Waits for one that runs.
+    /// Creates the directory, and keeps other runs out while the file is open. Waits for one that runs.
     pub(crate) fn lock(&self) -> Result<File, CommandError> {
         private_directory::create_private(&self.revisions())
             .map_err(|it| NodeError::from(StoreError::from(it)))?;
@@ -352,7 +353,7 @@ impl AgentDirectory {
             .map_err(NodeError::from)?)
     }
 
-    /// Deletes the revisions that the state does not name, and what a killed pass has left.
+    /// Deletes the revisions that the state does not name, and what a killed run has left.
     pub(crate) fn prune(&self, state: &AgentState) {
         let kept = BTreeSet::from_iter(state.revisions().map(|it| self.path_of(it)));
         for entry in fs::read_dir(self.revisions()).into_iter().flatten().flatten() {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::state::{AgentDirectory, ManifestState};
 
-/// Returns the last pass, the accepted release and each manifest of the node with this state directory.
+/// Returns the last run, the accepted release and each manifest of the node with this state directory.
 pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
     let state = AgentDirectory::of(state_dir).read_state()?;
     let time = |seconds: i64| {
@@ -53,7 +53,7 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
         let current_title = current.as_ref().map_or("nothing yet".to_owned(), |it| it.title());
         lines.push(match (is_assigned, is_current_undone) {
             (false, _) => format!("{name}: no longer assigned"),
-            (_, true) => format!("{name}: {current_title} was taken back by hand"),
+            (_, true) => format!("{name}: {current_title} was rolled back by hand"),
             _ => format!("{name}: keeps to {current_title}"),
         });
         lines.extend(

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anstream::{AutoStream, ColorChoice};
 use runtime_controller::sources;
+use terminal_size::terminal_size_of;
 
 /// Path of this machine's policy.
 pub const POLICY_PATH: &str = "/etc/runtime/policy.hcl";
@@ -34,6 +35,10 @@ pub struct Environment {
     pub policy: Option<PathBuf>,
     /// True if stderr is a terminal.
     pub stderr_is_terminal: bool,
+    /// Width of the terminal in columns, if stdout is one.
+    pub stdout_width: Option<usize>,
+    /// Width of the terminal in columns, if stderr is one.
+    pub stderr_width: Option<usize>,
     /// True if `auto` enables colour on stdout.
     pub stdout_colour: bool,
     /// True if `auto` enables colour on stderr.
@@ -44,6 +49,8 @@ pub struct Environment {
     pub program: Option<PathBuf>,
     /// All environment variables, for tools that are started.
     pub variables: Vec<(OsString, OsString)>,
+    /// The settings of the project. [`Self::read`] gives the defaults.
+    pub settings: crate::settings::Settings,
 }
 
 impl Environment {
@@ -66,6 +73,9 @@ impl Environment {
             scratch: std::env::temp_dir(),
             program: std::env::current_exe().ok(),
             variables: std::env::vars_os().collect(),
+            stdout_width: terminal_size_of(std::io::stdout()).map(|(width, _)| width.0.into()),
+            stderr_width: terminal_size_of(std::io::stderr()).map(|(width, _)| width.0.into()),
+            settings: Default::default(),
         }
     }
 

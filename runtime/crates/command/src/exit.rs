@@ -93,14 +93,13 @@ impl Exit {
         match self {
             Self::Done => "the command succeeded",
             Self::Failed => {
-                "a resource failed or was refused, a rehearsal found a problem, a rule of `module check` or `module try` failed, or the command failed"
+                "a resource failed, a rehearsal found a problem, a rule of `module check` or `module try` failed, or the command failed"
             }
             Self::Changed => {
                 "only with `--detailed-exitcode`: the run succeeded, and something changed or would change"
             }
             Self::NotConverged => {
-                "nothing failed, but a resource has no provider, is blocked, cannot be planned (that fails an apply) or rehearsed, or is stuck, a release is held back, \
-                 or a rule could not be tested"
+                "nothing failed, but a resource is blocked, unknown or stuck, the manifest was rolled back earlier, or a rule could not be tested"
             }
             Self::Refused => {
                 "the run was refused before it changed anything (policy, claims, secrets, target facts, or no safe copy for a rehearsal)"
@@ -124,15 +123,12 @@ impl Exit {
         if counts.unresolved > 0 {
             return Self::Unresolved;
         }
-        if counts.failed + counts.refused + report.problem_count() > 0 {
+        if counts.failed + report.problem_count() > 0 {
             return Self::Failed;
         }
-        if counts.unmet
-            + counts.no_provider
-            + counts.cannot_plan
-            + counts.not_reached
+        if counts.blocked
+            + counts.unknown
             + counts.stuck
-            + counts.not_rehearsed
             + report
                 .rehearsal
                 .iter()

@@ -9,6 +9,7 @@ pub mod error;
 pub mod exit;
 pub mod files;
 pub mod interrupts;
+pub mod live;
 #[cfg(target_os = "linux")]
 pub mod manifest;
 pub mod markdown;
@@ -19,8 +20,10 @@ pub mod program;
 #[cfg(target_os = "linux")]
 pub mod progress;
 pub mod question;
+pub mod settings;
 #[cfg(target_os = "linux")]
 pub mod signals;
+pub mod wrap;
 
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::report::{Note, Severity};

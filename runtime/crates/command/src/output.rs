@@ -13,6 +13,7 @@ use serde_json::{Value as Json, json};
 use crate::error::CommandError;
 use crate::exit::Exit;
 use crate::printer;
+use crate::wrap::wrap;
 
 /// Version of the record format.
 pub const RECORD_VERSION: u32 = 1;
@@ -30,6 +31,9 @@ pub struct OutputOptions {
     pub progress: bool,
     /// Level of the log on stderr: 0 is silent, 1 shows actions, 2 and more add details.
     pub verbosity: u8,
+    /// Number of columns at which text on stdout is wrapped.
+    pub stdout_width: Option<usize>,
+    pub stderr_width: Option<usize>,
 }
 
 /// Result of a command.
@@ -108,13 +112,15 @@ impl CommandOutput {
     /// Writes text before the answer. Does nothing in JSON mode.
     pub fn text(&self, text: &str) {
         if !self.options.json {
-            self.with_streams(|streams| streams.stdout_text(text));
+            self.with_streams(|streams| {
+                streams.stdout_text(&wrap(text, self.options.stdout_width))
+            });
         }
     }
 
     /// Writes a message for the user to stderr, before the answer.
     pub fn remark(&self, text: &str) {
-        self.with_streams(|streams| streams.stderr_text(text));
+        self.with_streams(|streams| streams.stderr_text(&wrap(text, self.options.stderr_width)));
     }
 
     /// Writes a record before the final one. In text mode, does nothing and does not call `fields`.
@@ -193,9 +199,9 @@ impl OutputStreams {
                 ],
             );
         } else {
-            self.stdout_text(&answer.text);
+            self.stdout_text(&wrap(&answer.text, options.stdout_width));
         }
-        self.stderr_text(&answer.remark);
+        self.stderr_text(&wrap(&answer.remark, options.stderr_width));
         answer.exit
     }
 
@@ -205,7 +211,8 @@ impl OutputStreams {
             let fields = printer::fields(error);
             self.error_record(command, exit, fields);
         }
-        self.stderr_text(&printer::render(error, &palette(options.stderr_colour)));
+        let text = printer::render(error, &palette(options.stderr_colour));
+        self.stderr_text(&wrap(&text, options.stderr_width));
         exit
     }
 

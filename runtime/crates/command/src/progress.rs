@@ -1,15 +1,17 @@
 //! Reports the progress of a run: a JSON record for each finished resource, or a progress bar on a
 //! terminal.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
+use host_functions::packages::current_phase;
 use indicatif::{ProgressBar, ProgressStyle};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::ResourceReport;
 use runtime_node::RunObserver;
 use serde_json::json;
 
+use crate::live::LiveResults;
 use crate::observe::bar;
 use crate::output::CommandOutput;
 
@@ -30,6 +32,7 @@ pub struct RunProgress<'a> {
     writes_records: bool,
     /// Active resources, in the order in which they started.
     active: Mutex<Vec<ResourceId>>,
+    results: Option<&'a LiveResults>,
 }
 
 impl<'a> RunProgress<'a> {
@@ -41,12 +44,41 @@ impl<'a> RunProgress<'a> {
             records_starts: false,
             writes_records: true,
             active: Mutex::default(),
+            results: None,
         }
     }
 
     pub fn with_starts(mut self, records_starts: bool) -> Self {
         self.records_starts = records_starts;
         self
+    }
+
+    pub fn with_results(mut self, results: &'a LiveResults) -> Self {
+        self.results = Some(results);
+        self
+    }
+
+    /// Runs `work`, and meanwhile reports each phase of a package manager.
+    pub fn watch<T>(&self, work: impl FnOnce() -> T) -> T {
+        if self.bar.is_hidden() && !self.records_starts {
+            return work();
+        }
+        let (running, ended) = mpsc::channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                let mut last = None;
+                while ended.recv_timeout(TICK_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+                    let phase = current_phase();
+                    if phase != last && self.records_starts {
+                        self.output.record("phase", || [("phase", json!(phase))]);
+                    }
+                    self.update_active(|_| {});
+                    last = phase;
+                }
+            });
+            let _running = running;
+            work()
+        })
     }
 
     pub fn without_records(mut self) -> Self {
@@ -61,7 +93,7 @@ impl<'a> RunProgress<'a> {
         }
         let mut active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut active);
-        self.bar.set_message(active_names(&active));
+        self.bar.set_message(current_phase().unwrap_or_else(|| active_names(&active)));
     }
 }
 
@@ -117,6 +149,9 @@ impl RunObserver for RunProgress<'_> {
         }
         tracing::info!(resource = %resource.id, outcome = resource.outcome.as_str(), "finished");
         self.update_active(|active| active.retain(|id| *id != resource.id));
+        if let Some(text) = self.results.and_then(|results| results.add(resource)) {
+            self.bar.suspend(|| self.output.text(&text));
+        }
         self.bar.inc(1);
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the file of hosts, and the files in `group_vars` and `host_vars` beside it.
+//! Reads the inventory, and the files in `group_vars` and `host_vars` beside it.
 #![allow(
     clippy::disallowed_methods,
     reason = "reads the user's files, and runs `ansible-inventory`"
@@ -17,7 +17,7 @@ use crate::error::{ControllerError, single_diagnostic};
 use crate::input_files::{manifest_directory, read_text};
 use crate::manifest::{self, Host, Inventory, VariableLayer};
 
-/// Name of the file of hosts.
+/// Name of the inventory.
 pub(crate) const HOSTS_FILE: &str = "hosts.hcl";
 
 /// Start of a value of `--hosts` that is a command.
@@ -178,7 +178,7 @@ impl HostsFile {
             .ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))
     }
 
-    /// Fails if variables lie beside the manifest, and the file of hosts does not.
+    /// Fails if variables lie beside the manifest, and the inventory does not.
     fn refuse_unread(&self, name: &str) -> Result<(), ControllerError> {
         let Some(beside) = self.manifest_directory.as_ref().map(|it| it.join(name)) else {
             return Ok(());
@@ -186,7 +186,7 @@ impl HostsFile {
         let expected = self.beside(name);
         if beside.canonicalize().is_ok_and(|real| expected.canonicalize().ok() != Some(real)) {
             let error = format!(
-                "`{}` is not beside the file of hosts, `{}`",
+                "`{}` is not beside the inventory, `{}`",
                 beside.display(),
                 self.path.display()
             );

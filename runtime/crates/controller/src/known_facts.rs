@@ -34,7 +34,7 @@ impl fmt::Debug for KnownFacts {
 }
 
 impl KnownFacts {
-    #[expect(clippy::disallowed_methods, reason = "the file of hosts may be a relative path")]
+    #[expect(clippy::disallowed_methods, reason = "the inventory may be a relative path")]
     pub fn new(file: &HostsFile, hosts: &[Host], cache: Option<&Path>) -> Self {
         // Two projects may use one name for different machines.
         let absolute = std::path::absolute(file.path()).unwrap_or_default();

@@ -23,6 +23,7 @@ mod locked_modules;
 pub mod manifest;
 pub mod manifest_tests;
 mod modules;
+mod other_tools;
 mod preparation;
 mod recorded_files;
 pub mod remote;
@@ -45,6 +46,7 @@ pub use known_facts::KnownFacts;
 pub use locked_modules::{
     FetchedModule, LockedModule, MODULES_DIRECTORY, ModuleFetchOptions, fetch_modules,
 };
+pub use other_tools::{advice_for_argument, advice_for_type};
 pub use preparation::Preparation;
 pub use request::{CompileRequest, CompileSummary, TargetFacts, UnsavedFiles};
 use runtime_bundle::Bundle;

@@ -181,6 +181,9 @@ impl LoadedModules {
                 (Err(error), _) => {
                     size += MIN_COUNTED_MODULE_BYTES;
                     let hint = match (&error, origin) {
+                        (_, ModuleSource::Path(path)) if !path.ends_with(".wasm") && !path.ends_with(".hcl") => {
+                            Some("a module is a resource type; for a directory with a manifest, write a `role` block".to_owned())
+                        }
                         (FileError::NotFound, ModuleSource::Path(path)) => Some(format!(
                             "build it from its crate: `runtime module build DIR -o {path}`"
                         )),

@@ -203,7 +203,7 @@ impl Preparation {
         self.reads_facts
     }
 
-    /// Adds the `rollout` blocks of the file of hosts, and sets the source of `host_facts`.
+    /// Adds the `rollout` blocks of the inventory, and sets the source of `host_facts`.
     ///
     /// # Errors
     /// If a `rollout` block names no host.

@@ -27,9 +27,9 @@ pub struct CompileRequest {
     /// Files of variables, in the given order. `sops` or `age` may have encrypted them.
     pub variable_files: Vec<PathBuf>,
     pub keys: crate::DecryptionKeys,
-    /// File of hosts. Default: `hosts.hcl` beside the manifest, if it exists.
+    /// Inventory. Default: `hosts.hcl` beside the manifest, if it exists.
     pub hosts: Option<PathBuf>,
-    /// Entry of the file of hosts that the manifest reads as `host`.
+    /// Entry of the inventory that the manifest reads as `host`.
     pub host: Option<String>,
     pub facts: TargetFacts,
     pub builtins: Builtins,

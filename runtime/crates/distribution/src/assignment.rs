@@ -28,7 +28,7 @@ pub fn time_after(last: i64) -> i64 {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Assignment {
     pub(crate) assignment_version: u32,
-    /// Name of its place. A carrier cannot give it to the nodes of another channel.
+    /// Name of its place. A registry cannot give it to the nodes of another channel.
     pub channel: String,
     /// The name of the release for people. A renewal keeps it.
     pub number: u64,
@@ -53,6 +53,9 @@ pub struct Assignment {
     pub history: Vec<(ReleaseId, String)>,
     /// The nodes undo each release that was pushed between the two times of a pair.
     pub rolled_back: Vec<(i64, i64)>,
+    /// Releases of removed operators whose changes a remaining operator has chosen to keep.
+    #[serde(default)]
+    pub trusted: BTreeSet<ReleaseId>,
     /// The assignment to which a rollback returns.
     pub(crate) previous: Option<Blob>,
     /// The signed list of the keys that a fleet trusts.
@@ -69,7 +72,7 @@ pub struct OpenRollout {
 }
 
 /// Names a push, and all its renewals.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ReleaseId {
     pub number: u64,
     /// Milliseconds since 1970.
@@ -95,7 +98,7 @@ pub struct AssignedBundle {
 
 /// The labels and facts that a node claims. They select bundles, and protect nothing.
 pub struct NodeIdentity<'n> {
-    /// Its name in the file of hosts.
+    /// Its name in the inventory.
     pub host: Option<&'n String>,
     pub labels: &'n [String],
     /// Returns the fact with a dotted path, or null.
@@ -171,6 +174,7 @@ impl Assignment {
             builtins,
             history,
             rolled_back,
+            trusted: BTreeSet::new(),
             previous,
             keys,
             rollout,

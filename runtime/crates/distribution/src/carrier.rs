@@ -177,7 +177,7 @@ impl Carrier {
         self.copy_blob(blob, subject, &mut bytes).map(|()| bytes)
     }
 
-    /// Stores what `write` writes as a blob, unless the carrier has it.
+    /// Stores what `write` writes as a blob, unless the registry has it.
     pub(crate) fn put_blob(
         &self,
         write: impl FnOnce(&mut File) -> io::Result<()>,

@@ -5,7 +5,7 @@ use runtime_model::error_kind::ErrorKind;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DistributionError {
-    /// The carrier cannot be reached, or answers with an error.
+    /// The registry cannot be reached, or answers with an error.
     #[error("{message}")]
     Carrier { message: String, hint: Option<String> },
     /// The registry wants a login, or does not accept this one.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 
-/// Bytes that a carrier stores under their digest.
+/// Bytes that a registry stores under their digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Blob {
     pub(crate) digest: PartDigest,

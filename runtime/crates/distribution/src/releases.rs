@@ -212,6 +212,7 @@ impl Carrier {
         if let Some((blob, last)) = &last {
             next.history.extend(last.history.iter().take(MAX_HISTORY).cloned());
             (next.rolled_back, next.keys) = (last.rolled_back.clone(), last.keys.clone());
+            next.trusted.clone_from(&last.trusted);
             next.previous = if last.rollout.is_none() { Some(*blob) } else { last.previous };
         }
         Ok((next, last.map(|(_, assignment)| assignment)))
@@ -282,7 +283,7 @@ impl Carrier {
         self.check_origin(&last, options).map(|()| last)
     }
 
-    /// Fails unless a new signature may build on a release. A carrier must not choose its bundles.
+    /// Fails unless a new signature may build on a release. A registry must not choose its bundles.
     fn check_origin(
         &self,
         last: &Assignment,
@@ -379,7 +380,7 @@ impl Carrier {
         if matches!(self.address, Address::Registry(_)) {
             self.put_manifest(&self.numbered_tag(assignment.number), &manifest)?;
         }
-        // No carrier can compare and swap. Of two pushes at the same time, the one that was replaced fails.
+        // No registry can compare and swap. Of two pushes at the same time, the one that was replaced fails.
         std::thread::sleep(READ_BACK_DELAY);
         if self.manifest(self.tag())?.is_none_or(|it| it.config.blob.digest != digest) {
             let message = format!("another push has replaced {}", assignment.title());
@@ -429,7 +430,7 @@ impl BundleUpload {
                 path.display()
             );
             return Err(DistributionError::refused(message)
-                .with_hint("apply it with `--on`, or move the block to the file of hosts"));
+                .with_hint("apply it with `--on`, or move the block to the inventory"));
         }
         let (hosts, labels, audience, facts) = Default::default();
         let assigned = AssignedBundle {

@@ -41,7 +41,7 @@ pub trait ComponentWorld: Sized + 'static {
     /// Returns the resource type that the component implements or is a provider for.
     fn type_name(description: &Self::Description) -> &TypeName;
 
-    /// Returns the name used in policy rows and messages.
+    /// Returns the name used in policy rules and messages.
     fn module_name(description: &Self::Description) -> TypeName;
 
     /// Asks a component to describe itself. The inner error says why the host cannot use the
@@ -216,7 +216,7 @@ impl<K: ComponentWorld> Component<K> {
         K::type_name(self.description())
     }
 
-    /// Returns the name used in policy rows and messages. It is `undescribed` until `describe` has
+    /// Returns the name used in policy rules and messages. It is `undescribed` until `describe` has
     /// returned.
     pub fn module_name(&self) -> TypeName {
         let undescribed = || "undescribed".parse().expect("a valid name");

@@ -174,7 +174,7 @@ impl Fault {
         match self {
             Self::Deadline { .. } => Some("increase `meta { timeout }` if the work needs more time".into()),
             Self::Memory { .. } => {
-                Some("increase `limits { memory }` in the module's policy row if the module may use more".into())
+                Some("increase `limits { memory }` in the module's policy rule if the module may use more".into())
             }
             Self::Impure { .. } => Some("pass the value as an attribute, or read facts in the manifest".into()),
             Self::Table { .. }

@@ -52,7 +52,7 @@ struct RootKeys {
 #[serde(deny_unknown_fields)]
 pub struct Enrolment {
     pub name: String,
-    /// From the file of hosts.
+    /// From the inventory.
     #[serde(skip)]
     pub labels: BTreeSet<String>,
     pub keys: NodeKeys,
@@ -76,7 +76,7 @@ pub struct FleetDirectory {
     /// The newest list that this process has seen.
     pub keys: KeyList,
     pub signed_keys: String,
-    /// The labels of each host in the file of hosts.
+    /// The labels of each host in the inventory.
     pub labels: BTreeMap<String, BTreeSet<String>>,
     /// Settings for the registry.
     pub client: ClientSettings,

@@ -28,10 +28,10 @@ const MEMBERSHIP_FILE: &str = "membership.json";
 const LAST_REPORT_FILE: &str = "last-report.json";
 const OUTBOX: &str = "outbox";
 
-/// Time for which a pass repeats a request. It must repair drift soon, also without a broker.
+/// Time for which a run repeats a request. It must repair drift soon, also without a broker.
 const PASS_RETRY_TIME: Duration = Duration::from_secs(2);
 
-/// Least time between two passes of the listener, whatever the broker sends.
+/// Least time between two runs of the listener, whatever the broker sends.
 const MIN_PASS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The listener repeats what has had no effect after this time, and then ever more rarely.
@@ -183,7 +183,7 @@ impl Member {
         self.directory.join(name)
     }
 
-    /// Connects for a pass.
+    /// Connects for a run.
     pub async fn connect(&self) -> Result<Broker> {
         Ok(Broker { retry_time: PASS_RETRY_TIME, ..self.login.connect().await? })
     }
@@ -219,7 +219,7 @@ impl Member {
     /// Signs the next report, and keeps it until the broker has it. The oldest ones make room.
     pub fn queue_report(&self, state: NodeState) -> Result<()> {
         let waiting = files::list(&self.path(OUTBOX))?;
-        // A pass may have been killed between the two writes.
+        // A run may have been killed between the two writes.
         let queued = waiting.last().and_then(|it| it.file_name()?.to_str()?.parse().ok());
         let count = self.last_report().map(|it| it.count).max(queued).unwrap_or(0) + 1;
         let path = self.path(OUTBOX).join(format!("{count:020}"));
@@ -244,7 +244,7 @@ impl Member {
     /// Sends the waiting reports in their order.
     pub async fn send_reports(&self, broker: &Broker) -> Result<()> {
         for path in files::list(&self.path(OUTBOX))? {
-            // The listener and a pass may both be here.
+            // The listener and a run may both be here.
             if let Some(signed) = files::read(&path)? {
                 broker.store_report(&self.id, &signed).await?;
                 files::remove(&path)?;
@@ -253,8 +253,8 @@ impl Member {
         Ok(())
     }
 
-    /// Runs the next pass when a gate reaches this node or its secrets change, and sends the waiting reports when
-    /// the broker is back. Messages are only hints: the pass checks everything.
+    /// Runs the next run when a gate reaches this node or its secrets change, and sends the waiting reports when
+    /// the broker is back. Messages are only hints: the run checks everything.
     pub async fn listen<F: FnOnce() + Send + 'static>(
         &self,
         next_pass: impl Fn() -> F,
@@ -301,7 +301,7 @@ impl Member {
                     message.ok_or_else(ended)?;
                     (hints.is_current, due) = (false, Instant::now());
                 }
-                // A pass of the timer can fail to send its report, while this connection stays up. And a pause ends.
+                // A run of the timer can fail to send its report, while this connection stays up. And a pause ends.
                 () = sleep(FIRST_RETRY), if is_settled => {
                     if self.unsent_reports() > 0 || self.is_behind(&hints) {
                         due = Instant::now();

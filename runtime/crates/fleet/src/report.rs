@@ -1,4 +1,4 @@
-//! The short report that a node signs after each pass. Diffs and values stay on the node.
+//! The short report that a node signs after each run. Diffs and values stay on the node.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use nkeys::KeyPair;
 use runtime_distribution::ReleaseId;
+use runtime_signing::PublicKey;
 use serde::{Deserialize, Serialize};
 
 use crate::secrets::{MAX_SECRETS, name_digest};
@@ -28,6 +29,9 @@ pub struct NodeReport {
     pub state: NodeState,
 }
 
+/// Number of keys whose last release a report lists.
+const MAX_SIGNERS: usize = 20;
+
 /// The state of a node, by its own account.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -38,6 +42,8 @@ pub struct NodeState {
     pub system: String,
     /// The newest release that it has taken, whether or not that works.
     pub release: Option<ReleaseId>,
+    /// For each key, the last release of that key which has changed the node, and is not rolled back.
+    pub changed_by: BTreeMap<PublicKey, ReleaseId>,
     /// [`Gate::opened`](crate::Gate::opened) of the newest gate that has let it pass.
     pub answered_gate: Option<i64>,
     /// True if that release has brought it another bundle.
@@ -50,9 +56,9 @@ pub struct NodeState {
     pub notes: Vec<String>,
     /// One line for each manifest.
     pub summaries: Vec<String>,
-    /// Addresses of the resources that this pass has changed.
+    /// Addresses of the resources that this run has changed.
     pub changes: Vec<String>,
-    /// True if this pass has found drift.
+    /// True if this run has found drift.
     pub has_drift: bool,
     /// [`KeyList::number`](crate::KeyList::number) of its list.
     pub key_list: u64,
@@ -124,6 +130,9 @@ impl NodeState {
     }
 
     fn limit(&mut self) {
+        let mut signers = Vec::from_iter(std::mem::take(&mut self.changed_by));
+        signers.sort_by_key(|(_, release)| std::cmp::Reverse(release.pushed_at));
+        self.changed_by = signers.into_iter().take(MAX_SIGNERS).collect();
         self.secrets = std::mem::take(&mut self.secrets).into_iter().take(MAX_SECRETS).collect();
         (self.version, self.system) = (printable(&self.version), printable(&self.system));
         self.facts.take_if(|it| it.get().len() > MAX_FACTS_BYTES || it.get().contains('\n'));
@@ -192,6 +201,10 @@ mod tests {
             summaries,
             changes,
             secrets,
+            changed_by: (0..99)
+                .map(|_| runtime_signing::SecretKey::generate(None).unwrap().1)
+                .map(|key| (key, ReleaseId { number: u64::MAX, pushed_at: i64::MIN }))
+                .collect(),
             ..NodeState::default()
         };
         let report = NodeReport { node: node.clone(), count: 1, time: 0, state };

@@ -255,7 +255,7 @@ impl Member {
                 Err(reason) => refuse(&name, reason),
             }
         }
-        // The record comes first, so that a killed pass leaves no file of unknown origin.
+        // The record comes first, so that a killed run leaves no file of unknown origin.
         if accepted != before {
             files::write_json(&record, &accepted, PRIVATE)?;
         }
@@ -277,7 +277,7 @@ impl Member {
     ) -> std::result::Result<SealedSecret, String> {
         let secret = SealedSecret::verified(signed.as_bytes())
             .map_err(|error| format!("is forged: {error}"))?;
-        // The number of a key that has lost its row shuts out no other.
+        // The number of a key that has lost its rule shuts out no other.
         let mut numbers =
             accepted.numbers.get(name).into_iter().flatten().filter(|(key, _)| may_sign(key));
         if !may_sign(&secret.signer) {

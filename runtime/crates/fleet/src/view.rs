@@ -1,6 +1,6 @@
 //! The newest report of each member, and the rollout. It lives in memory, and the broker can give all of it again.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -94,9 +94,9 @@ pub struct FleetView {
     pub hold_revision: u64,
     /// The newest release in the registry, if an operator has signed it.
     pub release: Option<Assignment>,
-    /// Number of the newest release, if no operator has signed it.
-    pub foreign_release: Option<u64>,
-    pub registry_problem: Option<String>,
+    /// The newest release in the registry, if no operator has signed it.
+    foreign_release: Option<ReleaseId>,
+    registry_problem: Option<String>,
     registry_read: Option<Instant>,
     /// Seconds since 1970.
     pub refreshed: i64,
@@ -184,7 +184,19 @@ impl NodeView {
             return (NodeStatus::Failed, state.failures.clone());
         }
         let is_behind = self.release().map(|it| it.pushed_at) < complete.map(|it| it.pushed_at);
+        let is_ahead = self.release().is_some_and(|own| {
+            !view.is_publishing
+                && view.release.as_ref().is_some_and(|newest| newest.pushed_at < own.pushed_at)
+        });
         let differences = [
+            (
+                is_ahead,
+                "runs a release that is no longer in the registry; find out who has published it",
+            ),
+            (
+                view.foreign_releases_of(self).next().is_some(),
+                "has changes from a removed operator",
+            ),
             (is_behind && state.warnings.is_empty(), "has not taken the last complete release"),
             (
                 state.key_list < view.fleet.keys.number,
@@ -192,7 +204,7 @@ impl NodeView {
             ),
             (
                 !view.fleet.labels.contains_key(self.name()),
-                "is not in the file of hosts; add it, or run `runtime fleet remove`",
+                "is not in the inventory; add it, or run `runtime fleet remove`",
             ),
         ];
         let differences =
@@ -317,14 +329,35 @@ impl FleetView {
             self.fleet.learn_keys(keys.as_bytes());
         }
         let foreign = self.release.take_if(|it| self.fleet.keys.name_of(&it.signer).is_none());
-        self.foreign_release = foreign.map(|it| it.number);
-        if let Some(number) = self.foreign_release {
-            self.registry_problem = Some(format!(
-                "release {number} is signed by a key of no operator; undo it with `runtime fleet rollback`, \
-                 or keep its changes with `runtime fleet publish --trust-release {number}`"
-            ));
-        }
+        self.foreign_release = foreign.map(|it| it.release());
         Ok(())
+    }
+
+    /// Returns the releases of removed operators that have changed `node`. Only the node knows them, since a thief
+    /// can hide a release in the registry.
+    fn foreign_releases_of<'v>(&'v self, node: &'v NodeView) -> impl Iterator<Item = ReleaseId> {
+        let is_trusted = |key, release| {
+            self.fleet.keys.name_of(key).is_some()
+                || self.release.as_ref().is_some_and(|newest| newest.trusted.contains(release))
+        };
+        let changes = node.report.iter().flat_map(|report| &report.state.changed_by);
+        changes.filter(move |(key, release)| !is_trusted(key, release)).map(|(_, release)| *release)
+    }
+
+    /// Returns the releases of removed operators that nobody has rolled back or trusted.
+    pub fn foreign_releases(&self) -> BTreeSet<ReleaseId> {
+        let of_nodes = self.nodes.iter().flat_map(|node| self.foreign_releases_of(node));
+        of_nodes.chain(self.foreign_release).collect()
+    }
+
+    /// Says what to do about the last of [`Self::foreign_releases`].
+    pub fn foreign_problem(&self) -> Option<String> {
+        let ReleaseId { number, pushed_at } = self.foreign_releases().pop_last()?;
+        Some(format!(
+            "release {number} of {} is signed by a key of no operator; run `runtime fleet rollback` until it is \
+             undone, or keep its changes with `runtime fleet publish --trust-release {number}`",
+            utc(pushed_at / 1000)
+        ))
     }
 
     /// Returns the newest release that all nodes should have.
@@ -376,7 +409,7 @@ impl FleetView {
             )
         });
         let registry = self.registry_problem.as_deref().map(printable);
-        [self.hold.as_ref().map(Hold::message), stopped, registry, expiry]
+        [self.hold.as_ref().map(Hold::message), stopped, registry, self.foreign_problem(), expiry]
             .into_iter()
             .flatten()
             .collect()

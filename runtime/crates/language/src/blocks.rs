@@ -114,6 +114,23 @@ impl BlockReader<'_> {
             "attribute" if allowed.blocks.contains(&name) => {
                 Some(format!("`{name}` is a block: write `{name} {{ … }}`"))
             }
+            "block" if ["provider", "connection"].contains(&name) => {
+                Some("list your servers in `hosts.hcl`, and select them with `--on`".to_owned())
+            }
+            "block" if name == "data" => {
+                Some("to read something on the node, write a `query` block".to_owned())
+            }
+            "attribute" if name == "hosts" && allowed.attributes.contains(&"labels") => Some(
+                "give each `host` the name of the group as a label: `labels = [\"NAME\"]`"
+                    .to_owned(),
+            ),
+            "attribute"
+                if allowed.attributes.contains(&"address")
+                    && ["ansible_host", "ansible_user", "ansible_port", "user", "port", "ip"]
+                        .contains(&name) =>
+            {
+                Some("write `address = \"USER@HOST\"`, or `\"USER@HOST:PORT\"`".to_owned())
+            }
             _ => None,
         };
         let [first, second] = if kind == "block" {

@@ -195,7 +195,7 @@ pub trait EvaluationScope {
         Err(EvaluationError::catchable(span, "`each` is not available here"))
     }
 
-    /// Returns the facts of a host in the file of hosts.
+    /// Returns the facts of a host in the inventory.
     fn host_facts(&self, name: &str, span: &SourceSpan) -> Result<Json, EvaluationError> {
         let _ = name;
         Err(EvaluationError::catchable(span, "only the controller knows other hosts"))

@@ -93,6 +93,17 @@ impl<'s> Lowering<'s> {
     /// Converts the value of a resource's attribute. It can be the address of another resource, or
     /// contain addresses.
     pub fn attribute(&mut self, expression: &hcl::Expression) -> Expression {
+        if let (hcl::Expression::String(text), Some(names)) = (expression, self.names)
+            && let Some(name) = jinja_names(text).find(|name| names.variables.contains(*name))
+        {
+            let error = Diagnostic::error(
+                &self.span(expression.span()),
+                "a manifest does not use Jinja's `{{ }}`",
+            );
+            self.errors.push(
+                error.hint(format!("write `${{var.{name}}}`; to keep the braces, use a heredoc")),
+            );
+        }
         let lowered = self.expression_with_addresses(expression);
         self.check_depth(lowered)
     }
@@ -286,8 +297,8 @@ impl<'s> Lowering<'s> {
                 .collect();
             let name = written.join("::");
             let hint = suggest::did_you_mean(&name, functions::names());
-            let hint = hint
-                .or_else(|| Some("see docs/reference/language.md for all functions".to_owned()));
+            let hint =
+                hint.or_else(|| Some("`runtime help language` lists all functions".to_owned()));
             return self.fail(
                 Diagnostic::error(&name_span, format!("unknown function `{name}`")).hint(hint),
             );
@@ -351,6 +362,11 @@ pub fn address_hint(id: &ResourceId) -> String {
     format!(
         "write `{id}.ATTRIBUTE` to read an attribute, or `meta {{ require = [{id}] }}` to order resources"
     )
+}
+
+/// Returns the text within each `{{ }}`.
+fn jinja_names(text: &str) -> impl Iterator<Item = &str> {
+    text.split("{{").skip(1).filter_map(|rest| Some(rest.split_once("}}")?.0.trim()))
 }
 
 fn operator(operator: BinaryOperator) -> Operator {

@@ -17,7 +17,7 @@ pub const RESERVED: [&str; 12] = [
     "role",
 ];
 
-/// Members of `host`: the entry of the file of hosts for which a manifest is compiled.
+/// Members of `host`: the entry of the inventory for which a manifest is compiled.
 pub const HOST_MEMBERS: [&str; 4] = ["address", "labels", "name", "variables"];
 
 /// Returns the name of the variable with the value of `host.MEMBER`. No identifier contains a dot.
@@ -61,7 +61,7 @@ pub struct DeclaredNames {
     /// Types and names of `resource` blocks with an invalid header. That error is already
     /// reported, so references to them cause no further errors.
     pub invalid_resources: BTreeSet<(String, String)>,
-    /// Entries of the file of hosts, for `hosts["NAME"]`.
+    /// Entries of the inventory, for `hosts["NAME"]`.
     pub hosts: Map<String, Json>,
     /// True for a role from git. It can read neither `host` nor `hosts`.
     pub is_from_git: bool,
@@ -112,7 +112,7 @@ impl DeclaredNames {
     pub fn unknown_host(&self, span: &SourceSpan, name: &str) -> Diagnostic {
         let hint = suggest::one_of(name, self.hosts.keys().map(String::as_str));
         Diagnostic::error(span, format!("unknown host `{name}`"))
-            .label("not in the file of hosts")
+            .label("not in the inventory")
             .hint(
                 hint.or_else(|| Some("describe it in `hosts.hcl`, beside the manifest".to_owned())),
             )
@@ -150,15 +150,38 @@ impl DeclaredNames {
         if self.locals.contains(name) {
             return message.hint(format!("write `local.{name}` to read the local"));
         }
+        if let Some(hint) = foreign_name_hint(name) {
+            return message.hint(hint);
+        }
         let roots = ["var", "local", "facts"];
         let candidates = bound
             .iter()
             .map(String::as_str)
             .chain(roots)
             .chain(self.resources.keys().map(String::as_str));
-        message.label("neither a name in a `for` nor the type of a declared resource").hint(
-            suggest::did_you_mean(name, candidates)
-                .or_else(|| Some("write strings in double quotes".to_owned())),
-        )
+        message.hint(suggest::did_you_mean(name, candidates).unwrap_or_else(|| {
+            format!(
+                "for text, write `\"{name}\"`; for a variable, declare it and write `var.{name}`"
+            )
+        }))
     }
+}
+
+/// Returns advice for a name that YAML, Ansible or a shell knows.
+fn foreign_name_hint(name: &str) -> Option<String> {
+    let hint = match name.to_ascii_lowercase().as_str() {
+        "yes" | "on" | "true" => "write `true`",
+        "no" | "off" | "false" => "write `false`",
+        "none" | "nil" | "null" => "write `null`",
+        "item" => "in a resource with `for_each`, write `each.value`",
+        "inventory_hostname" => "write `host.name`",
+        _ if name.starts_with("ansible_") => {
+            "write a fact, such as `facts.hostname` or `facts.os.family`; `runtime facts` lists them"
+        }
+        _ if !name.contains(char::is_lowercase) => {
+            return Some(format!("for a variable of the shell, write `$${{{name}}}` or `${name}`"));
+        }
+        _ => return None,
+    };
+    Some(hint.to_owned())
 }

@@ -192,6 +192,23 @@ fn hint(source: &SourceText, offset: usize) -> Option<String> {
     if rest.starts_with(';') {
         return Some("write each attribute on its own line, without `;`".to_owned());
     }
+    let before = source.text()[..offset].rsplit('\n').next().unwrap_or_default();
+    if before.rsplit_once("${").is_some_and(|(_, inner)| !inner.contains('}'))
+        && rest.starts_with([':', '#', '%', '/', '@', '!'])
+    {
+        return Some(
+            "`${` starts an expression of the manifest; for the shell, write `$${`".to_owned(),
+        );
+    }
+    if before.trim().is_empty() && rest.starts_with('[') {
+        return Some("this file is HCL, with blocks such as `host \"web1\" { … }`; for an INI inventory, pass `--hosts FILE.ini`".to_owned());
+    }
+    if rest.starts_with(':') || (before.trim().is_empty() && rest.starts_with('-')) {
+        return Some(
+            "a manifest is not YAML: write `NAME = VALUE`, and see `runtime help from-ansible`"
+                .to_owned(),
+        );
+    }
     let line = rest.lines().next().unwrap_or_default();
     if line.replace("\\\"", "").matches('"').count() % 2 == 1 {
         return Some(

@@ -84,7 +84,7 @@ impl Cache {
         }
     }
 
-    /// Takes back [`Self::confirm`] and [`Self::insert`].
+    /// Rolls back [`Self::confirm`] and [`Self::insert`].
     pub fn remove(&self, key: &CacheKey) {
         self.earlier.get(key).inspect(|result| result.is_used.store(false, Ordering::Relaxed));
         self.added().remove(key);

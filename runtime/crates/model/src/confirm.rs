@@ -1,4 +1,4 @@
-//! When a node takes an apply back unless somebody confirms it.
+//! When a node rolls an apply back unless somebody confirms it.
 
 use std::fmt;
 use std::time::Duration;

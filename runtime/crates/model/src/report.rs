@@ -39,7 +39,7 @@ pub struct Report {
     /// True for an undo or its plan. It has no serial, bundle and modules.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_undo: bool,
-    /// True if the node takes the run back unless it is confirmed. The last note says how.
+    /// True if the node rolls the run back unless it is confirmed. The last note says how.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_confirmation: bool,
     /// True if the node needs a reboot, or would need one after this plan.
@@ -73,7 +73,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns the note of a plan whose release an undo has taken back.
+    /// Returns the note of a plan whose release an undo has rolled back.
     pub fn hold(&self) -> Option<&Note> {
         self.notes.iter().find(|note| note.kind == Some(NoteKind::HeldBack))
     }
@@ -93,7 +93,7 @@ impl Report {
             kind: Some(NoteKind::Confirmation),
             severity: Severity::Info,
             message: format!(
-                "the node takes this run back unless it is confirmed within {seconds} s"
+                "the node rolls this run back unless it is confirmed within {seconds} s"
             ),
             hint: self
                 .run
@@ -125,7 +125,9 @@ impl Report {
     pub fn summary(&self) -> Summary {
         let mut summary = Summary { total: self.resources.len(), ..Summary::default() };
         for resource in &self.resources {
-            *summary.counter(resource.outcome) += 1;
+            *summary.counter(resource.outcome.class()) += 1;
+            summary.unresolved += usize::from(resource.outcome == Outcome::Unresolved);
+            summary.left_out += usize::from(resource.outcome == Outcome::LeftOut);
             summary.drifted += usize::from(resource.drift);
         }
         summary
@@ -151,15 +153,15 @@ pub enum NoteKind {
     Confirmation,
     /// The node needs a reboot.
     Reboot,
-    /// `--undo-on-failure` has taken this apply back.
+    /// `--undo-on-failure` has rolled this apply back.
     Undone,
-    /// An undo has taken this release back, so an apply would be refused.
+    /// An undo has rolled this release back, so an apply would be refused.
     HeldBack,
-    /// This undo takes back the run that began at this time.
+    /// This undo rolls back the run that began at this time.
     Undoes { run: RunId, began: String },
     /// An object is no longer declared, and is left in place.
     Undeclared,
-    /// The bundle does not use this row of the policy.
+    /// The bundle does not use this rule of the policy.
     UnusedRow { row: String },
 }
 
@@ -183,6 +185,7 @@ pub struct ResourceReport {
     /// Selected provider, for types with providers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<ProviderName>,
+    #[serde(flatten, with = "outcome_members")]
     pub outcome: Outcome,
     /// Action on the object, done or planned.
     pub action: Action,
@@ -198,7 +201,7 @@ pub struct ResourceReport {
     pub reason: Option<String>,
     /// Reason why `changes` may be incomplete.
     pub incomplete_preview: Option<String>,
-    /// Reason why an undo could not take this change back.
+    /// Reason why an undo could not roll this change back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub irreversible: Option<String>,
     /// Attributes that wait for another resource, and may then replace the object.
@@ -238,7 +241,7 @@ fn release_command(
     if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
         word = format!("'{}'", word.replace('\'', r"'\''"));
     }
-    format!("runtime release {owner} {word}")
+    format!("runtime disown {owner} {word}")
 }
 
 impl ResourceReport {
@@ -357,7 +360,65 @@ pub enum RefreshEnding {
     Owed,
 }
 
-/// Result of a resource.
+/// One of the eight results that people see. JSON calls it `outcome`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OutcomeClass {
+    Unchanged,
+    Changed,
+    WouldChange,
+    Skipped,
+    Failed,
+    Blocked,
+    Unknown,
+    Stuck,
+}
+
+impl OutcomeClass {
+    pub fn as_str(self) -> &'static str {
+        outcome_members::usual(self).as_str()
+    }
+}
+
+/// Writes an [`Outcome`] as its class, and adds `cause` if the class has several outcomes and this is not the usual one.
+mod outcome_members {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::{Outcome, OutcomeClass};
+
+    #[derive(Serialize, Deserialize)]
+    struct Members {
+        outcome: OutcomeClass,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cause: Option<Outcome>,
+    }
+
+    pub(super) fn usual(class: OutcomeClass) -> Outcome {
+        match class {
+            OutcomeClass::Unchanged => Outcome::Unchanged,
+            OutcomeClass::Changed => Outcome::Changed,
+            OutcomeClass::WouldChange => Outcome::WouldChange,
+            OutcomeClass::Skipped => Outcome::Skipped,
+            OutcomeClass::Failed => Outcome::Failed,
+            OutcomeClass::Blocked => Outcome::Unmet,
+            OutcomeClass::Unknown => Outcome::CannotPlan,
+            OutcomeClass::Stuck => Outcome::Stuck,
+        }
+    }
+
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    pub(super) fn serialize<S: Serializer>(outcome: &Outcome, to: S) -> Result<S::Ok, S::Error> {
+        let class = outcome.class();
+        Members { outcome: class, cause: (*outcome != usual(class)).then_some(*outcome) }
+            .serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Outcome, D::Error> {
+        Members::deserialize(from).map(|members| members.cause.unwrap_or(usual(members.outcome)))
+    }
+}
+
+/// Exact result of a resource, for the decisions of a run. People see its [`OutcomeClass`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
@@ -393,6 +454,19 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    pub fn class(self) -> OutcomeClass {
+        match self {
+            Self::Unchanged => OutcomeClass::Unchanged,
+            Self::Changed => OutcomeClass::Changed,
+            Self::WouldChange => OutcomeClass::WouldChange,
+            Self::Skipped | Self::LeftOut => OutcomeClass::Skipped,
+            Self::Failed | Self::Refused | Self::Unresolved => OutcomeClass::Failed,
+            Self::Unmet | Self::NoProvider | Self::NotReached => OutcomeClass::Blocked,
+            Self::CannotPlan | Self::NotRehearsed => OutcomeClass::Unknown,
+            Self::Stuck => OutcomeClass::Stuck,
+        }
+    }
+
     /// Returns true if dependent resources may run.
     pub fn meets_requirement(self) -> bool {
         matches!(
@@ -406,7 +480,7 @@ impl Outcome {
         )
     }
 
-    /// Returns the name in reports and JSON.
+    /// Returns the name in logs.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Unchanged => "unchanged",
@@ -415,9 +489,9 @@ impl Outcome {
             Self::Failed => "failed",
             Self::Refused => "refused",
             Self::Skipped => "skipped",
-            Self::Unmet => "unmet",
+            Self::Unmet => "blocked",
             Self::NoProvider => "no-provider",
-            Self::CannotPlan => "cannot-plan",
+            Self::CannotPlan => "unknown",
             Self::Unresolved => "unresolved",
             Self::NotReached => "not-reached",
             Self::Stuck => "stuck",
@@ -543,19 +617,16 @@ pub struct Summary {
     pub changed: usize,
     pub would_change: usize,
     pub failed: usize,
-    pub refused: usize,
     pub skipped: usize,
-    pub unmet: usize,
-    pub no_provider: usize,
-    pub cannot_plan: usize,
-    pub unresolved: usize,
-    pub not_reached: usize,
-    #[serde(default, skip_serializing_if = "is_zero")]
+    pub blocked: usize,
+    pub unknown: usize,
     pub stuck: usize,
+    /// Number of failed resources that have an interrupted change.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unresolved: usize,
+    /// Number of skipped resources that `--only` or `--skip` excludes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub not_rehearsed: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
 }
@@ -566,22 +637,16 @@ fn is_zero(count: &usize) -> bool {
 }
 
 impl Summary {
-    fn counter(&mut self, outcome: Outcome) -> &mut usize {
-        match outcome {
-            Outcome::Unchanged => &mut self.unchanged,
-            Outcome::Changed => &mut self.changed,
-            Outcome::WouldChange => &mut self.would_change,
-            Outcome::Failed => &mut self.failed,
-            Outcome::Refused => &mut self.refused,
-            Outcome::Skipped => &mut self.skipped,
-            Outcome::Unmet => &mut self.unmet,
-            Outcome::NoProvider => &mut self.no_provider,
-            Outcome::CannotPlan => &mut self.cannot_plan,
-            Outcome::Unresolved => &mut self.unresolved,
-            Outcome::NotReached => &mut self.not_reached,
-            Outcome::Stuck => &mut self.stuck,
-            Outcome::LeftOut => &mut self.left_out,
-            Outcome::NotRehearsed => &mut self.not_rehearsed,
+    fn counter(&mut self, class: OutcomeClass) -> &mut usize {
+        match class {
+            OutcomeClass::Unchanged => &mut self.unchanged,
+            OutcomeClass::Changed => &mut self.changed,
+            OutcomeClass::WouldChange => &mut self.would_change,
+            OutcomeClass::Skipped => &mut self.skipped,
+            OutcomeClass::Failed => &mut self.failed,
+            OutcomeClass::Blocked => &mut self.blocked,
+            OutcomeClass::Unknown => &mut self.unknown,
+            OutcomeClass::Stuck => &mut self.stuck,
         }
     }
 }

@@ -286,7 +286,7 @@ impl Work for Convergence<'_> {
                 session,
                 &undo::UndoRequest { run: Some(id.to_string()), packages: false },
             )?;
-            let note = undo_note("the run has failed, so its changes are taken back", &undo);
+            let note = undo_note("the run has failed, so its changes are rolled back", &undo);
             report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
         }
         // After a version that has failed, the earlier one must still be allowed.
@@ -314,9 +314,10 @@ fn undo_note(message: &str, undo: &Report) -> Note {
     let details =
         undo.run.iter().map(|run| format!("`runtime show {run}` lists the changes of the undo"));
     let message = format!("{message} ({})", runtime_report::summary(undo));
+    let is_complete = run_ending(undo) == RunEnding::Converged;
     Note {
         kind: None,
-        severity: Severity::Warning,
+        severity: if is_complete { Severity::Info } else { Severity::Warning },
         message,
         hint: Some(left.take(20).chain(details).collect::<Vec<_>>().join("\n")),
     }
@@ -433,16 +434,6 @@ impl<'r> Convergence<'r> {
             });
         }
         self.admitted.notes.extend(last_run::check(view, self.request)?);
-        if self.request.policy.is_none()
-            && self.request.mode == RunMode::Apply
-            && view.runs(None, 1)?.is_empty()
-        {
-            self.admitted.notes.push(Note {
-                kind: None, severity: Severity::Info,
-                message: "this node has no policy: manifests may change anything with the built-in resource types".into(),
-                hint: Some("`runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs".into()),
-            });
-        }
         Ok(())
     }
 

@@ -21,7 +21,7 @@ use crate::secrets::SecretError;
 /// Reason why a command on the node returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    #[error("no run has changes that can be taken back")]
+    #[error("no run has changes that can be rolled back")]
     NothingToUndo,
     /// The run has changed nothing, or its log has expired. `known` are the runs with a log.
     #[error("no run with recorded changes starts with `{run}`")]
@@ -34,13 +34,13 @@ pub enum NodeError {
     UnknownSelector { selector: String, hint: Option<String> },
     #[error("the policy keeps no runs for an undo")]
     UndoDisabled,
-    #[error("this release of `{owner}` is held back, because an undo has taken it back")]
+    #[error("this version of the manifest `{owner}` was rolled back")]
     HeldBack { owner: OwnerName, notes: Vec<String> },
     #[error("run {run} awaits its confirmation")]
     AwaitsConfirmation { run: RunId },
-    #[error("the time to confirm run {run} is over, so the node takes it back")]
+    #[error("the time to confirm run {run} is over, so the node rolls it back")]
     TooLateToConfirm { run: RunId },
-    #[error("this node cannot take a run back by itself: {0}")]
+    #[error("this node cannot roll a run back by itself: {0}")]
     CannotAwaitConfirmation(String),
     #[error("a bundle is required")]
     NoBundle,
@@ -302,7 +302,7 @@ impl NodeError {
                 Some("both are the same object on this node, for example through a symbolic link: declare it once".into())
             }
             Self::Claims(_) => Some(
-                "declare the object in only one manifest or identically in both, or release it with `runtime release`".into(),
+                "declare the object in only one manifest or identically in both, or give it up with `runtime disown`".into(),
             ),
             Self::NoRun { .. } => Some("`runtime history` lists the runs".into()),
             Self::SeveralRuns { .. } => Some("pass more characters of the id".into()),
@@ -313,25 +313,25 @@ impl NodeError {
                 suggest::one_of_addresses(&address, ':', holds.iter().map(String::as_str))
                     .or_else(|| Some("the owner has no claims on this node".into()))
             }
-            Self::PolicyMissing => Some("restore it, name it with `--policy FILE`, or pass `--without-policy` once to run without a policy from now on".into()),
+            Self::PolicyMissing => Some("restore it, name it with `--policy FILE`, or pass `--policy=none` once to run without a policy from now on".into()),
             Self::StalePlan { .. } | Self::InvalidPlanFile { .. } => Some("plan again: `runtime plan SITE.hcl --out FILE`".into()),
             Self::TooManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
             Self::LastWayIn { .. } => Some("if there is another way in, pass `--allow-removals`".into()),
             Self::PartlyDeclared { owner, rest, .. } => {
-                Some(format!("apply once without the new resource, or keep the file with `runtime release {owner} path:{rest}`"))
+                Some(format!("apply once without the new resource, or keep the file with `runtime disown {owner} path:{rest}`"))
             }
             Self::RecordOfOtherModule { owner, .. } => {
-                Some(format!("apply once without resources of this type, or keep their objects with `runtime release {owner}`"))
+                Some(format!("apply once without resources of this type, or keep their objects with `runtime disown {owner}`"))
             }
             Self::OlderSerial { .. } | Self::OlderModule { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
             Self::OtherSystem { .. } => Some("adapt it, and add the system to `systems` in its `manifest` block; `runtime role copy NAME` copies a built-in role".into()),
-            Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", quoted_list(known))),
-            Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),
+            Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be rolled back: {}", quoted_list(known))),
+            Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also rolls back an undo".into()),
             Self::UnknownSelector { hint, .. } => hint.clone(),
             Self::UndoInterrupted { .. } => Some("run `runtime undo` to complete it".into()),
             Self::UndoUnfinished { .. } => Some("remove the cause, and run `runtime undo`; an `apply` also completes this undo first".into()),
-            Self::UndoDisabled => Some("raise `runs` in the row `undo` of the policy".into()),
+            Self::UndoDisabled => Some("raise `runs` in the rule `undo` of the policy".into()),
             Self::HeldBack { notes, .. } => {
                 let advice = "change the manifest, its files or its variables, or pass `--again`";
                 Some(notes.iter().map(String::as_str).chain([advice]).collect::<Vec<_>>().join("\n"))

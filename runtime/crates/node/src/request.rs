@@ -49,7 +49,7 @@ pub struct NodeRequest {
     pub policy: Option<PathBuf>,
     /// True to accept that the policy file of earlier runs is missing.
     pub without_policy: bool,
-    /// Components built by `--dev`. The policy row with the same name accepts their digest.
+    /// Components built by `--dev`. The policy rule with the same name accepts their digest.
     pub rebuilt_modules: Vec<(TypeName, ComponentDigest)>,
     /// Components that a signed release names as built-in modules of another version.
     pub released_builtins: std::collections::BTreeSet<ComponentDigest>,
@@ -80,11 +80,11 @@ pub struct NodeRequest {
     pub save_plan: Option<PathBuf>,
     /// Saved plan that limits the run to its changes.
     pub approved: Option<Arc<SavedPlan>>,
-    /// True to apply a release that an undo has taken back.
+    /// True to apply a release that an undo has rolled back.
     pub again: bool,
-    /// True to keep all undo logs, beyond the limits of the policy. The caller may take several runs back.
+    /// True to keep all undo logs, beyond the limits of the policy. The caller may roll several runs back.
     pub keeps_undo_logs: bool,
-    /// True to take the run back if a resource or a health check fails.
+    /// True to roll the run back if a resource or a health check fails.
     pub undo_on_failure: bool,
     pub confirm: ConfirmMode,
     /// Part of the catalog that the run processes.

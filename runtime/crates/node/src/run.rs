@@ -39,7 +39,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     note_reboot(session.request, &mut report);
     note_container(&mut report);
 
-    // The run ends on disk before an undo may take it back.
+    // The run ends on disk before an undo may roll it back.
     record_end(session, id.as_ref(), &report)?;
     work.follow_up(session, &mut report)?;
     Ok(report)
@@ -165,17 +165,9 @@ pub(crate) fn run_ending(report: &Report) -> RunEnding {
     let summary = report.summary();
     if summary.unresolved > 0 {
         RunEnding::Unresolved
-    } else if summary.failed + summary.refused > 0 {
+    } else if summary.failed > 0 {
         RunEnding::Failed
-    } else if summary.unmet
-        + summary.no_provider
-        + summary.cannot_plan
-        + summary.not_reached
-        + summary.stuck
-        + summary.left_out
-        + summary.not_rehearsed
-        > 0
-    {
+    } else if summary.blocked + summary.unknown + summary.stuck + summary.left_out > 0 {
         RunEnding::Incomplete
     } else {
         RunEnding::Converged

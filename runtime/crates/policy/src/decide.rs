@@ -227,22 +227,22 @@ pub enum Decision {
 #[error("{reason}")]
 pub struct Refusal {
     pub reason: String,
-    /// Row that would allow it, if one can. It can be copied into the policy.
+    /// Rule that would allow it, if one can. It can be copied into the policy.
     pub row: Option<String>,
 }
 
 impl Refusal {
-    /// Returns advice with the row that would allow it.
+    /// Returns advice with the rule that would allow it.
     pub fn hint(&self) -> Option<String> {
         self.row.as_ref().map(|row| format!("to allow this, add to the policy file:\n{row}"))
     }
 }
 
-/// A row of the policy that a bundle does not use.
+/// A rule of the policy that a bundle does not use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnusedRow {
     pub line: Line,
-    /// Description of the row, for people.
+    /// Description of the rule, for people.
     pub row: String,
 }
 
@@ -250,12 +250,12 @@ impl Policy {
     /// Decides if `module` may run, and what it may do.
     ///
     /// - A `deny` rule overrides all others.
-    /// - A built-in module gets what the rows for its name grant, and a built-in provider also
+    /// - A built-in module gets what the rules for its name grant, and a built-in provider also
     ///   those for its type.
-    /// - Without a policy file, or in `builtins { allow }`, it gets all permissions that no row
+    /// - Without a policy file, or in `builtins { allow }`, it gets all permissions that no rule
     ///   restricts.
     /// - Another version of a built-in module gets the same if `builtins` lists its digest.
-    /// - Any other module gets what the rows for its name and digest grant, also if a built-in
+    /// - Any other module gets what the rules for its name and digest grant, also if a built-in
     ///   module has its name.
     ///
     /// A module is refused if its resources declare access outside its grant.
@@ -271,7 +271,7 @@ impl Policy {
         }
     }
 
-    /// Returns the rows that none of `modules` uses. Rows of `deny` are never listed, because they
+    /// Returns the rules that none of `modules` uses. Rules of `deny` are never listed, because they
     /// are meant for modules that may come later.
     pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<UnusedRow> {
         let is_used = |row: &ModuleRow| {
@@ -336,7 +336,7 @@ impl Policy {
             && key == module.signer
     }
 
-    /// Returns true if the module may do whatever no row limits.
+    /// Returns true if the module may do whatever no rule limits.
     pub(super) fn is_open(&self, module: &ModuleIdentity<'_>) -> bool {
         let is_named = |name: &TypeName| {
             name == module.name || self.served_type(module) == Some(name.as_str())
@@ -360,9 +360,9 @@ impl Policy {
         Err(Refusal { reason, row: None })
     }
 
-    /// Combines the file permissions of several rows. A path is granted if any row lists it. A
-    /// flag is granted if a row sets it to `true` and none to `false`. An open module has all
-    /// permissions, unless a row lists paths.
+    /// Combines the file permissions of several rules. A path is granted if any rule lists it. A
+    /// flag is granted if a rule sets it to `true` and none to `false`. An open module has all
+    /// permissions, unless a rule lists paths.
     fn file_grant(&self, requested: FileGrant, is_open: bool, rows: &[&ModuleRow]) -> FileGrant {
         let lists_paths =
             rows.iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
@@ -387,8 +387,8 @@ impl Policy {
         }
     }
 
-    /// Combines the object permissions of several rows. An open module gets full access to each
-    /// interface that no row mentions.
+    /// Combines the object permissions of several rules. An open module gets full access to each
+    /// interface that no rule mentions.
     fn object_grant(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
@@ -438,10 +438,10 @@ impl Policy {
         let same_name = self.modules.iter().find(|row| row.name == *module.name);
         let same_digest = self.modules.iter().find(|row| row.digest == Some(module.digest));
         let more = match (same_name, same_digest) {
-            // A second row would have none of the rights of the first.
+            // A second rule would have none of the rights of the first.
             (Some(row), _) => {
                 let reason = format!(
-                    "no policy row allows the module `{}` ({}); line {} allows another version: put this digest \
+                    "no policy rule allows the module `{}` ({}); line {} allows another version: put this digest \
                      there, and compare its rights with those that `runtime module inspect FILE` prints",
                     module.name, module.digest, row.line
                 );
@@ -453,11 +453,11 @@ impl Policy {
             (None, None) => String::new(),
         };
         let reason =
-            format!("no policy row allows the module `{}` ({}){more}", module.name, module.digest);
+            format!("no policy rule allows the module `{}` ({}){more}", module.name, module.digest);
         // Effects name only the server, and not the commands or requests.
         let names_server = |access: &RequiredAccess| matches!(access, RequiredAccess::Object { domain, verb, .. } if *domain == Domain::Http || *verb == CONNECT);
         if module.required.iter().any(names_server) {
-            let reason = format!("{reason}; `runtime module inspect FILE` prints its row");
+            let reason = format!("{reason}; `runtime module inspect FILE` prints its rule");
             return Refusal { reason, row: None };
         }
         Refusal {
@@ -521,7 +521,7 @@ pub fn refuse_outside_grant(
     })
 }
 
-/// Returns a refusal if `required` has access that no row can grant.
+/// Returns a refusal if `required` has access that no rule can grant.
 fn refuse_ungrantable(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
     let access = required.iter().find(|access| is_ungrantable(access))?;
     let reason =
@@ -529,7 +529,7 @@ fn refuse_ungrantable(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> O
     Some(Refusal { reason, row: None })
 }
 
-/// Returns a refusal if `required` has access that no row can grant in addition to `grant`.
+/// Returns a refusal if `required` has access that no rule can grant in addition to `grant`.
 fn refuse_write_and_run(
     name: &TypeName,
     grant: &Grant,
@@ -544,7 +544,7 @@ fn is_ungrantable(access: &RequiredAccess) -> bool {
     matches!(access, RequiredAccess::Path { path, .. } if KERNEL_DIRECTORIES.iter().any(|directory| lies_in(&path.0, directory)))
 }
 
-/// Returns true if the policy has a `deny` row for the access.
+/// Returns true if the policy has a `deny` rule for the access.
 pub fn is_denied(grant: &Grant, access: &RequiredAccess) -> bool {
     matching_deny_pattern(grant, access).is_some()
 }
@@ -574,7 +574,7 @@ fn matching_deny_pattern(grant: &Grant, access: &RequiredAccess) -> Option<Strin
     }
 }
 
-/// The node cannot tell a module of others from another version of its own. It suggests the row
+/// The node cannot tell a module of others from another version of its own. It suggests the rule
 /// with fewer rights, and the other one as a comment.
 fn builtin_name_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal {
     let reason = format!(
@@ -584,7 +584,7 @@ fn builtin_name_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> R
     let own_row = match refuse_write_and_run(module.name, &Grant::none(), module.required) {
         Some(refusal) => format!("# {refusal}."),
         None => format!(
-            "# `secret` rows that list `{}` apply to this module too.\n{}",
+            "# `secret` rules that list `{}` apply to this module too.\n{}",
             module.name,
             row_that_would_allow(module.name, Some(module.digest), module.required)
         ),
@@ -597,7 +597,7 @@ fn builtin_name_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> R
     Refusal { reason, row: Some(row) }
 }
 
-/// Returns the lowest limits of all rows.
+/// Returns the lowest limits of all rules.
 fn lowest_limits(rows: &[&ModuleRow]) -> GrantedLimits {
     GrantedLimits {
         memory: rows.iter().filter_map(|row| row.limits.memory).min(),
@@ -627,7 +627,7 @@ fn check_program(
     grant.objects.check_command(verb, &line, &inputs_to_grant(inputs, grant.builtin))
 }
 
-/// Returns the inputs that a row must name. Built-in modules need no `unconfined`.
+/// Returns the inputs that a rule must name. Built-in modules need no `unconfined`.
 pub(super) fn inputs_to_grant(inputs: &ProgramInputs, is_builtin: bool) -> ProgramInputs {
     ProgramInputs { unconfined: inputs.unconfined && !is_builtin, ..inputs.clone() }
 }

@@ -13,7 +13,7 @@ use runtime_language::diagnostic::PolicyProblem;
 use super::row::pattern;
 use super::{ModuleRow, Policy, RequiredAccess};
 
-/// Advice on how to fix such a row.
+/// Advice on how to fix such a rule.
 const WRITE_RUN_HINT: &str =
     "remove the file from one of the two, or add it to `deny` in the `files` of the module";
 
@@ -36,13 +36,13 @@ impl WriteRunConflict<'_> {
     }
 }
 
-/// Returns an error for each row that lets a module run what it may write. If several rows cause
+/// Returns an error for each rule that lets a module run what it may write. If several rules cause
 /// this together, the error points to the last of them.
 pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
     let rows = policy.modules.iter().enumerate().filter(|(_, row)| policy.is_foreign(row));
     let problem = |(index, row): (usize, &ModuleRow)| {
         let is_same = |other: &&ModuleRow| {
-            // A signed module has the rows of its digest too.
+            // A signed module has the rules of its digest too.
             other.name == row.name
                 && policy.is_foreign(other)
                 && (other.digest == row.digest || other.signer.is_some() || row.signer.is_some())

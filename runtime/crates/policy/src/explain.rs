@@ -266,7 +266,7 @@ fn explain_secret(row: &SecretRow, policy: &Policy) -> String {
     };
     if row.modules.iter().any(may_be_foreign) && row.forms.is_none() {
         sentences
-            .push("not by modules that are not built in, because the row has no `as`".to_owned());
+            .push("not by modules that are not built in, because the rule has no `as`".to_owned());
     }
     sentences.extend(row.forms.iter().flatten().map(|form| match form {
         SecretForm::Plain => "as it is: the module can learn this secret".to_owned(),

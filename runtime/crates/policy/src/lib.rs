@@ -1,7 +1,7 @@
 //! Policy of the node's owner: which modules may run on this node, and what they may do.
 //!
 //! [`Policy::load`] reads a policy file and rejects everything unknown in it. [`Policy::decide`]
-//! returns the grant of a component, or the reason for a refusal and the row that would allow it.
+//! returns the grant of a component, or the reason for a refusal and the rule that would allow it.
 //! Everything is denied by default, and a `deny` rule overrides all others. Host functions check
 //! every call against the grant. docs/reference/policy.md is the manual.
 
@@ -70,7 +70,7 @@ pub struct Policy {
     other_versions: BTreeMap<ComponentDigest, Line>,
     /// The built-in modules of the program that has made a signed release.
     released_builtins: BTreeSet<ComponentDigest>,
-    /// `builtins { allow }`: the built-in types that may do whatever no row limits. `None` is all.
+    /// `builtins { allow }`: the built-in types that may do whatever no rule limits. `None` is all.
     unrestricted_builtins: Option<BTreeSet<TypeName>>,
     secrets: Vec<SecretRow>,
     signers: BTreeMap<String, signers::SignerRow>,
@@ -84,7 +84,7 @@ pub struct Policy {
     /// `checks { full }`.
     full: Option<bool>,
     deny: DenyRow,
-    /// The row `undo`.
+    /// The rule `undo`.
     undo: Option<UndoLimits>,
 }
 
@@ -122,13 +122,13 @@ impl Policy {
         self
     }
 
-    /// Returns true if `row` is for a module that is not built in.
+    /// Returns true if `rule` is for a module that is not built in.
     fn is_foreign(&self, row: &ModuleRow) -> bool {
         row.signer.is_some()
             || row.digest.is_some_and(|digest| self.builtin_version(&row.name, digest).is_none())
     }
 
-    /// Lets the rows of the module `name` apply to this component, in place of the one that they name.
+    /// Lets the rules of the module `name` apply to this component, in place of the one that they name.
     #[must_use]
     pub fn with_rebuilt_module(mut self, name: &TypeName, digest: ComponentDigest) -> Self {
         let is_foreign = Vec::from_iter(
@@ -163,7 +163,7 @@ impl Policy {
     }
 }
 
-/// All `provider "TYPE" { … }` rows of one type.
+/// All `provider "TYPE" { … }` rules of one type.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct ProviderRow {
     /// Provider to use.
@@ -201,7 +201,7 @@ type Line = usize;
 struct ModuleRow {
     name: TypeName,
     digest: Option<ComponentDigest>,
-    /// Name of a `signer` row, in place of the digest.
+    /// Name of a `signer` rule, in place of the digest.
     signer: Option<String>,
     files: FileRow,
     objects: ObjectRows,
@@ -236,8 +236,8 @@ struct ObjectRows {
     /// HTTP requests by verb.
     requests: BTreeMap<&'static str, Vec<RequestPattern>>,
     unconfined_queries: Option<bool>,
-    /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only
-    /// what the rows grant.
+    /// Interfaces that a rule mentions. For these, even a type in `builtins { allow }` gets only
+    /// what the rules grant.
     mentioned_interfaces: BTreeSet<HostInterface>,
 }
 

@@ -64,10 +64,10 @@ const DENY_LIST_DOMAINS: [(&str, Domain); 7] = [
     ("tables", Domain::Firewall),
 ];
 
-/// Hint for an incomplete `secret` row.
+/// Hint for an incomplete `secret` rule.
 const SECRET_HINT: &str = "list the manifests in `owners`, and the resource types in `modules`";
 
-/// Parses a policy. The row of a module that is not in `builtins` must name a digest.
+/// Parses a policy. The rule of a module that is not in `builtins` must name a digest.
 ///
 /// # Errors
 /// Returns all errors, in the order of the text.
@@ -211,11 +211,11 @@ impl PolicyParser<'_> {
         if has_digest && has_signer {
             self.report_problem(
                 block.ident.span(),
-                "a row has `digest` or `signer`, not both",
+                "a rule has `digest` or `signer`, not both",
                 None,
             );
         } else if !has_digest && !has_signer && !self.reserved.contains(&row.name) {
-            let message = format!("`{}` is not built in, so its row needs a `digest`", row.name);
+            let message = format!("`{}` is not built in, so its rule needs a `digest`", row.name);
             self.report_problem(
                 block.ident.span(),
                 &message,
@@ -286,7 +286,7 @@ impl PolicyParser<'_> {
             }
         }
         if policy.undo.replace(limits).is_some() {
-            self.report_problem(block.ident.span(), "duplicate row `undo`", None);
+            self.report_problem(block.ident.span(), "duplicate rule `undo`", None);
         }
     }
 

@@ -20,7 +20,7 @@ impl Policy {
             .unwrap_or_default()
     }
 
-    /// Returns the `provider` rows whose type is not in `types`.
+    /// Returns the `provider` rules whose type is not in `types`.
     pub fn unused_providers(&self, types: &BTreeSet<TypeName>) -> Vec<UnusedRow> {
         let rows = self.providers.iter().filter(|(name, _)| !types.contains(*name));
         let unused = rows.filter_map(|(name, row)| {

@@ -29,7 +29,7 @@ impl Policy {
     }
 }
 
-/// Returns the row that allows the questions. `None` if they need no permission.
+/// Returns the rule that allows the questions. `None` if they need no permission.
 pub(super) fn row_of_queries(queries: &NodeQueries<'_>) -> Option<String> {
     let mut paths = queried_paths(queries).peekable();
     paths.peek().is_some().then(|| queries_row(paths))

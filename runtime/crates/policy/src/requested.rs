@@ -1,4 +1,4 @@
-//! Writes the policy rows that grant what a module requests in its description.
+//! Writes the policy rules that grant what a module requests in its description.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use runtime_model::ids::TypeName;
 use super::decide::{Refusal, changes_code};
 use super::row::{aligned_block, quoted_list};
 
-/// Returns the row that grants all `capabilities` to a module that is not built in.
+/// Returns the rule that grants all `capabilities` to a module that is not built in.
 pub fn requested_row(
     name: &TypeName,
     digest: ComponentDigest,
@@ -60,7 +60,7 @@ pub fn refuse_ungranted(
     })
 }
 
-/// Returns the model of a `secret` row with the forms that a module requests, if there are any.
+/// Returns the model of a `secret` rule with the forms that a module requests, if there are any.
 pub fn requested_secret_row(name: &TypeName, capabilities: &[Capability]) -> Option<String> {
     let forms = capabilities.iter().filter(|capability| capability.interface == "secrets");
     let forms = quoted_list(forms.map(|capability| capability.action.as_str()));
@@ -69,7 +69,7 @@ pub fn requested_secret_row(name: &TypeName, capabilities: &[Capability]) -> Opt
     })
 }
 
-/// Returns the blocks of a `module` row that grant `capabilities`, in their order.
+/// Returns the blocks of a `module` rule that grant `capabilities`, in their order.
 pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>) -> String {
     let mut groups: Vec<Vec<&Capability>> = Vec::new();
     for capability in capabilities {

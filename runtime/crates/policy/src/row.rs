@@ -1,4 +1,4 @@
-//! Writes the policy row that would allow a module.
+//! Writes the policy rule that would allow a module.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,8 @@ use super::decide::{RequiredAccess, changes_code, inputs_to_grant, mutating_verb
 /// Maximum number of paths on one line.
 const MAX_PATHS_PER_LINE: usize = 4;
 
-/// Returns the row that lets the module `name` do what is in `required`. Modules that are not built
-/// in need their `digest`. The row can be added to existing rows, because all rows for one module
+/// Returns the rule that lets the module `name` do what is in `required`. Modules that are not built
+/// in need their `digest`. The rule can be added to existing rules, because all rules for one module
 /// are combined.
 pub fn row_that_would_allow(
     name: &TypeName,

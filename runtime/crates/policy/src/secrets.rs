@@ -1,5 +1,5 @@
 //! Policy on the secrets of the node. Only the manifests, resource types and files in a `secret`
-//! row may use one.
+//! rule may use one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,7 @@ impl Policy {
         catalog.node_secrets.iter().map(readers).collect()
     }
 
-    /// Returns the limit under which `resource` may use a secret, or `None` if no row allows it.
+    /// Returns the limit under which `resource` may use a secret, or `None` if no rule allows it.
     pub fn secret_limit(
         &self,
         name: &SecretName,
@@ -68,7 +68,7 @@ impl Policy {
             let missing: Vec<&Resource> = resources.iter().filter(lacks_row).copied().collect();
             let first = &missing.first()?.id;
             let reason = format!(
-                "no policy row allows the manifest `{owner}` to use the secret `{name}` in `{first}`"
+                "no policy rule allows the manifest `{owner}` to use the secret `{name}` in `{first}`"
             );
             Some(Refusal {
                 reason,
@@ -78,21 +78,21 @@ impl Policy {
         uses.iter().filter_map(refuse).collect()
     }
 
-    /// Returns the limit for a file at `path` that holds this secret, or `None` if no row allows such a file.
+    /// Returns the limit for a file at `path` that holds this secret, or `None` if no rule allows such a file.
     pub fn file_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit> {
         let limits =
             self.secrets.iter().filter(|row| row.name.as_str() == secret).map(SecretRow::limit);
         limits.filter(|limit| limit.allows_path(path)).reduce(SecretLimit::union)
     }
 
-    /// Returns true if a row lets resources of this type use the secret.
+    /// Returns true if a rule lets resources of this type use the secret.
     pub fn allows_secret(&self, secret: &str, type_name: &TypeName) -> bool {
         self.secrets
             .iter()
             .any(|row| row.name.as_str() == secret && row.modules.contains(type_name))
     }
 
-    /// Returns the rows for the manifest `owner` whose secret it does not read.
+    /// Returns the rules for the manifest `owner` whose secret it does not read.
     pub fn unused_secrets(&self, owner: &OwnerName, read: &[SecretName]) -> Vec<UnusedRow> {
         let unused = self
             .secrets
@@ -163,7 +163,7 @@ impl SecretRow {
         }
     }
 
-    /// A mode protects nothing if the file may have any owner, so a row with one names all
+    /// A mode protects nothing if the file may have any owner, so a rule with one names all
     /// accounts.
     fn limit(&self) -> SecretLimit {
         let accounts =
@@ -202,8 +202,8 @@ fn without_backup(path: &[u8]) -> &[u8] {
     }
 }
 
-/// Returns the row that would allow exactly this use. It can be added to existing rows, because
-/// each row allows its own uses.
+/// Returns the rule that would allow exactly this use. It can be added to existing rules, because
+/// each rule allows its own uses.
 pub(super) fn secret_row(
     builtins: runtime_model::builtins::Builtins,
     owner: &OwnerName,
@@ -211,7 +211,7 @@ pub(super) fn secret_row(
     resources: &[&Resource],
     compiled: &FileAttributes,
 ) -> String {
-    // A row allows its mode and accounts for each of its paths, so other values get another row.
+    // A rule allows its mode and accounts for each of its paths, so other values get another rule.
     let mut by_limit: BTreeMap<String, Vec<&Resource>> = BTreeMap::new();
     for resource in resources {
         let mut lines =
@@ -344,7 +344,7 @@ mod tests {
         assert_eq!(refusals.len(), 1);
         assert_eq!(
             refusals[0].reason,
-            "no policy row allows the manifest `site` to use the secret `db` in `file.a`"
+            "no policy rule allows the manifest `site` to use the secret `db` in `file.a`"
         );
         let allowed = policy(refusals[0].row.as_ref().unwrap());
         assert_eq!(secret_refusals(&allowed, "site", &used), []);

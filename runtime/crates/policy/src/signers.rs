@@ -18,14 +18,14 @@ pub(super) struct SignerRow {
     pub(super) key: PublicKey,
     pub(super) signs_modules: bool,
     pub(super) signs_secrets: bool,
-    /// True if the keys on a list that it has signed get the rights of this row.
+    /// True if the keys on a list that it has signed get the rights of this rule.
     pub(super) signs_keys: bool,
     /// Manifests that it may assign. `*` is all.
     pub(super) owners: BTreeSet<String>,
     pub(super) line: Line,
 }
 
-/// The right that a new `signer` row gives.
+/// The right that a new `signer` rule gives.
 pub enum SignerUse<'o> {
     Modules,
     /// Releases of these manifests.
@@ -34,7 +34,7 @@ pub enum SignerUse<'o> {
     Fleet(&'o [String]),
 }
 
-/// Returns the text of a `signer` row.
+/// Returns the text of a `signer` rule.
 pub fn signer_row(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> String {
     let mut settings = vec![("key", format!("\"{key}\""))];
     match purpose {
@@ -63,12 +63,12 @@ pub fn signer_advice(key: &PublicKey, capabilities: &[Capability]) -> Option<Str
 }
 
 impl Policy {
-    /// Returns the key of a row that may sign modules.
+    /// Returns the key of a rule that may sign modules.
     pub(super) fn module_key(&self, signer: &str) -> Option<&PublicKey> {
         self.signers.get(signer).filter(|row| row.signs_modules).map(|row| &row.key)
     }
 
-    /// Returns true if a row allows this very component, whatever its version.
+    /// Returns true if a rule allows this very component, whatever its version.
     pub fn has_digest_row(&self, name: &TypeName, digest: ComponentDigest) -> bool {
         self.modules.iter().any(|row| row.name == *name && row.digest == Some(digest))
     }
@@ -84,7 +84,7 @@ impl Policy {
         self.deny.signers.contains_key(key)
     }
 
-    /// Returns the name and the key of each row that may assign releases or set secrets.
+    /// Returns the name and the key of each rule that may assign releases or set secrets.
     pub fn operator_keys(&self) -> impl Iterator<Item = (&str, &PublicKey)> {
         let rows =
             self.signers.iter().filter(|(_, row)| row.signs_secrets || !row.owners.is_empty());
@@ -118,10 +118,10 @@ impl Policy {
         self.signers.contains_key(name)
     }
 
-    /// Returns the name of the row that lets `key` assign the manifest `owner`, or any manifest.
+    /// Returns the name of the rule that lets `key` assign the manifest `owner`, or any manifest.
     ///
     /// # Errors
-    /// If there is none. The refusal has no row to copy, since the key comes from the release.
+    /// If there is none. The refusal has no rule to copy, since the key comes from the release.
     pub fn assigning_signer(
         &self,
         key: &PublicKey,
@@ -145,7 +145,7 @@ impl Policy {
                 row.line
             )),
             (None, None) => refusal(format!(
-                "it is signed by another key, {key}, which no `signer` row of the policy lets assign"
+                "it is signed by another key, {key}, which no `signer` rule of the policy lets assign"
             )),
         }
     }
@@ -153,14 +153,14 @@ impl Policy {
     /// Checks that the agent may apply what a source without signatures has.
     ///
     /// # Errors
-    /// If the policy has a `signer` row, and does not list the source.
+    /// If the policy has a `signer` rule, and does not list the source.
     pub fn check_unsigned_source(&self, source: &str) -> Result<(), Refusal> {
         if self.signers.is_empty() || self.unsigned_sources.contains(source) {
             return Ok(());
         }
         Err(Refusal {
             reason: format!(
-                "the policy has a `signer` row, and nobody signs what `{}` has",
+                "the policy has a `signer` rule, and nobody signs what `{}` has",
                 escape(source)
             ),
             row: Some(format!("agent {{ unsigned_sources = [{}] }}", quoted(source))),
@@ -169,8 +169,9 @@ impl Policy {
 
     pub(super) fn explain_signers(&self) -> impl Iterator<Item = String> {
         let signer = |(name, row): (&String, &SignerRow)| {
-            let modules =
-                row.signs_modules.then(|| "  may sign the modules whose rows name it\n".to_owned());
+            let modules = row
+                .signs_modules
+                .then(|| "  may sign the modules whose rules name it\n".to_owned());
             let secrets =
                 row.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
             let keys =
@@ -268,7 +269,7 @@ mod tests {
         for (rows, message) in [
             (
                 "module \"a\" { signer = \"ops\" }".to_owned(),
-                "no row `signer \"ops\"` has `modules` in `may`",
+                "no rule `signer \"ops\"` has `modules` in `may`",
             ),
             (
                 format!("module \"a\" {{\n signer = \"acme\"\n digest = \"{digest}\"\n}}"),

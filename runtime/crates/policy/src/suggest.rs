@@ -29,7 +29,7 @@ pub struct ModuleNeeds<'c> {
     pub signer: Option<runtime_signing::PublicKey>,
 }
 
-/// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each row has a
+/// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each rule has a
 /// comment with the resources that need it. `unknown` are resources that depend on results of
 /// others.
 pub fn suggest(
@@ -44,7 +44,7 @@ pub fn suggest(
         vec![format!("# Allows what the manifest `{}` needs, and little else.", catalog.owner)];
     if !unknown.is_empty() {
         rows[0] += &format!(
-            "\n# The needs of {} depend on results of other resources. If the policy refuses one, the run prints the missing row.",
+            "\n# The needs of {} depend on results of other resources. If the policy refuses one, the run prints the missing rule.",
             list_resources(unknown.iter())
         );
     }
@@ -69,7 +69,7 @@ pub fn suggest(
         }
         let digest = (!is_builtin).then_some(*digest);
         let mut row = row_that_would_allow(name, digest, &others.cloned().collect());
-        // A row has each flag once, and a built-in type names those that it needs.
+        // A rule has each flag once, and a built-in type names those that it needs.
         let is_needed = |line: &&str| {
             let flag = line.strip_prefix("  files { ").and_then(|rest| rest.split(' ').next());
             flag.is_none_or(|flag| !is_builtin && !row.contains(&format!(" {flag} ")))

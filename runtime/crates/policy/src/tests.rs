@@ -113,7 +113,7 @@ fn refusal_suggests_missing_row() {
         access(Access::Write, "/srv/b/**"),
     ];
     let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &required));
-    insta::assert_snapshot!(refusal.reason, @"no policy row allows the module `thing` (sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824)");
+    insta::assert_snapshot!(refusal.reason, @"no policy rule allows the module `thing` (sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824)");
     let row = refusal.row.unwrap();
     insta::assert_snapshot!(row, @r#"
     module "thing" {
@@ -257,7 +257,7 @@ fn kernel_directories_are_never_granted() {
             &[access(Access::Read, path)],
         ));
         assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
-        assert_eq!(refusal.row, None, "no row would help");
+        assert_eq!(refusal.row, None, "no rule would help");
     }
     expect_grant(decide(
         &Policy::default(),
@@ -351,7 +351,7 @@ default = true
 "#), @r#"
     2:1: `signer` needs `key` and `may` (write `may = ["assign"]` or `may = ["modules"]`)
     4:15: `sha256:00` is not a digest: it must be `sha256:` and 64 lower-case hex digits
-    7:1: `other` is not built in, so its row needs a `digest` (`runtime module inspect FILE` prints the digest)
+    7:1: `other` is not built in, so its rule needs a `digest` (`runtime module inspect FILE` prints the digest)
     8:30: a path pattern must start with `/`
     11:3: the block `files` needs 0 labels, found 1 (write `files { … }`)
     12:5: unknown attribute `execute` in `files` (known here: `read`, `write`, `deny`, `secrets`, `setuid`, `chown`, `links`, `code`)
@@ -462,7 +462,7 @@ fn row_replaces_builtin_interface_defaults() {
     assert!(objects.grants_maintenance(HostInterface::Systemd, "daemon-reload"));
     assert!(
         objects.grants_maintenance(HostInterface::Packages, "refresh-index"),
-        "the row does not mention packages"
+        "the rule does not mention packages"
     );
     assert!(objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t")]));
     assert!(!objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t"), Some("-c")]));
@@ -546,7 +546,7 @@ fn suggested_row_lists_every_path() {
 }
 
 proptest! {
-    /// The suggested row can be parsed and allows all paths.
+    /// The suggested rule can be parsed and allows all paths.
     #[test]
     fn suggested_row_allows_required_access(
         paths in prop::collection::vec("(/[^/\\x00]{1,6}){1,4}(/\\*\\*)?", 0..24),

@@ -271,7 +271,9 @@ impl NodeCopy {
         if memory_bytes < MIN_MEMORY_BYTES {
             let message =
                 format!("it would get only {} of memory", runtime_report::size(memory_bytes));
-            let missing = Some("free some memory, or pass `--memory 128MiB` or more".to_owned());
+            let missing = Some(
+                "free some memory, or pass `--set rehearsal_memory=128MiB` or more".to_owned(),
+            );
             return Err(MachineError { message, missing }.into());
         }
         let mut facts = serde_json::Map::new();
@@ -444,7 +446,7 @@ impl NodeCopy {
                     "the copy has reached its limit of {} for memory and written files",
                     runtime_report::size(self.memory_bytes)
                 ),
-                "pass a higher `--memory`",
+                "pass a higher `--set rehearsal_memory=SIZE`",
             )),
             Some(limit) => Err(ended(
                 Exit::Failed,

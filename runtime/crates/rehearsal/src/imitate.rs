@@ -246,7 +246,7 @@ pub(crate) fn note_on_stopped_units(copy: &NodeCopy) -> Option<Note> {
     };
     let stopped =
         list(on_node.difference(&in_copy).filter(|it| !is_system(it)).map(|it| format!("`{it}`")));
-    let hint = Some("if a change needs or affects one of them, pass `--start UNIT`");
+    let hint = Some("if a change needs or affects one of them, pass `--set rehearsal_start=UNIT`");
     (!stopped.is_empty()).then(|| {
         note(Severity::Info, format!("these run on the node, and not in the copy: {stopped}"), hint)
     })

@@ -89,20 +89,20 @@ pub fn rehearse(
 /// Returns the options of `request` that the plans and applies of a rehearsal share.
 fn run_arguments(request: &NodeRequest) -> Vec<String> {
     let flags = set_flags([
-        // A copy may try what an undo has taken back.
+        // A copy may try what an undo has rolled back.
         ("--again", true),
         ("--allow-older", request.allow_older),
         ("--allow-removals", request.allow_removals),
         ("--full", request.full),
         ("--reveal", request.revealed.is_some()),
-        ("--without-policy", request.without_policy),
+        ("--policy=none", request.without_policy),
     ]);
     let only = request.selection.only.iter().map(|it| format!("--only={it}"));
     let skip = request.selection.skip.iter().map(|it| format!("--skip={it}"));
     flags
         .chain(only)
         .chain(skip)
-        .chain([format!("--parallelism={}", request.parallelism)])
+        .chain([format!("--set=parallelism={}", request.parallelism)])
         .collect()
 }
 

@@ -187,7 +187,7 @@ impl Relay {
         let refused = self.refused();
         let refused = BTreeSet::from_iter(refused.iter().map(|server| secrecy.new_name(server)));
         let refused = list(refused.iter().map(|it| format!("`{it}`")));
-        let hint = Some("`--network` lets it download from any server");
+        let hint = Some("`--set rehearsal_network=true` lets it download from any server");
         (!refused.is_empty())
             .then(|| note(Severity::Warning, format!("the copy could not reach {refused}"), hint))
     }

@@ -87,7 +87,7 @@ mod tests {
         );
         insta::assert_snapshot!(
             cause_text(vec![samples::failed(), samples::unresolved()]).unwrap(),
-            @"`file.open` is unresolved: run 00112233445566778899aabbccddeeff was interrupted during a change [run `runtime recover`]"
+            @"`file.open` failed: run 00112233445566778899aabbccddeeff was interrupted during a change [run `runtime recover`]"
         );
         let left = vec![
             samples::unmet(),
@@ -97,7 +97,7 @@ mod tests {
                 "no provider serves `alpine`",
             ),
         ];
-        insta::assert_snapshot!(cause_text(left).unwrap(), @"`package.web` has no provider: no provider serves `alpine` []");
+        insta::assert_snapshot!(cause_text(left).unwrap(), @"`package.web` is blocked: no provider serves `alpine` []");
     }
 
     #[test]

@@ -10,7 +10,7 @@ pub use amounts::{duration, size};
 pub use cause::{FailureCause, cause, describe_failure, failure_text, outcome_sentence};
 pub use json::{conclusion, resource_record};
 pub use palette::Palette;
-pub use text::{ReportStyle, blocks, body, counts, note_lines, render, summary};
+pub use text::{ReportStyle, blocks, body, counts, note_lines, render, result_lines, summary};
 pub use values::value;
 
 mod amounts;

@@ -8,7 +8,8 @@ use runtime_model::asset::AssetRef;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::report::{
-    Action, Change, EffectClass, Failure, Outcome, Refresh, RefreshEnding, ResourceReport, RunMode,
+    Action, Change, EffectClass, Failure, Outcome, OutcomeClass, Refresh, RefreshEnding,
+    ResourceReport, RunMode,
 };
 use serde_json::Value as Json;
 
@@ -33,17 +34,19 @@ pub(super) fn render(
     let palette = &view.palette;
     let mut lines = vec![title(resource, palette)];
     lines.extend(change_lines(resource, view));
-    if let Some(reason) = &resource.incomplete_preview {
-        lines.push(labelled(
-            palette.strong,
-            "note:",
-            &format!("the preview is incomplete: {reason}"),
-        ));
+    if let Some(reason) = &resource.incomplete_preview
+        && (mode == RunMode::Noop || view.details)
+    {
+        lines.push(labelled(palette.strong, "may change more:", reason));
     }
     lines
         .extend(resource.irreversible.iter().map(|why| labelled(palette.warning, "no undo:", why)));
     for action in &resource.prerequisites {
-        lines.push(labelled(palette.strong, "first:", &describe_action(action)));
+        // Each package would repeat a shared action, such as the update of the index.
+        let words = describe_action(action);
+        if view.details || words == *action {
+            lines.push(labelled(palette.strong, "first:", &words));
+        }
     }
     lines.extend(
         resource
@@ -97,8 +100,8 @@ fn title(resource: &ResourceReport, palette: &Palette) -> String {
     let (symbol, style) = symbol(resource, palette);
     let id = paint(palette.strong, &line(&resource.id.to_string()));
     let mut title = format!("{} {id} {}", paint(style, &format!("{symbol:>3}")), words(resource));
-    if let Some(provider) =
-        resource.provider.as_ref().filter(|_| resource.outcome == Outcome::WouldChange)
+    if let Some(provider) = &resource.provider
+        && resource.outcome == Outcome::WouldChange
     {
         title += &paint(palette.dim, &format!(" by {provider}"));
     }
@@ -136,23 +139,20 @@ fn describe_refresh(refresh: &Refresh, view: &ReportStyle) -> String {
 }
 
 fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style) {
-    match resource.outcome {
-        Outcome::Changed | Outcome::WouldChange => match resource.action {
+    match resource.outcome.class() {
+        OutcomeClass::Changed | OutcomeClass::WouldChange => match resource.action {
             Action::Create => ("+", palette.create),
             Action::Update => ("~", palette.update),
             Action::Replace => ("-/+", palette.delete),
             Action::Delete => ("-", palette.delete),
             Action::Unchanged | Action::Skip => ("~", palette.update),
         },
-        Outcome::Unchanged => ("=", palette.dim),
-        Outcome::Failed | Outcome::Refused | Outcome::Unresolved => ("!", palette.error),
-        Outcome::Skipped | Outcome::LeftOut => (">", palette.dim),
-        Outcome::Unmet
-        | Outcome::NoProvider
-        | Outcome::CannotPlan
-        | Outcome::NotReached
-        | Outcome::NotRehearsed
-        | Outcome::Stuck => ("?", palette.warning),
+        OutcomeClass::Unchanged => ("=", palette.dim),
+        OutcomeClass::Failed => ("!", palette.error),
+        OutcomeClass::Skipped => (">", palette.dim),
+        OutcomeClass::Blocked | OutcomeClass::Unknown | OutcomeClass::Stuck => {
+            ("?", palette.warning)
+        }
     }
 }
 
@@ -181,21 +181,15 @@ pub(super) fn verb(resource: &ResourceReport) -> ChangeVerb {
 
 /// Returns the outcome in words that follow the name of the resource.
 pub(super) fn words(resource: &ResourceReport) -> String {
-    let fixed = match resource.outcome {
-        Outcome::Changed => return verb(resource).1.to_owned(),
-        Outcome::WouldChange => return format!("will be {}", verb(resource).1),
-        Outcome::Failed => "failed",
-        Outcome::Unchanged => "is unchanged",
-        Outcome::Refused => "was refused",
-        Outcome::Skipped => "is skipped",
-        Outcome::Unmet => "is blocked",
-        Outcome::NoProvider => "has no provider",
-        Outcome::CannotPlan => "cannot be planned",
-        Outcome::Unresolved => "is unresolved",
-        Outcome::NotReached => "was not reached",
-        Outcome::Stuck => "is stuck",
-        Outcome::LeftOut => "is left out",
-        Outcome::NotRehearsed => "is not rehearsed",
+    let fixed = match resource.outcome.class() {
+        OutcomeClass::Changed => return verb(resource).1.to_owned(),
+        OutcomeClass::WouldChange => return format!("will be {}", verb(resource).1),
+        OutcomeClass::Unchanged => "is unchanged",
+        OutcomeClass::Skipped => "is skipped",
+        OutcomeClass::Failed => "failed",
+        OutcomeClass::Blocked => "is blocked",
+        OutcomeClass::Unknown => "has an unknown result",
+        OutcomeClass::Stuck => "is stuck",
     };
     fixed.to_owned()
 }
@@ -218,7 +212,7 @@ fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
     let visible_changes: Vec<&Change> = resource
         .changes
         .iter()
-        .filter(|change| view.details || !is_implied(change, resource.action))
+        .filter(|change| view.details || !is_implied(change, resource))
         .collect();
     let (diffs, values): (Vec<&Change>, Vec<&Change>) =
         visible_changes.into_iter().partition(|change| change.diff.is_some());
@@ -229,8 +223,12 @@ fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
         .unwrap_or(0)
         .min(MAX_NAME_COLUMN_CHARS);
     // A new object needs no reason for its values.
-    let is_explained = resource.action != Action::Create;
     let values = values.into_iter().map(|change| {
+        // Neither do two values that stand side by side.
+        let is_obvious = change.reason.ends_with(" differs")
+            && change.before.is_some()
+            && change.after.is_some();
+        let is_explained = resource.action != Action::Create && !is_obvious;
         let attribute = line(&change.attribute);
         format!(
             "      {attribute:width$} = {}{}",
@@ -243,11 +241,16 @@ fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
 
 /// Returns true if the change says nothing that the action does not: `ensure` is `present` after a
 /// creation and `absent` after a deletion, and a new file has content.
-fn is_implied(change: &Change, action: Action) -> bool {
+fn is_implied(change: &Change, resource: &ResourceReport) -> bool {
+    let action = resource.action;
     let after = change.after.as_ref().and_then(Json::as_str).unwrap_or_default();
     match action {
         Action::Create if change.diff.is_none() && after.parse::<AssetRef>().is_ok() => true,
-        Action::Create => change.attribute == "ensure" && after == "present",
+        Action::Create => {
+            let is_default = after == "present" || after == resource.id.type_name.as_str();
+            (change.attribute == "ensure" && is_default)
+                || (change.after.is_none() && change.diff.is_none())
+        }
         Action::Delete => change.attribute == "ensure" && after == "absent",
         _ => false,
     }
@@ -258,7 +261,6 @@ fn describe_change(change: &Change, action: Action) -> String {
         side.as_ref().map_or_else(|| "(none)".to_owned(), |json| value(&short_digest(json)))
     };
     match (&change.before, &change.after) {
-        (None, None) if action == Action::Create => "(as declared)".to_owned(),
         (None, None) => "(changed)".to_owned(),
         (None, _) => format_side(&change.after),
         _ if action == Action::Create => format_side(&change.after),
@@ -315,7 +317,7 @@ fn failure_lines(failure: &Failure, mode: RunMode, view: &ReportStyle) -> Vec<St
     lines.extend(
         failure.hint.iter().flat_map(|hint| labelled_paragraph(palette.hint, "hint:", hint)),
     );
-    if mode == RunMode::Apply {
+    if mode == RunMode::Apply && (view.details || failure.effect != EffectClass::BeforeChange) {
         lines.push(labelled(palette.strong, "state:", describe_effect(failure.effect)));
     }
     if view.details {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use host_access::terminal::{line, paragraph};
 use runtime_model::rehearsal::FindingKind;
-use runtime_model::report::{Note, Outcome, Report, ResourceReport, RunMode, Severity, Summary};
+use runtime_model::report::{
+    Note, NoteKind, Outcome, OutcomeClass, Report, ResourceReport, RunMode, Severity, Summary,
+};
 
 use super::palette::{Palette, paint};
 use super::resource;
-
-const COPY_IS_NOT_NODE: &str = "a copy is not the node: guards, commands, package scripts and services can act differently there";
 
 /// Display options of a report.
 #[derive(Debug, Clone, Copy, Default)]
@@ -27,7 +27,7 @@ pub fn render(report: &Report, view: &ReportStyle) -> String {
 /// Returns the report without its heading.
 pub fn body(report: &Report, view: &ReportStyle) -> String {
     let mut lines =
-        Vec::from_iter(report.notes.iter().flat_map(|it| note_lines(it, &view.palette)));
+        Vec::from_iter(visible_notes(report, view).flat_map(|it| note_lines(it, &view.palette)));
     let mut was_long = true;
     for block in resource_blocks(report, view, true).into_iter().chain(finding_blocks(report, view))
     {
@@ -39,9 +39,6 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
         lines.extend(block);
     }
     lines.push(String::new());
-    if report.rehearsal.is_some() {
-        lines.push(paint(view.palette.dim, COPY_IS_NOT_NODE));
-    }
     lines.push(paint(view.palette.strong, &summary(report)));
     lines.join("\n") + "\n"
 }
@@ -49,8 +46,22 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
 /// Returns the lines of each note and resource, for an overview of several reports. It has no room for
 /// the resources that `control` skips.
 pub fn blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
-    let notes = report.notes.iter().map(|note| note_lines(note, &view.palette));
+    let notes = visible_notes(report, view).map(|note| note_lines(note, &view.palette));
     notes.chain(resource_blocks(report, view, false)).chain(finding_blocks(report, view)).collect()
+}
+
+/// Leaves out the note about a complete rollback, which the summary reports.
+fn visible_notes<'r>(report: &'r Report, view: &ReportStyle) -> impl Iterator<Item = &'r Note> {
+    let details = view.details;
+    report.notes.iter().filter(move |note| {
+        details || (&note.kind, note.severity) != (&Some(NoteKind::Undone), Severity::Info)
+    })
+}
+
+/// Returns the lines that [`render`] has for a resource that an apply has changed, or that has failed.
+pub fn result_lines(resource: &ResourceReport, view: &ReportStyle) -> Option<Vec<String>> {
+    let is_news = matches!(resource.outcome.class(), OutcomeClass::Changed | OutcomeClass::Failed);
+    is_news.then(|| resource::render(resource, None, RunMode::Apply, view))
 }
 
 /// Returns the findings of a rehearsal, under their headings.
@@ -166,27 +177,26 @@ pub fn summary(report: &Report) -> String {
         1 => "; 1 problem".to_owned(),
         count => format!("; {count} problems"),
     };
-    format!("{}: {}{problems}", command(report), counts(changes, &report.summary()))
+    let rollback = match report.notes.iter().find(|note| note.kind == Some(NoteKind::Undone)) {
+        Some(note) if note.severity == Severity::Warning => "; rolled back in part",
+        Some(_) => "; rolled back",
+        None => "",
+    };
+    format!("{}: {}{problems}{rollback}", command(report), counts(changes, &report.summary()))
 }
 
 /// Returns the number of resources by outcome, after `changes` in the caller's words.
 pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
     let mut parts = changes;
     // A resource may have changed something before it failed.
-    if parts.is_empty() && counts.failed + counts.not_rehearsed == 0 {
+    if parts.is_empty() && counts.failed + counts.unknown == 0 {
         parts.push("no changes".to_owned());
     }
     let others = [
         (counts.failed, "failed"),
-        (counts.refused, "refused"),
-        (counts.unresolved, "unresolved"),
-        (counts.unmet, "blocked"),
-        (counts.no_provider, "without a provider"),
-        (counts.cannot_plan, "cannot be planned"),
-        (counts.not_reached, "not reached"),
-        (counts.not_rehearsed, "not rehearsed"),
+        (counts.blocked, "blocked"),
+        (counts.unknown, "unknown"),
         (counts.stuck, "stuck"),
-        (counts.left_out, "left out"),
         (counts.skipped, "skipped"),
         (counts.unchanged, "unchanged"),
     ];

@@ -162,7 +162,7 @@ impl HostRun<'_> {
         accounts.into_iter().map(|(_, name)| name).take(MAX_OTHER_USERS).collect()
     }
 
-    /// Returns the report of the undo with which the host has taken this run back.
+    /// Returns the report of the undo with which the host has rolled this run back.
     fn await_undo(&mut self, deadline: Instant) -> Option<Report> {
         self.show("waits for the rollback");
         // Failed logins before the undo would only lead to a ban.
@@ -187,7 +187,10 @@ fn other_login_note(user: Option<&str>, port: Option<u16>) -> Option<Note> {
     let parts =
         [user.map(|user| format!("as `{user}`")), port.map(|port| format!("on port {port}"))];
     let way = Vec::from_iter(parts.into_iter().flatten()).join(" ");
-    let (user, port) = (user.unwrap_or("USER"), port.map(|port| format!(":{port}")).unwrap_or_default());
-    let hint = &format!("from now on, give the host `address = \"ssh://{user}@ADDRESS{port}\"` in the inventory");
+    let (user, port) =
+        (user.unwrap_or("USER"), port.map(|port| format!(":{port}")).unwrap_or_default());
+    let hint = &format!(
+        "from now on, give the host `address = \"ssh://{user}@ADDRESS{port}\"` in the inventory"
+    );
     (!way.is_empty()).then(|| warning(format!("the run is confirmed by a login {way}"), Some(hint)))
 }

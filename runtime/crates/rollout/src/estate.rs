@@ -106,7 +106,7 @@ impl Estate {
                 "only Ansible can follow `{variable}`; describe the way to this host in `~/.ssh/config` instead"
             )));
         }
-        let on_copy = || self.progress.update(&host.name, "gets the program");
+        let on_copy = || self.progress.update(&host.name, "copying runtime");
         self.connector.connect(&host.address, login, &on_copy).map_err(|error| match error {
             RemoteError::Connection(reason)
                 if reason.contains("resolve") && self.is_unlisted(host) =>
@@ -124,7 +124,7 @@ impl Estate {
     fn unlisted_hint(&self, host: &Host) -> String {
         let names = self.inventory.hosts.iter().flat_map(|it| it.labels.iter().chain([&it.name]));
         suggest::did_you_mean(&host.name, names.map(String::as_str))
-            .unwrap_or_else(|| "no file of hosts has this name or label".to_owned())
+            .unwrap_or_else(|| "no inventory has this name or label".to_owned())
     }
 }
 

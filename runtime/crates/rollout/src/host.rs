@@ -145,8 +145,15 @@ impl HostRun<'_> {
         self.show(command);
         let end = self.with_session(|session| {
             session.run(invocation, timeout, |line| {
+                let known = records.resources.len();
                 records.add(line);
-                let active = records.active.first().map(ToString::to_string).unwrap_or_default();
+                if let Some(resource) = records.resources.get(known)
+                    && command == "apply"
+                {
+                    estate.progress.add_result(resource);
+                }
+                let first = || records.active.first().map(ToString::to_string);
+                let active = records.phase.clone().or_else(first).unwrap_or_default();
                 if records.result.is_none() {
                     estate.progress.update(
                         host,
@@ -509,7 +516,7 @@ impl HostRun<'_> {
             return HostResult::not_run(&self.host.name, "this is a plan");
         };
         let flags = set_flags([
-            ("--fail-fast", apply.fail_fast),
+            ("--set=fail_fast=true", apply.fail_fast),
             ("--undo-on-failure", apply.undo_on_failure),
         ]);
         let options = flags.chain([format!("--confirm={}", apply.confirm)]);

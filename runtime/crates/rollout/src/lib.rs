@@ -23,6 +23,7 @@ use runtime_bundle::BundleFile;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
+use runtime_command::live::LiveResults;
 use runtime_command::observe::DownloadBar;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::question;
@@ -35,7 +36,7 @@ use runtime_language::suggest;
 use runtime_model::author::RunAuthor;
 use runtime_model::catalog::{CatalogState, Resource};
 use runtime_model::ids::SecretSlot;
-use runtime_model::report::{Note, Outcome, Report, Severity};
+use runtime_model::report::{Note, Outcome, Report, RunMode, Severity};
 use runtime_model::selection::{Selection, selectors};
 use runtime_report::ReportStyle;
 use serde_json::Value as Json;
@@ -187,9 +188,8 @@ pub fn run(
         && (bundle.catalog.has_rollout || !estate.inventory.rollouts.is_empty())
     {
         return Err(CommandError::Usage {
-            message:
-                "a bundle cannot run the `rollout` blocks of its manifest or of the file of hosts"
-                    .to_owned(),
+            message: "a bundle cannot run the `rollout` blocks of its manifest or of the inventory"
+                .to_owned(),
             hint: "pass the manifest instead".to_owned(),
         });
     }
@@ -216,6 +216,9 @@ pub fn run(
             if !apply.yes && approved.is_none() && question::can_ask(environment, output) {
                 run.ask(&planned)?;
             }
+            if let [_] = hosts {
+                let _ = estate.progress.results.set(LiveResults::new(output, RunMode::Apply));
+            }
             let peers = peers::lock_peers(&settings, &mut planned);
             run.roll_out(&mut planned);
             map_parallel(peers, PARALLEL_HOSTS, drop);
@@ -223,7 +226,10 @@ pub fn run(
     }
     // Each connection waits a moment for its end.
     let results = map_parallel(planned, PARALLEL_HOSTS, |host| host.result);
-    let answer = overview::answer(&results, as_markdown, output);
+    let mut answer = overview::answer(&results, as_markdown, output);
+    if let Some(live) = estate.progress.results.get() {
+        answer.text = live.without_shown(answer.text);
+    }
     Ok(CommandResult {
         exit: if estate.is_interrupted() { Exit::Interrupted } else { answer.exit },
         ..answer

@@ -372,7 +372,7 @@ mod tests {
 
         on n07:
           ~ file.hosts will be updated (drift: changed since the last run)
-              mode = "0600" -> "0644" (the mode differs)
+              mode = "0600" -> "0644"
 
         n01, n02, n04..n06, n08..n40: plan: 1 to update
         n03: cannot connect: no route

@@ -1,12 +1,14 @@
 //! Shows what each host is doing: in place on a terminal, and else as a line from time to time.
 
-use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
 use host_access::terminal::{line, shortened};
 use indicatif::{ProgressBar, ProgressStyle};
+use runtime_command::live::LiveResults;
 use runtime_command::observe::bar;
 use runtime_command::output::{CommandOutput, OutputOptions};
+use runtime_model::report::ResourceReport;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -20,6 +22,8 @@ const MAX_STATUS_CHARS: usize = 76;
 pub struct Progress {
     options: OutputOptions,
     state: Mutex<ProgressState>,
+    /// Set for an apply on one host. The results of several hosts are shown at the end, each change once.
+    pub(crate) results: OnceLock<LiveResults>,
 }
 
 #[derive(Default)]
@@ -29,11 +33,13 @@ struct ProgressState {
     active: Vec<(String, String)>,
     /// What the hosts have printed for `--reveal`.
     revealed: String,
+    /// Results that wait for the next drawing.
+    results: String,
 }
 
 impl Progress {
     pub fn new(options: OutputOptions) -> Self {
-        Self { options, state: Mutex::default() }
+        Self { options, state: Mutex::default(), results: OnceLock::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, ProgressState> {
@@ -54,6 +60,10 @@ impl Progress {
         if let Some((_, current)) = self.state().active.iter_mut().find(|(name, _)| name == host) {
             status.clone_into(current);
         }
+    }
+
+    pub(crate) fn add_result(&self, resource: &ResourceReport) {
+        self.state().results.extend(self.results.get().and_then(|results| results.add(resource)));
     }
 
     /// Keeps the standard error of a host's run, and prints it when the phase has ended.
@@ -84,12 +94,17 @@ impl Progress {
             work()
         });
         bar.finish_and_clear();
+        output.text(&std::mem::take(&mut self.state().results));
         output.remark(&std::mem::take(&mut self.state().revealed));
         result
     }
 
     fn draw(&self, phase: &str, total: usize, bar: &ProgressBar, output: &CommandOutput) {
         let limit = if bar.is_hidden() { MAX_LOGGED_HOSTS } else { MAX_DRAWN_HOSTS };
+        let results = std::mem::take(&mut self.state().results);
+        if !results.is_empty() {
+            bar.suspend(|| output.text(&results));
+        }
         let state = self.state();
         let mut lines = vec![format!("{phase}: {} of {total} hosts done", state.done)];
         let active = state.active.iter().take(limit);

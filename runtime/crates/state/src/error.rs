@@ -146,7 +146,7 @@ impl StoreError {
             Self::Full { .. } => Some("free some space, and run again: earlier records are kept".into()),
             Self::NotWritable { .. } => Some("check that the file system is not mounted read-only".into()),
             Self::Blocked { .. } => Some("run `runtime recover`".into()),
-            Self::Conflicts(_) => Some("manage the object in only one manifest, and run `runtime release` for the other".into()),
+            Self::Conflicts(_) => Some("manage the object in only one manifest, and run `runtime disown` for the other".into()),
             Self::Database { .. } | Self::TooLarge { .. } => None,
             Self::IllegalOrder { .. } | Self::WrongRun { .. } | Self::NotOnRecord { .. } => {
                 Some("this is a bug in `runtime`".into())

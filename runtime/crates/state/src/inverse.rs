@@ -81,7 +81,7 @@ fn triggers(run: &RunId) -> String {
 }
 
 impl Store {
-    /// Notes from now on how to take back each change of records and claims, as part of `run`.
+    /// Notes from now on how to roll back each change of records and claims, as part of `run`.
     pub fn record_inverse(&mut self, run: &RunId) -> Result<(), StoreError> {
         self.view()
             .connection

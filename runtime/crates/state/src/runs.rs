@@ -26,8 +26,8 @@ words! {
         /// Settles the changes that earlier runs left open.
         Recover = "recover",
         /// Releases claims.
-        Release = "release",
-        /// Takes back the changes of another run.
+        Release = "disown",
+        /// Rolls back the changes of another run.
         Undo = "undo",
     }
 }

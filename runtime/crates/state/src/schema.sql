@@ -32,7 +32,7 @@ CREATE INDEX receipts_of_owner ON receipts (owner, receipt);
 CREATE TABLE runs (
     sequence INTEGER PRIMARY KEY AUTOINCREMENT,
     run TEXT NOT NULL UNIQUE CHECK (length(run) = 32),
-    kind TEXT NOT NULL CHECK (kind IN ('apply', 'recover', 'release', 'undo')),
+    kind TEXT NOT NULL CHECK (kind IN ('apply', 'recover', 'disown', 'undo')),
     owner TEXT,
     receipt INTEGER REFERENCES receipts (receipt),
     began_at INTEGER NOT NULL,

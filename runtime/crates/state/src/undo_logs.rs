@@ -31,7 +31,7 @@ pub struct LogHeader {
     /// Start of the run, for people.
     pub began: String,
     /// Identity of the manifest with its files and variables. An undo has that of the run that it
-    /// takes back.
+    /// rolls back.
     pub release: String,
     /// `None` for an apply.
     pub undo: Option<UndoHeader>,
@@ -41,7 +41,7 @@ pub struct LogHeader {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UndoHeader {
-    /// Run that it takes back.
+    /// Run that it rolls back.
     pub of: RunId,
     /// True if it also restores versions of packages.
     pub packages: bool,
@@ -169,7 +169,7 @@ impl UndoLogs {
         Ok(retained)
     }
 
-    /// Returns the releases of `owner` that an undo has taken back.
+    /// Returns the releases of `owner` that an undo has rolled back.
     pub fn held(&self, owner: &OwnerName) -> BTreeSet<String> {
         read_json(&self.file(&format!("held-{owner}"))).unwrap_or_default()
     }

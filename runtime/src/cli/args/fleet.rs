@@ -10,14 +10,14 @@ use runtime_fleet::ServerAddress;
 use runtime_model::ids::SecretName;
 
 use super::publish::{CarrierOptions, KeyOption};
-use super::{ConnectionOptions, InputOptions, SourceOptions, parse};
+use super::{ConnectionOptions, InputOptions, parse};
 
 #[derive(Debug, Args)]
 pub struct FleetArgs {
     /// Directory of the fleet
     #[arg(long = "fleet", value_name = "DIR", default_value = "fleet", global = true)]
     pub directory: PathBuf,
-    /// File of hosts [default: hosts.hcl beside the directory of the fleet]
+    /// Inventory [default: hosts.hcl beside the directory of the fleet]
     #[arg(long, value_name = "FILE", global = true)]
     pub hosts: Option<PathBuf>,
     #[command(subcommand)]
@@ -229,19 +229,16 @@ pub struct FleetPublishArgs {
     /// Let the nodes delete more than half of the objects of a manifest
     #[arg(long)]
     pub allow_removals: bool,
-    /// Build on this release, although its operator was removed
+    /// Keep the changes of this release and earlier ones, although their operator was removed
     #[arg(long, value_name = "NUMBER")]
     pub trust_release: Option<u64>,
-    #[command(flatten)]
-    pub sources: SourceOptions,
 }
 
 impl FleetPublishArgs {
     pub fn inputs(&self, hosts: &Path) -> InputOptions {
         let hosts = Some(hosts.to_owned());
-        let (variables, variable_files, sources) =
-            (self.variables.clone(), self.variable_files.clone(), self.sources.clone());
-        InputOptions { variables, variable_files, hosts, sources, ..InputOptions::default() }
+        let (variables, variable_files) = (self.variables.clone(), self.variable_files.clone());
+        InputOptions { variables, variable_files, hosts, ..InputOptions::default() }
     }
 }
 
@@ -260,7 +257,7 @@ pub struct FleetResumeArgs {
 pub enum FleetSecretCommand {
     /// Seal standard input to each selected node, which keeps it in /etc/runtime/secrets
     ///
-    /// Only the file of hosts selects a node. A node that is enrolled later needs another `put`.
+    /// Only the inventory selects a node. A node that is enrolled later needs another `put`.
     #[command(
         after_long_help = "Example:\n  runtime fleet secret put db_password --to db --key ops.key"
     )]

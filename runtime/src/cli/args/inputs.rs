@@ -1,10 +1,8 @@
 //! Arguments of the commands that read manifests and bundles. These commands never access a node.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use runtime_controller::sources::UrlPrefix;
 use runtime_model::ids::ResourceId;
 
 use super::parse;
@@ -45,44 +43,41 @@ pub struct InputOptions {
     /// Can be repeated. The last value of a variable wins, and takes precedence over `--var-file`.
     #[arg(long = "var", value_name = "KEY=VALUE", value_parser = parse::variable)]
     pub variables: Vec<(String, String)>,
-    /// Read variables from an HCL, JSON or YAML file, or from one that `sops` or `age` has encrypted
+    /// Read variables from an HCL, JSON or YAML file
     ///
-    /// Can be repeated. The last value of a variable wins, but `--var` takes precedence. Values
+    /// The file can be encrypted with `sops`, `age` or Ansible's vault. Can be repeated. The last value of a variable wins, but `--var` takes precedence. Values
     /// from encrypted files are sensitive. The program that encrypted the file must be installed.
     #[arg(long = "var-file", value_name = "FILE")]
     pub variable_files: Vec<PathBuf>,
-    /// File of hosts, for `--on` and for `hosts` in the manifest [default: hosts.hcl beside the
-    /// manifest, or else in the working directory]
+    /// Inventory [default: hosts.hcl]
     ///
+    /// The default lies beside the manifest, or else in the working directory.
     /// Can also be a file `*.json`, or `command:` and a command that prints JSON, such as
     /// `command:terraform output -json`. Can be an inventory of Ansible, if `ansible-inventory` is installed.
     #[arg(long, value_name = "FILE")]
     pub hosts: Option<PathBuf>,
-    /// Compile for this entry of the file of hosts, without connecting to it
+    /// Compile for this entry of the inventory, without connecting to it
     ///
     /// Sets `host` in the manifest, and the variables of that host. `--on` does the same for each
     /// of its hosts.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
     pub host: Option<String>,
     /// Use this component for a resource type, like a `module` block
     ///
     /// NAME is the resource type, or TYPE_PROVIDER for a provider. Can be repeated.
-    #[arg(long = "module", value_name = "NAME=PATH", value_parser = parse::module)]
+    #[arg(long = "module", value_name = "NAME=PATH", value_parser = parse::module, hide_short_help = true)]
     pub modules: Vec<(String, PathBuf)>,
-    #[command(flatten)]
-    pub sources: SourceOptions,
 }
 
 impl InputOptions {
     /// Returns true if any of these options is set.
     pub fn has_any(&self) -> bool {
-        let Self { variables, variable_files, hosts, host, modules, sources } = self;
+        let Self { variables, variable_files, hosts, host, modules } = self;
         !(variables.is_empty()
             && variable_files.is_empty()
             && hosts.is_none()
             && host.is_none()
             && modules.is_empty())
-            || *sources != SourceOptions::default()
     }
 }
 
@@ -99,49 +94,6 @@ pub struct CompileOptions {
     /// evaluated on the node.
     #[arg(long, value_name = "FACTS.json", help_heading = "Inputs")]
     pub target: Option<PathBuf>,
-    /// Directory for compiled code and downloaded sources
-    ///
-    /// Default: $RUNTIME_CACHE_DIR. If it is not set: /var/cache/runtime for root, and
-    /// $XDG_CACHE_HOME/runtime or ~/.cache/runtime for other users. The directory is not used if
-    /// other users can write to it.
-    #[arg(long, value_name = "DIR", help_heading = "Inputs")]
-    pub cache_dir: Option<PathBuf>,
-}
-
-/// Options for the files and URLs that a manifest uses as sources.
-#[derive(Debug, Clone, Default, PartialEq, Args)]
-#[command(next_help_heading = "Sources")]
-pub struct SourceOptions {
-    /// Allow source files below this directory
-    ///
-    /// Can be repeated. Files below the manifest's own directory are always allowed. Symbolic links
-    /// that lead out of an allowed directory are rejected.
-    #[arg(long = "allow-source", value_name = "DIR")]
-    pub allowed_directories: Vec<PathBuf>,
-    /// Allow downloads from this `https` URL and everything below it
-    ///
-    /// Can be repeated. Without this option, nothing is downloaded. At most 5 redirects are
-    /// followed, and only to allowed URLs. The proxy is taken from https_proxy, or else from
-    /// all_proxy. no_proxy lists hosts that are accessed without a proxy.
-    #[arg(long = "allow-url", value_name = "PREFIX")]
-    pub allowed_addresses: Vec<UrlPrefix>,
-    /// Log in to servers with the passwords and headers in this file
-    ///
-    /// Each line is `PREFIX login USER:PASSWORD` or `PREFIX header NAME: VALUE`. It is sent only to
-    /// the URLs below PREFIX, also after a redirect, and is not part of the bundle.
-    #[arg(long, value_name = "FILE")]
-    pub url_logins: Option<PathBuf>,
-    /// Maximum size of a source, in `KiB`, `MiB` or `GiB` [default: 1GiB]
-    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
-    pub max_source_size: Option<u64>,
-    /// Maximum time to download a source, in `s`, `m` or `h`, up to `24h` [default: 15m]
-    #[arg(long, value_name = "TIME", value_parser = parse::time)]
-    pub source_timeout: Option<Duration>,
-    /// Trust the certificates in this file, in addition to those of the system
-    ///
-    /// SSL_CERT_FILE and SSL_CERT_DIR replace the certificates of the system.
-    #[arg(long, value_name = "FILE.pem")]
-    pub ca_file: Option<PathBuf>,
 }
 
 /// Check whether a manifest or a bundle is valid
@@ -250,7 +202,7 @@ pub struct FormatArgs {
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
-  runtime fetch site.hcl --allow-url https://github.com/
+  runtime fetch site.hcl --set allow_urls=https://github.com/
   runtime fetch site.hcl --update")]
 pub struct FetchArgs {
     /// Manifest, or a directory with one
@@ -267,7 +219,7 @@ pub struct FetchArgs {
     pub options: CompileOptions,
 }
 
-/// Serve an editor that uses the language server protocol
+/// Start the language server, for completion in your editor
 ///
 /// Reports errors in manifests as you type. Completes names, shows documentation, finds definitions
 /// and formats. The editor starts the program and uses its standard input and output.
@@ -280,44 +232,31 @@ pub struct LanguageServerArgs {
     pub inputs: InputOptions,
 }
 
-/// Show the contents of a bundle
+/// Show the resources of a manifest or bundle, or draw their order
 ///
-/// The bundle is checked first, as on a node. Its components are not run.
+/// A bundle is checked first, as on a node. Its components are not run.
+///
+/// In a graph, each arrow points from a resource to one that is processed after it. The label is the reason:
+/// `require`, `before`, `subscribe`, `notify`, `reference` if an attribute reads the other
+/// resource, or an explanation from the resource type.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
   runtime inspect site.wasm.tar
-  runtime inspect site.wasm.tar --json | jq .data.catalog.resources")]
+  runtime inspect site.hcl --graph svg > site.svg
+  runtime inspect site.wasm.tar --graph mermaid --around file.motd")]
 pub struct InspectArgs {
-    /// Bundle to read
-    pub bundle: PathBuf,
-}
-
-/// Draw the dependency graph of a bundle
-///
-/// Each arrow points from a resource to one that is processed after it. The label is the reason:
-/// `require`, `before`, `subscribe`, `notify`, `reference` if an attribute reads the other
-/// resource, or an explanation from the resource type. The bundle is checked first, as on a node.
-/// Its components are not run.
-///
-/// `dot` is for Graphviz, `mermaid` for Markdown and `svg` for a browser. An `svg` picture of many
-/// hundreds of resources is unreadable, so the command refuses to draw it. Use `--around` to draw
-/// a part of the graph, or let Graphviz lay out the `dot` output.
-#[derive(Debug, Args)]
-#[command(after_long_help = "\
-Examples:
-  runtime graph site.wasm.tar > site.dot
-  runtime graph site.wasm.tar --format svg > site.svg
-  runtime graph site.wasm.tar --format mermaid --around file.motd")]
-pub struct GraphArgs {
-    /// Bundle to read
-    pub bundle: PathBuf,
-    /// Output format
-    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = GraphFormat::Dot)]
-    pub format: GraphFormat,
+    /// Manifest (`.hcl`) or bundle to read
+    #[arg(value_name = "SITE.hcl|BUNDLE", default_value = super::DEFAULT_MANIFEST)]
+    pub subject: PathBuf,
+    /// Draw the order of the resources, in this format
+    #[arg(long, value_name = "FORMAT", value_enum)]
+    pub graph: Option<GraphFormat>,
     /// Draw only this resource, with everything before and after it
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", requires = "graph")]
     pub around: Option<ResourceId>,
+    #[command(flatten)]
+    pub options: CompileOptions,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -15,8 +15,8 @@ pub use fleet::{
     FleetPublishArgs, FleetResumeArgs, FleetSecretArgs, FleetSecretCommand, RolloutOptions,
 };
 pub use inputs::{
-    CompileArgs, CompileOptions, ConsoleArgs, FetchArgs, FormatArgs, GraphArgs, GraphFormat,
-    InputOptions, InspectArgs, LanguageServerArgs, SourceOptions, TestArgs, ValidateArgs,
+    CompileArgs, CompileOptions, ConsoleArgs, FetchArgs, FormatArgs, GraphFormat, InputOptions,
+    InspectArgs, LanguageServerArgs, TestArgs, ValidateArgs,
 };
 pub use module::{
     ModuleBuildArgs, ModuleCheckArgs, ModuleCommand, ModuleInspectArgs, ModuleListArgs,
@@ -28,13 +28,12 @@ pub use node::{
     RehearsalOptions, RehearseArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
-pub use project::{InitArgs, RoleCommand, RoleCopyArgs};
+pub use project::{HelpArgs, InitArgs, RoleCommand, RoleCopyArgs};
 pub use publish::{
     BundleCommand, BundlePullArgs, BundlePushArgs, BundleRenewArgs, KeyCommand, KeyNewArgs,
     KeyOption, KeyShowArgs, ModulePushArgs, ModuleSignArgs, SigningOptions,
 };
-pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
-use runtime_command::exit::Exit;
+pub use record::{DisownArgs, HistoryArgs, ShowArgs, WhyArgs};
 use runtime_command::set_flags;
 
 mod agent;
@@ -42,7 +41,7 @@ mod fleet;
 mod inputs;
 mod module;
 mod node;
-mod parse;
+pub(super) mod parse;
 mod policy;
 mod project;
 mod publish;
@@ -57,16 +56,7 @@ static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
     format!("{} (contract {contract})", env!("CARGO_PKG_VERSION"))
 });
 
-/// Manage machines declaratively, with resource types that run in a sandbox
-///
-/// A manifest declares the desired state of a machine. `compile` turns it into a bundle, a single
-/// file, on any computer. On the managed machine, the node, `plan` shows the differences and
-/// `apply` corrects them. Everything that is not declared stays unchanged. Each resource type is a
-/// WebAssembly component, and the policy of the node limits what it can do.
-///
-/// Commands for any computer: init, role, compile, validate, test, console, inspect, graph, hosts, key, bundle, fleet.
-/// Commands for the node: plan, apply, run, accept, recover, history, show, why, release, facts, export,
-/// policy, agent. For authors of resource types: module.
+/// Bring Linux servers to the state that you declare
 #[derive(Debug, Parser)]
 #[command(
     name = "runtime",
@@ -75,7 +65,6 @@ static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
     disable_help_subcommand = true,
     propagate_version = false
 )]
-#[command(after_help = "See `runtime COMMAND --help` for examples of each command.")]
 pub struct CommandLine {
     #[command(subcommand)]
     pub command: CliCommand,
@@ -83,18 +72,43 @@ pub struct CommandLine {
     pub everywhere: GlobalOptions,
 }
 
+/// The commands by their heading in the help. The first six are all that a colleague on call needs.
+const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
+    ("Everyday commands", &["init", "plan", "apply", "undo", "history", "help"]),
+    (
+        "Write manifests",
+        &[
+            "validate", "rehearse", "test", "fmt", "role", "fetch", "console", "export", "accept",
+            "lsp",
+        ],
+    ),
+    (
+        "Inspect and repair servers",
+        &["hosts", "facts", "show", "why", "run", "confirm", "recover", "disown"],
+    ),
+    (
+        "Without ssh, and for large fleets",
+        &["compile", "inspect", "bundle", "agent", "fleet", "key"],
+    ),
+    ("Resource types of your own", &["module", "policy"]),
+];
+
 impl CommandLine {
-    /// Returns the command line, with the table of exit codes in its help.
+    /// Returns the command line, with its commands under headings in the help.
     pub fn described() -> clap::Command {
-        let codes: String = Exit::ALL
-            .iter()
-            .map(|exit| format!("\n  {:>2}  {}", exit.code(), exit.meaning()))
-            .collect();
-        let example = "runtime plan site.hcl";
         let command = Self::command();
-        command.after_long_help(format!(
-            "Example:\n  {example}\n\nExit codes; if several apply, the first is used:{codes}"
-        ))
+        let mut template = "{about}\n\nUsage: runtime COMMAND [OPTIONS]\n".to_owned();
+        for (heading, names) in COMMAND_GROUPS {
+            template += &format!("\n{heading}:\n");
+            for name in names {
+                let about = command.find_subcommand(name).and_then(clap::Command::get_about);
+                template +=
+                    &format!("  {name:10}{}\n", about.map(ToString::to_string).unwrap_or_default());
+            }
+        }
+        template +=
+            "\nNew here? Run `runtime help tutorial`. `runtime COMMAND -h` lists the options.\n";
+        command.help_template(template)
     }
 }
 
@@ -102,23 +116,28 @@ impl CommandLine {
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Global options")]
 pub struct GlobalOptions {
-    /// Print versioned JSON records on stdout, one per line, instead of text
+    /// Print JSON records, one per line
     ///
     /// Each record has the fields `record`, `version` and `seq`. Exactly one record, the last, is a
     /// `result` or an `error`. It contains the exit code.
     #[arg(long, global = true)]
     pub json: bool,
-    /// Control when to use colour
+    /// When to use colour
     ///
     /// `auto` uses colour on a terminal, unless NO_COLOR is set.
-    #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t = Color::Auto)]
+    #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t = Color::Auto, hide_short_help = true)]
     pub color: Color,
-    /// Use verbose output; repeat for debug messages
+    /// Show more; repeat for debug messages
     ///
     /// Writes a log to stderr instead of the progress bar. The reports of `plan` and `apply` also
     /// show unchanged resources, reasons, whole diffs, and the time and memory used.
     #[arg(short, long, global = true, action = ArgAction::Count)]
     pub verbose: u8,
+    /// Override a setting of `runtime.hcl`
+    ///
+    /// Can be repeated. `runtime help settings` lists the settings.
+    #[arg(long = "set", global = true, value_name = "NAME=VALUE", value_parser = parse::variable)]
+    pub settings: Vec<(String, String)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -145,7 +164,7 @@ pub enum CliCommand {
     #[command(name = "lsp")]
     LanguageServer(LanguageServerArgs),
     Inspect(InspectArgs),
-    Graph(GraphArgs),
+    Help(HelpArgs),
     Hosts(HostsArgs),
     Console(ConsoleArgs),
     /// List and copy the built-in roles
@@ -162,7 +181,7 @@ pub enum CliCommand {
     /// agent`.
     #[command(subcommand)]
     Bundle(BundleCommand),
-    /// Manage thousands of nodes through NATS: reports, rollouts in waves, and secrets
+    /// Roll releases out to thousands of nodes, and see their reports
     ///
     /// The nodes run the agent. They need neither the broker nor this command to repair drift.
     Fleet(FleetArgs),
@@ -190,7 +209,7 @@ pub enum NodeCommand {
     History(HistoryArgs),
     Show(ShowArgs),
     Why(WhyArgs),
-    Release(ReleaseArgs),
+    Disown(DisownArgs),
     Facts(FactsArgs),
     Export(ExportArgs),
     Run(CommandArgs),
@@ -202,9 +221,9 @@ pub enum NodeCommand {
     /// The policy says which modules may run on the node, and what they may do.
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Let this machine fetch its configuration, and repair drift
+    /// Let this machine fetch its configuration, and correct drift
     ///
-    /// The agent is no daemon: a systemd timer starts one pass at a time.
+    /// The agent is no daemon: a systemd timer starts one run at a time.
     #[command(subcommand)]
     Agent(AgentCommand),
 }
@@ -234,8 +253,8 @@ impl NodeCommand {
                 let root = args.root.iter().map(|root| format!("--root={}", root.display()));
                 (&args.hosts, root.collect(), args.query.iter().cloned().collect())
             }
-            Self::Release(args) => {
-                let noop = args.noop.then(|| "--noop".to_owned());
+            Self::Disown(args) => {
+                let noop = args.noop.then(|| "--dry-run".to_owned());
                 let object =
                     args.object.as_ref().map(|object| format!("{}:{}", object.domain, object.key));
                 let operands = [args.owner.to_string()].into_iter().chain(object).collect();
@@ -243,7 +262,7 @@ impl NodeCommand {
             }
             Self::Undo(args) => {
                 let flags = [
-                    ("--noop", args.noop),
+                    ("--dry-run", args.noop),
                     ("--packages", args.packages),
                     ("--forget", args.forget),
                 ];
@@ -300,7 +319,7 @@ impl NodeCommand {
             Self::History(_) => "history",
             Self::Show(_) => "show",
             Self::Why(_) => "why",
-            Self::Release(_) => "release",
+            Self::Disown(_) => "disown",
             Self::Facts(_) => "facts",
             Self::Export(_) => "export",
             Self::Run(_) => "run",
@@ -321,6 +340,59 @@ impl NodeCommand {
 }
 
 impl CliCommand {
+    /// Returns the directory with the `runtime.hcl` for this command: that of its manifest, or the working directory
+    /// if it uses the inventory there. Other commands have none, since root may run them in `/tmp`.
+    pub fn project_directory(&self) -> Option<PathBuf> {
+        let (subject, uses_inventory) = match self {
+            Self::Node(
+                NodeCommand::Plan(PlanArgs { run, .. })
+                | NodeCommand::Apply(ApplyArgs { run, .. })
+                | NodeCommand::Rehearse(RehearseArgs { run, .. }),
+            ) => (Some(&run.subject), !run.hosts.on.is_empty()),
+            Self::Node(NodeCommand::Accept(args)) => (Some(&args.manifest), false),
+            Self::Node(NodeCommand::Policy(PolicyCommand::Suggest(args))) => {
+                (Some(&args.subject), false)
+            }
+            Self::Node(command) => (None, command.query().is_some()),
+            Self::Compile(CompileArgs { manifest, .. })
+            | Self::Console(ConsoleArgs { manifest, .. })
+            | Self::Fetch(FetchArgs { manifest, .. }) => (Some(manifest), false),
+            Self::Validate(ValidateArgs { subject, .. })
+            | Self::Inspect(InspectArgs { subject, .. })
+            | Self::Test(TestArgs { subject, .. }) => (Some(subject), false),
+            _ => (None, matches!(self, Self::Fleet(_) | Self::LanguageServer(_))),
+        };
+        match subject.filter(|path| path.as_os_str() != "-" && super::context::is_manifest(path)) {
+            Some(manifest) => Some(runtime_controller::manifest_directory(manifest)),
+            None => uses_inventory.then(PathBuf::new),
+        }
+    }
+
+    /// Returns true if the text on stdout is for people, so that long lines may be wrapped.
+    pub fn prints_prose(&self) -> bool {
+        match self {
+            Self::Node(NodeCommand::Plan(args)) => !args.markdown,
+            Self::Node(NodeCommand::Show(args)) => !args.markdown,
+            _ => {
+                let name = self.name();
+                [
+                    "apply",
+                    "rehearse",
+                    "undo",
+                    "recover",
+                    "why",
+                    "history",
+                    "test",
+                    "help",
+                    "module inspect",
+                ]
+                .contains(&name)
+                    || name.starts_with("fleet ")
+                    || name.starts_with("agent ")
+            }
+        }
+    }
+
     /// Returns the command as it is typed, such as `module new`.
     pub fn name(&self) -> &'static str {
         match self {
@@ -334,7 +406,7 @@ impl CliCommand {
             Self::LanguageServer(_) => "lsp",
             Self::Fetch(_) => "fetch",
             Self::Inspect(_) => "inspect",
-            Self::Graph(_) => "graph",
+            Self::Help(_) => "help",
             Self::Hosts(_) => "hosts",
             Self::Console(_) => "console",
             Self::Node(command) => command.name(),

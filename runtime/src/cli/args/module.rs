@@ -61,8 +61,8 @@ pub struct ModuleBuildArgs {
 
 /// Show the attributes of a module and the permissions that it requests
 ///
-/// Runs only the component's `describe` function, in the sandbox. Also prints the policy row that
-/// grants the requested permissions. Built-in modules need no such row.
+/// Runs only the component's `describe` function, in the sandbox. Also prints the policy rule that
+/// grants the requested permissions. Built-in modules need no such rule.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -175,7 +175,7 @@ pub struct ModuleSchemaArgs {
 
 /// List the built-in modules
 ///
-/// Built-in modules need no `--module` option to compile a manifest, and no policy row on a node.
+/// Built-in modules need no `--module` option to compile a manifest, and no policy rule on a node.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use runtime_engine::MAX_ATTEMPTS;
+use runtime_command::settings::Settings;
 use runtime_model::author::RunAuthor;
 use runtime_model::ids::ResourceId;
 use runtime_model::selection::Selection;
@@ -34,7 +34,7 @@ pub struct PlanArgs {
     pub markdown: bool,
 }
 
-/// Apply a manifest or a bundle to this node
+/// Make the changes, on this machine or over ssh
 ///
 /// A manifest is compiled first, with the facts of this node. A bundle can come from another
 /// machine.
@@ -50,16 +50,12 @@ pub struct PlanArgs {
 Examples:
   runtime apply site.hcl --var role=db
   runtime apply site.hcl --on web1 --on web2        # over ssh
-  runtime apply site.hcl --noop                     # the same as plan
   runtime apply site.hcl --plan site.plan           # only what `plan --out` has saved
   runtime apply site.wasm.tar
   runtime apply site.wasm.tar --root /mnt/image --policy image-policy.hcl")]
 pub struct ApplyArgs {
     #[command(flatten)]
     pub run: RunArgs,
-    /// Report the changes without making them, like `plan`
-    #[arg(long, help_heading = "Run")]
-    pub noop: bool,
     /// Make only the changes in this saved plan
     ///
     /// The plan must be for the same manifest and node. It is refused if a later run has changed
@@ -67,49 +63,44 @@ pub struct ApplyArgs {
     ///
     /// The plan has its own hosts, `--only`, `--skip` and `--reboot`. `--on` selects some of its
     /// hosts.
-    #[arg(long, value_name = "FILE", help_heading = "Run", conflicts_with_all = ["noop", "only", "skip", "reboot"])]
+    #[arg(long, value_name = "FILE", help_heading = "Run", conflicts_with_all = ["only", "skip", "reboot"])]
     pub plan: Option<PathBuf>,
-    /// Run only the health checks of all resources
+    /// Run only the health checks
     ///
     /// Resources are neither compared nor changed. A resource fails if its health check is critical
     /// or gives no result.
-    #[arg(long, help_heading = "Run", conflicts_with = "noop")]
+    #[arg(long, help_heading = "Run")]
     pub health_only: bool,
     /// Also run the health checks of other manifests, as after a reboot
     #[arg(long, hide = true, requires = "health_only")]
     pub after_reboot: bool,
-    /// Start no further resources after the first failure
-    #[arg(long, help_heading = "Run")]
-    pub fail_fast: bool,
-    /// Take all changes of the run back if a resource or a health check fails
+    /// Roll back if a resource or a health check fails
     ///
-    /// The release is then held back, as after `runtime undo`. With `--on`, each host decides for
+    /// The same manifest is then not applied again until you edit it or pass `--again`. With `--on`, each host decides for
     /// itself.
-    #[arg(long, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
+    #[arg(long, help_heading = "Run", conflicts_with_all = ["health_only"])]
     pub undo_on_failure: bool,
-    /// Roll the run back unless it is confirmed: `auto`, `off`, or a time such as `60s`
+    /// Roll back unless a new login confirms the run
     ///
-    /// With `--on`, this program confirms the run by logging in again, and the default is `auto`: only a run that
+    /// WHEN is `auto`, `off`, or a time such as `60s`. With `--on`, this program confirms the run by logging in again, and the default is `auto`: only a run that
     /// changes the firewall, sshd, keys or sudo needs a confirmation, within 30 seconds. With a time, every run with
     /// a change needs one. Without `--on`, log in again yourself, and run `runtime confirm`. Needs systemd.
-    #[arg(long, value_name = "WHEN", value_parser = parse::confirm_mode, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
+    #[arg(long, value_name = "WHEN", value_parser = parse::confirm_mode, help_heading = "Run", conflicts_with_all = ["health_only"])]
     pub confirm: Option<runtime_model::confirm::ConfirmMode>,
-    /// Do not ask before deleting or replacing something
+    /// Do not ask before deleting something
     ///
     /// A run without a terminal never asks, nor does one with `--plan`.
     #[arg(long, short, help_heading = "Run")]
     pub yes: bool,
-    /// Rehearse first, and apply only if that finds nothing wrong
+    /// Try the changes on a copy of the machine first
     ///
-    /// What cannot be rehearsed is shown, and then applied. With `--on`, all hosts that would change
+    /// The apply starts only if the rehearsal finds nothing wrong. What cannot be rehearsed is shown, and then applied. With `--on`, all hosts that would change
     /// rehearse before the first one applies.
-    #[arg(long, help_heading = "Rehearsal", conflicts_with_all = ["noop", "health_only", "root"])]
+    #[arg(long, help_heading = "Run", conflicts_with_all = ["health_only", "root"])]
     pub rehearse: bool,
-    #[command(flatten)]
-    pub rehearsal: RehearsalOptions,
 }
 
-/// Apply to a throwaway copy of this node, and report what happens
+/// Try the changes on a temporary copy of the machine
 ///
 /// Unlike `plan`, a rehearsal sees past its first change: packages are installed, services start
 /// and health checks run. A second apply must then change nothing. The report also names failed
@@ -183,6 +174,16 @@ impl MachineOptions {
 }
 
 impl RehearsalOptions {
+    /// Returns these options, with the settings of the project as their defaults.
+    pub fn with(&self, settings: &Settings) -> Self {
+        let machine = MachineOptions {
+            start: [&settings.rehearsal_start[..], &self.machine.start].concat(),
+            network: self.machine.network || settings.rehearsal_network,
+            memory: self.machine.memory.or(settings.rehearsal_memory),
+        };
+        Self { machine, files: self.files }
+    }
+
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> Vec<String> {
         let flags = runtime_command::set_flags([("--files", self.files)]);
@@ -190,18 +191,18 @@ impl RehearsalOptions {
     }
 }
 
-/// Take back the changes of a run
+/// Roll back the changes of a run
 ///
 /// Files, accounts, services, mounts, kernel parameters and firewall tables get the state that they
 /// had before the run, and packages that it installed are removed. An object that somebody has
 /// changed since stays, and is named.
 ///
-/// On a terminal, the command shows its plan and asks. Afterwards, `apply` holds the same release
-/// back until it changes.
+/// On a terminal, the command shows its plan and asks. Afterwards, the same manifest is not applied again
+/// until you edit it or pass `--again`.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
-  runtime undo --noop        # only the plan
+  runtime undo --dry-run     # only the plan
   runtime undo               # the newest run with changes; again for the one before it
   runtime undo 3fa9 --packages
   runtime undo --on web1 --yes")]
@@ -210,7 +211,7 @@ pub struct UndoArgs {
     /// undone]
     pub run: Option<String>,
     /// Report the changes without making them
-    #[arg(long)]
+    #[arg(long = "dry-run")]
     pub noop: bool,
     /// Do not ask
     #[arg(long, short)]
@@ -227,7 +228,7 @@ pub struct UndoArgs {
     /// Manifest whose `rollout` steps drain each host [default: site.hcl]
     #[arg(long, value_name = "FILE", requires = "on")]
     pub manifest: Option<PathBuf>,
-    /// Wait for the confirmation of a run, and take it back if none comes
+    /// Wait for the confirmation of a run, and roll it back if none comes
     #[arg(long, hide = true)]
     pub unconfirmed: bool,
     #[command(flatten)]
@@ -236,7 +237,7 @@ pub struct UndoArgs {
     pub hosts: QueryOptions,
 }
 
-/// Keep a run that was applied with `--confirm`
+/// Cancel the automatic rollback of `apply --confirm`
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -251,7 +252,7 @@ pub struct ConfirmArgs {
     pub hosts: QueryOptions,
 }
 
-/// Take over a change that somebody made on this node
+/// Copy a manual edit on this machine into the manifest
 ///
 /// Compares a resource with the node, like `plan`, and shows how the manifest has to change so that
 /// it declares what the node has. `--write` then changes the manifest.
@@ -283,19 +284,21 @@ pub struct AcceptArgs {
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Run")]
 pub struct RunArgs {
-    /// Manifest (`.hcl`) or bundle, or `-` for either on standard input
+    /// Manifest or bundle
+    ///
+    /// `-` reads either from standard input.
     #[arg(value_name = "SITE.hcl|BUNDLE", default_value = super::DEFAULT_MANIFEST)]
     pub subject: PathBuf,
-    /// Process only these resources, and those that they require; can be repeated
+    /// Apply only these resources, and what they require
     ///
-    /// The address of a resource or a role, such as `file.motd` or `role.web`, or a tag. Commas
+    /// Can be repeated. The address of a resource or a role, such as `file.motd` or `role.web`, or a tag. Commas
     /// separate several. Such a run deletes nothing that is no longer declared.
-    #[arg(long, value_name = "ADDRESS|TAG", aliases = ["tags", "target"])]
+    #[arg(long, value_name = "ADDRESS|TAG", alias = "tags")]
     pub only: Vec<String>,
-    /// Leave out these resources, and those that require them; can be repeated
+    /// Skip these resources, and what requires them
     #[arg(long, value_name = "ADDRESS|TAG", alias = "skip-tags")]
     pub skip: Vec<String>,
-    /// Wait up to this time for another run to end, such as `5m`
+    /// Wait this long for another run, such as `5m`
     #[arg(long, value_name = "TIME", value_parser = parse::time)]
     pub wait: Option<Duration>,
     /// User and commit of the controller, as JSON
@@ -304,7 +307,7 @@ pub struct RunArgs {
     /// Id that the run has on all hosts
     #[arg(long, hide = true)]
     pub run_id: Option<runtime_model::ids::RunId>,
-    /// Exit with 2 instead of 0 if something changed or would change
+    /// Exit with 2 if there are changes
     ///
     /// Runs with failures or other problems keep their exit code.
     #[arg(long)]
@@ -312,43 +315,41 @@ pub struct RunArgs {
     /// Accept a manifest with a lower `serial` than the last one
     ///
     /// With `--on`, also accept a checkout that lacks the commit of the last apply.
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     pub allow_older: bool,
-    /// Accept a release that `runtime undo` has taken back
+    /// Apply a manifest that was rolled back
     #[arg(long)]
     pub again: bool,
-    /// Allow this run to delete more than half of the manifest's objects, or your own last way in
+    /// Allow a run that deletes much, or your own access
     ///
-    /// A way in is an SSH key or a rule of sudo. This only concerns resources with `removed = "delete"`.
+    /// Without this option, a run may delete neither more than half of the manifest's objects, nor your last SSH key
+    /// or rule of sudo. This only concerns resources with `removed = "delete"`.
     #[arg(long)]
     pub allow_removals: bool,
     /// Read all files, also those that have not changed since the last run
     ///
     /// By default, a file is not read again if its size, times and inode are the same. Only a
     /// program that had mapped the file into its memory before can change it without a trace.
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     pub full: bool,
-    /// Show what is hidden because it may be sensitive
+    /// Show output that may contain a secret
     ///
     /// This is the output of validators and commands, which goes to standard error, and the names
     /// that a rehearsal withholds. Known sensitive values are masked, but other forms of them can
     /// appear, such as a part or an encoding. Nothing that is revealed is stored.
     #[arg(long)]
     pub reveal: bool,
-    /// Maximum number of resources to process in parallel [default: 16]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_ATTEMPTS)))]
-    pub parallelism: Option<u16>,
     /// Build the module in this directory, and use it; can be repeated
     ///
-    /// The policy must have a row for its name. For this run, the row accepts the new digest.
-    #[arg(long, value_name = "DIR", conflicts_with = "on")]
+    /// The policy must have a rule for its name. For this run, the rule accepts the new digest.
+    #[arg(long, value_name = "DIR", conflicts_with = "on", hide_short_help = true)]
     pub dev: Vec<PathBuf>,
     /// Directory with the secrets of the node [default: /etc/runtime/secrets]
     ///
     /// Contains one file for each secret. The directory and the files must be accessible only to
     /// their owner. With `--root`, the
     /// default is still the directory of this machine, as for the policy.
-    #[arg(long, value_name = "DIR", help_heading = "Node")]
+    #[arg(long, value_name = "DIR", help_heading = "Node", hide_short_help = true)]
     pub secrets_dir: Option<PathBuf>,
     #[command(flatten)]
     pub hosts: HostOptions,
@@ -400,7 +401,7 @@ pub struct CommandArgs {
 
 /// List the hosts that `--on` can name
 ///
-/// Reads only the file of hosts, and connects to none. Values of variables are not shown, because
+/// Reads only the inventory, and connects to none. Values of variables are not shown, because
 /// they may be sensitive.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
@@ -414,7 +415,7 @@ pub struct HostsArgs {
     /// Also list the variables of each host, with the places that set them
     #[arg(long)]
     pub variables: bool,
-    /// File of hosts [default: hosts.hcl in the working directory]
+    /// Inventory [default: hosts.hcl in the working directory]
     #[arg(long, value_name = "FILE")]
     pub hosts: Option<PathBuf>,
 }
@@ -423,9 +424,9 @@ pub struct HostsArgs {
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "Hosts")]
 pub struct HostOptions {
-    /// Run on these hosts over `ssh` instead of on this machine; can be repeated
+    /// Run on these hosts, over ssh
     ///
-    /// A name or a label from the file of hosts, `all`, a pattern with `*`, or a destination for
+    /// Can be repeated. A name or a label from the inventory, `all`, a pattern with `*`, or a destination for
     /// `ssh`. Commas separate several, and `!` excludes: `web,!web3`.
     ///
     /// Nothing has to be installed there. This program is copied once, to /var/cache/runtime. It
@@ -437,27 +438,19 @@ pub struct HostOptions {
     ///
     /// After Ctrl-C, each host finishes its resources in progress. A host whose connection breaks
     /// completes its run.
-    #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "secrets_dir", "host"])]
     pub on: Vec<String>,
-    /// Number of hosts that change at the same time [default: 10, or 1 with `--reboot`]
+    /// Number of hosts that change at the same time
     ///
-    /// It cannot raise the `batch` of a `rollout` block.
+    /// The default is 10, or 1 with `--reboot`. It cannot raise the `batch` of a `rollout` block.
     #[arg(long, value_name = "N", value_parser = parse::batch)]
     pub batch: Option<usize>,
-    /// Reboot each host that needs it, wait for it, and run its health checks
+    /// Reboot each host that needs it
     ///
-    /// A resource asks for that with `meta { reboot = true }`. So do a new kernel in /boot and the
+    /// The run waits for the host, and runs its health checks. A resource asks for that with `meta { reboot = true }`. So do a new kernel in /boot and the
     /// file /run/reboot-required.
     #[arg(long)]
     pub reboot: bool,
-    /// Limit for the plan, the apply and the reboot of a host [default: 1h, 24h and 15m]
-    #[arg(long, value_name = "TIME", value_parser = parse::time)]
-    pub host_timeout: Option<Duration>,
-    /// Number of hosts that may fail before no others start
-    ///
-    /// If the first host of a change fails, the run always stops.
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub max_failed: usize,
     #[command(flatten)]
     pub connection: ConnectionOptions,
 }
@@ -466,17 +459,9 @@ pub struct HostOptions {
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "Hosts")]
 pub struct ConnectionOptions {
-    /// Program for hosts of its processor; can be repeated
-    ///
-    /// Default: this program, or else `runtime-amd64` or `runtime-arm64` beside it.
-    #[arg(long = "program", value_name = "FILE")]
-    pub programs: Vec<PathBuf>,
-    /// Ask for the password that `sudo` needs on the hosts
+    /// Ask for the password of `sudo` on the hosts
     #[arg(long)]
     pub ask_sudo_password: bool,
-    /// Limit for a login, with its `sudo` [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = parse::time)]
-    pub login_timeout: Option<Duration>,
 }
 
 /// Options for commands that only read from other machines.
@@ -488,7 +473,7 @@ pub struct QueryOptions {
     /// `runtime apply --help` explains how hosts are reached.
     #[arg(long, value_name = "HOST")]
     pub on: Vec<String>,
-    /// File of hosts [default: hosts.hcl in the working directory, if it exists]
+    /// Inventory [default: hosts.hcl in the working directory, if it exists]
     #[arg(long, value_name = "FILE", requires = "on")]
     pub hosts: Option<PathBuf>,
     /// Number of hosts that run at the same time [default: 32, or 1 for `undo`]
@@ -507,18 +492,11 @@ pub struct NodeOptions {
     /// Policy that limits the modules [default: /etc/runtime/policy.hcl, if it exists]
     ///
     /// With `--root`, the default is still the policy of this machine. Files below that directory
-    /// must not decide what may be done to it.
-    #[arg(long, value_name = "FILE")]
+    /// must not decide what may be done to it. `none` runs without a policy, although earlier runs had one.
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     pub policy: Option<PathBuf>,
-    /// Run without a policy, although earlier runs had one
-    #[arg(long, conflicts_with = "policy")]
-    pub without_policy: bool,
-    /// Directory for compiled code
-    ///
-    /// Default, also with `--root`: $RUNTIME_CACHE_DIR. If it is not set: /var/cache/runtime for
-    /// root, and $XDG_CACHE_HOME/runtime or ~/.cache/runtime for other users. The directory is not
-    /// used if other users can write to it.
-    #[arg(long, value_name = "DIR")]
+    /// Directory for compiled code, for a rehearsal. People set $RUNTIME_CACHE_DIR
+    #[arg(long, hide = true)]
     pub cache_dir: Option<PathBuf>,
 }
 
@@ -527,13 +505,13 @@ pub struct NodeOptions {
 #[command(next_help_heading = "Node")]
 pub struct StateOptions {
     /// Use this directory as the node's `/`
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", hide_short_help = true)]
     pub root: Option<PathBuf>,
     /// Directory for the journal, claims and reports
     ///
     /// Default: `var/lib/runtime` below `--root`. Without `--root`: /var/lib/runtime for root, and
     /// $XDG_STATE_HOME/runtime or ~/.local/state/runtime for other users.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", hide_short_help = true)]
     pub state_dir: Option<PathBuf>,
 }
 
@@ -544,10 +522,11 @@ impl NodeOptions {
         let paths = paths
             .into_iter()
             .filter_map(|(name, path)| Some(format!("{name}={}", path.as_ref()?.display())));
-        self.state
-            .arguments()
-            .chain(paths)
-            .chain(self.without_policy.then(|| "--without-policy".to_owned()))
+        self.state.arguments().chain(paths)
+    }
+
+    pub fn is_without_policy(&self) -> bool {
+        self.policy.as_ref().is_some_and(|path| path.as_os_str() == "none")
     }
 }
 

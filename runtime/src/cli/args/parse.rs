@@ -70,14 +70,14 @@ pub(super) fn object() -> impl TypedValueParser<Value = ClaimedObject> {
 }
 
 /// Parses a size such as `64MiB` and returns it in bytes. Rejects zero.
-pub(super) fn size(text: &str) -> Result<u64, String> {
+pub fn size(text: &str) -> Result<u64, String> {
     units::bytes(text).filter(|size| *size > 0).ok_or_else(|| {
         "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned()
     })
 }
 
 /// Parses a duration such as `30s`, of at most 24 hours. Rejects zero.
-pub(super) fn time(text: &str) -> Result<Duration, String> {
+pub fn time(text: &str) -> Result<Duration, String> {
     let time = units::milliseconds(text).filter(|ms| (1..=MAX_TIME_MS).contains(ms));
     time.map(Duration::from_millis)
         .ok_or_else(|| "expected a whole number with `s`, `m` or `h`, up to `24h`".to_owned())
@@ -161,6 +161,28 @@ pub fn confirm_mode(text: &str) -> Result<ConfirmMode, String> {
         (_, Some(time @ 5_000..=3_600_000)) => Ok(ConfirmMode::Within(Duration::from_millis(time))),
         _ => Err("expected `auto`, `off`, or a time from `5s` to `1h`, such as `60s`".to_owned()),
     }
+}
+
+pub fn boolean(text: &str) -> Result<bool, String> {
+    text.parse().map_err(|_| "expected `true` or `false`".to_owned())
+}
+
+pub fn count(text: &str) -> Result<usize, String> {
+    text.parse().map_err(|_| "expected a whole number".to_owned())
+}
+
+pub fn parallelism(text: &str) -> Result<usize, String> {
+    let limit = runtime_engine::MAX_ATTEMPTS as usize;
+    let count = text.parse().ok().filter(|count| (1..=limit).contains(count));
+    count.ok_or_else(|| format!("expected a number from 1 to {limit}"))
+}
+
+pub fn path(text: &str, base: &std::path::Path) -> Result<PathBuf, String> {
+    if text.is_empty() { Err("expected a path".to_owned()) } else { Ok(base.join(text)) }
+}
+
+pub fn url_prefix(text: &str) -> Result<runtime_controller::sources::UrlPrefix, String> {
+    text.parse().map_err(|error| format!("{error}"))
 }
 
 #[cfg(test)]

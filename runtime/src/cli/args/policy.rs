@@ -16,7 +16,7 @@ pub enum PolicyCommand {
 ///
 /// Takes a manifest or a bundle, like `plan`. The policy limits built-in resource types to the
 /// files, packages, services, accounts and commands that the manifest names. It allows the modules
-/// and secrets that the manifest uses. Each row has a comment with the resources that need it.
+/// and secrets that the manifest uses. Each rule has a comment with the resources that need it.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:

@@ -7,7 +7,7 @@ use runtime_controller::manifest::BuiltinRole;
 
 /// Start a project
 ///
-/// Writes a manifest, an inventory, a role with a test, and a `.gitignore`. No file is overwritten.
+/// Writes a manifest, an inventory, a file of settings, a role with a test, and a `.gitignore`. No file is overwritten.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -16,6 +16,21 @@ pub struct InitArgs {
     /// Directory of the project
     #[arg(value_name = "DIR", default_value = ".")]
     pub directory: PathBuf,
+}
+
+/// Show the page of a command, resource type, role or job
+///
+/// The pages are part of this program, so they need no network.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime help
+  runtime help file
+  runtime help nginx
+  runtime help tutorial")]
+pub struct HelpArgs {
+    /// Name of the page [default: list all pages]
+    pub topic: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]

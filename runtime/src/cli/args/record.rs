@@ -14,7 +14,7 @@ const RUNS_LISTED: u32 = 20;
 
 /// List the recorded runs of this node
 ///
-/// The newest run is last. Runs that only report changes (`plan` and `apply --noop`) are not
+/// The newest run is last. Runs that only report changes (`plan`) are not
 /// recorded. The newest 100 runs of each manifest are kept. Older runs are kept only while they
 /// have unfinished work.
 #[derive(Debug, Args)]
@@ -83,34 +83,33 @@ pub struct WhyArgs {
     pub hosts: QueryOptions,
 }
 
-/// Release the claims of a manifest on this node
+/// Let a manifest stop managing an object, and keep the object
 ///
-/// A manifest keeps its claim on an object until you apply a version that no longer declares it.
 /// Use this command to retire a manifest, or to let another manifest manage an object.
 ///
-/// Nothing on the node changes. The released objects stay as they are, and the manifest no longer
-/// owns them. If it still declares an object, it claims the object again when it is next applied.
+/// The objects stay as they are, and the manifest no longer owns them. If the manifest still declares an object, its
+/// next apply owns the object again.
 ///
 /// The command is refused while another run is active, or while an interrupted change of the
-/// manifest is not recovered. The release is recorded as a run.
+/// manifest is not recovered. `runtime history` lists the command as a run.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
-  runtime release site --noop                       # show the claims without releasing them
-  runtime release site path:/etc/motd               # release one object
-  runtime release site --on web1                    # on another machine
-  runtime release site                              # release all objects")]
-pub struct ReleaseArgs {
+  runtime disown site --dry-run                     # only list the objects
+  runtime disown site path:/etc/motd                # one object
+  runtime disown site --on web1                     # on another machine
+  runtime disown site                               # all objects")]
+pub struct DisownArgs {
     /// Name of the manifest
     #[arg(value_name = "OWNER")]
     pub owner: OwnerName,
-    /// Release only this object, such as `path:/etc/motd`, `package:nginx` or `unit:nginx.service`.
+    /// Disown only this object, such as `path:/etc/motd`, `package:nginx` or `unit:nginx.service`.
     /// `resource:exec.NAME` is a command whose undo is stuck
     /// [default: all]
     #[arg(value_name = "DOMAIN:KEY", value_parser = parse::object())]
     pub object: Option<ClaimedObject>,
-    /// Show the claims without releasing them
-    #[arg(long)]
+    /// Only list the objects
+    #[arg(long = "dry-run")]
     pub noop: bool,
     #[command(flatten)]
     pub state: StateOptions,

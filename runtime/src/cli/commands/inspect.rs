@@ -1,15 +1,79 @@
 //! `runtime inspect`.
 
+use std::sync::Arc;
+
+use runtime_command::count;
+use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
-use runtime_command::output::CommandResult;
+use runtime_command::observe::DownloadBar;
+use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_controller::CompileRequest;
+use runtime_language::suggest;
+use runtime_model::catalog::Catalog;
+use runtime_model::digest::BundleDigest;
 use serde_json::json;
 
-use crate::cli::args::InspectArgs;
+use crate::cli::args::{GraphFormat, InspectArgs};
+use crate::cli::context;
 use crate::cli::render::catalog;
+use crate::cli::render::graph::Graph;
 
-pub(super) fn run(args: &InspectArgs) -> Result<CommandResult, CommandError> {
-    let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle)
-        .map_err(CommandError::with_bundle(&args.bundle))?;
-    let text = catalog::render(&digest, &catalog);
-    Ok(CommandResult::data(text, json!({ "bundle": digest, "catalog": catalog })))
+#[expect(clippy::disallowed_methods, reason = "a scratch directory, not a node")]
+pub(super) fn run(
+    args: &InspectArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CommandError> {
+    let (digest, catalog) = if context::is_manifest(&args.subject) {
+        let scratch = tempfile::tempdir_in(&environment.scratch)
+            .map_err(|source| CommandError::Write { path: environment.scratch.clone(), source })?;
+        let request = CompileRequest {
+            output: scratch.path().join("site.wasm.tar"),
+            ..context::validate_request(&args.subject, &args.options, environment)?
+        };
+        runtime_controller::compile(&request, Arc::new(DownloadBar::new(output.options())))?;
+        runtime_controller::inspect_bundle(&request.output)?
+    } else {
+        runtime_controller::inspect_bundle(&args.subject)
+            .map_err(CommandError::with_bundle(&args.subject))?
+    };
+    match args.graph {
+        Some(format) => draw(args, format, digest, &catalog),
+        None => Ok(CommandResult::data(
+            catalog::render(&digest, &catalog),
+            json!({ "bundle": digest, "catalog": catalog }),
+        )),
+    }
+}
+
+fn draw(
+    args: &InspectArgs,
+    format: GraphFormat,
+    digest: BundleDigest,
+    catalog: &Catalog,
+) -> Result<CommandResult, CommandError> {
+    let graph = Graph::of(catalog, args.around.as_ref()).ok_or_else(|| {
+        let address = args.around.as_ref().map(ToString::to_string).unwrap_or_default();
+        let known: Vec<String> =
+            catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
+        let hint = suggest::one_of_addresses(&address, '.', known.iter().map(String::as_str))
+            .unwrap_or_else(|| "the bundle has no resources".to_owned());
+        CommandError::Usage { message: format!("the bundle has no resource `{address}`"), hint }
+    })?;
+    let text = graph.render(format).ok_or_else(|| {
+        let (resources, arrows) = graph.counts();
+        CommandError::Usage {
+            message: format!(
+                "the graph is too large for `svg`: {} and {}",
+                count(resources, "resource"),
+                count(arrows, "arrow")
+            ),
+            hint: "draw a part of it with `--around ADDRESS`, or use `--graph dot` with Graphviz"
+                .to_owned(),
+        }
+    })?;
+    Ok(CommandResult::data(
+        text.clone(),
+        json!({ "bundle": digest, "catalog": catalog, "graph": text }),
+    ))
 }

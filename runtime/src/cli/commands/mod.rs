@@ -18,7 +18,7 @@ mod console;
 mod fetch;
 mod fleet;
 mod format;
-mod graph;
+mod help;
 mod hosts;
 mod inspect;
 mod key;
@@ -49,8 +49,8 @@ pub fn run(
         CliCommand::Format(args) => format::run(args),
         CliCommand::LanguageServer(args) => language_server::run(args, environment),
         CliCommand::Fetch(args) => fetch::run(args, environment, output),
-        CliCommand::Inspect(args) => inspect::run(args),
-        CliCommand::Graph(args) => graph::run(args),
+        CliCommand::Inspect(args) => inspect::run(args, environment, output),
+        CliCommand::Help(args) => help::run(args, output),
         CliCommand::Hosts(args) => hosts::list::run(args, environment),
         CliCommand::Node(command) => run_on_node(command, environment, output),
         CliCommand::Module(ModuleCommand::New(args)) => module::new::run(args),
@@ -84,7 +84,15 @@ fn run_on_node(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    if let Some((hosts, arguments)) = command.query() {
+    if let NodeCommand::Plan(PlanArgs { run, .. }) | NodeCommand::Apply(ApplyArgs { run, .. }) =
+        command
+    {
+        super::context::check_subject(&run.subject)?;
+    }
+    if let Some((hosts, mut arguments)) = command.query() {
+        if matches!(command, NodeCommand::Show(_)) && output.options().verbosity > 0 {
+            arguments.insert(1, "--verbose".to_owned());
+        }
         return hosts::query::run(command, hosts, &arguments, environment, output);
     }
     let plan_file = match command {
@@ -97,12 +105,9 @@ fn run_on_node(
     };
     match (command, plan_file.map(HostPlans::read).transpose()?.flatten()) {
         (NodeCommand::Show(args), Some(plans)) => Ok(plans.show(args.markdown, output)),
-        (NodeCommand::Apply(args), _) if !args.rehearse && args.rehearsal != Default::default() => {
-            usage("an option for rehearsals has no effect on this apply", "add `--rehearse`")
-        }
         (NodeCommand::Rehearse(args), _) if !args.run.hosts.on.is_empty() => hosts::run(
             &args.run,
-            &RunPurpose::Rehearse(args.options.arguments()),
+            &RunPurpose::Rehearse(args.options.with(&environment.settings).arguments()),
             environment,
             output,
         ),
@@ -122,9 +127,8 @@ fn run_on_node(
             if approved.is_some() || !args.run.hosts.on.is_empty() =>
         {
             let purpose = match args {
-                _ if args.noop => RunPurpose::Plan { out: None, as_markdown: false },
                 _ if args.health_only => RunPurpose::Health,
-                args => RunPurpose::Apply(hosts::apply_options(args, approved)),
+                args => RunPurpose::Apply(hosts::apply_options(args, approved, environment)),
             };
             hosts::run(&args.run, &purpose, environment, output)
         }

@@ -13,9 +13,10 @@ use crate::cli::scaffold;
 
 const IGNORE_FILE: &str = ".gitignore";
 
-const PROJECT: [(&str, &str); 5] = [
+const PROJECT: [(&str, &str); 6] = [
     ("site.hcl", include_str!("../scaffold/project/site.hcl")),
     ("hosts.hcl", include_str!("../scaffold/project/hosts.hcl")),
+    ("runtime.hcl", include_str!("../scaffold/project/runtime.hcl")),
     ("roles/motd/main.hcl", include_str!("../scaffold/project/roles/motd/main.hcl")),
     ("roles/motd/main.test.hcl", include_str!("../scaffold/project/roles/motd/main.test.hcl")),
     (IGNORE_FILE, include_str!("../scaffold/project/gitignore.in")),

@@ -20,6 +20,7 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
+    context::check_subject(&args.subject)?;
     if context::is_manifest(&args.subject) {
         validate_manifest(&args.subject, &args.options, environment, output)
     } else {

@@ -7,21 +7,18 @@ use runtime_command::error::CommandError;
 use runtime_controller::sources;
 use zeroize::Zeroizing;
 
-use super::super::args::SourceOptions;
 use super::absolute;
 
-pub(super) fn settings(
-    options: &SourceOptions,
-    environment: &Environment,
-) -> Result<sources::SourceSettings, CommandError> {
+pub(super) fn settings(environment: &Environment) -> Result<sources::SourceSettings, CommandError> {
+    let options = &environment.settings;
     Ok(sources::SourceSettings {
         pins: Default::default(),
         directories: options
-            .allowed_directories
+            .allow_sources
             .iter()
             .map(|directory| absolute(directory))
             .collect::<Result<_, _>>()?,
-        addresses: options.allowed_addresses.clone(),
+        addresses: options.allow_urls.clone(),
         max_size: options.max_source_size.unwrap_or(sources::DEFAULT_MAX_SIZE),
         timeout: options.source_timeout.unwrap_or(sources::DEFAULT_TIMEOUT),
         ca_file: options.ca_file.clone(),
@@ -46,13 +43,11 @@ mod tests {
 
     #[test]
     fn sources_have_default_limits() {
-        let bounded = settings(&SourceOptions::default(), &Environment::default()).unwrap();
+        let bounded = settings(&Environment::default()).unwrap();
         assert_eq!((bounded.max_size, bounded.timeout.as_secs()), (1 << 30, 900));
         assert!(bounded.directories.is_empty() && bounded.addresses.is_empty());
-        let options = SourceOptions {
-            allowed_directories: vec!["shared".into()],
-            ..SourceOptions::default()
-        };
-        assert!(settings(&options, &Environment::default()).unwrap().directories[0].is_absolute());
+        let mut environment = Environment::default();
+        environment.settings.allow_sources.push("shared".into());
+        assert!(settings(&environment).unwrap().directories[0].is_absolute());
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
+use runtime_command::live::LiveResults;
 use runtime_command::manifest::LocalManifest;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::progress::RunProgress;
@@ -17,7 +18,7 @@ use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;
 
 use super::{context, rehearse};
-use crate::cli::args::{ApplyArgs, RunArgs};
+use crate::cli::args::{ApplyArgs, RehearsalOptions, RunArgs};
 use crate::cli::commands::module::build;
 use crate::cli::context::{is_manifest, unused_inputs};
 
@@ -28,7 +29,7 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let mode = if args.noop || args.health_only { RunMode::Noop } else { RunMode::Apply };
+    let mode = if args.health_only { RunMode::Noop } else { RunMode::Apply };
     let scratch = image_scratch(args, environment)?;
     let environment = &Environment {
         cache_dir: scratch
@@ -39,16 +40,25 @@ pub(super) fn run(
     };
     let mut request = request(&args.run, mode, environment, output)?;
     request.state_dir = scratch.as_ref().map_or(request.state_dir, |it| it.path().join("state"));
-    request.fail_fast = args.fail_fast;
     (request.health_only, request.checks_other_manifests) = (args.health_only, args.after_reboot);
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     if let Some(plan) = &request.approved {
         request.selection = plan.report.selection.clone();
     }
-    request.undo_on_failure = args.undo_on_failure;
-    request.confirm = args.confirm.unwrap_or(request.confirm);
+    let settings = &environment.settings;
+    if mode == RunMode::Apply {
+        request.fail_fast = settings.fail_fast;
+        request.undo_on_failure = args.undo_on_failure || settings.undo_on_failure;
+        // Nothing would confirm the run of a timer, so the setting `confirm` is only for `--on`.
+        request.confirm = args.confirm.unwrap_or(request.confirm);
+    }
     if args.rehearse {
-        let failed = rehearse::before_apply(&request, &args.rehearsal, environment, output);
+        let failed = rehearse::before_apply(
+            &request,
+            &RehearsalOptions::default().with(settings),
+            environment,
+            output,
+        );
         if let Some(answer) = failed.map_err(CommandError::with_bundle(&args.run.subject))? {
             return Ok(answer);
         }
@@ -75,13 +85,7 @@ pub(super) fn run(
             )?;
         }
     }
-    report(&args.run, &request, "apply", false, output).map(|mut result| {
-        if !environment.is_root && args.run.node.state.root.is_none() && result.exit == Exit::Failed
-        {
-            result.remark += "hint: this ran without root, which most resources need: use `sudo`\n";
-        }
-        result
-    })
+    report(&args.run, &request, "apply", false, environment, output)
 }
 
 /// Returns a directory for state and cache while an image is built. They have old contents, secrets and a key, which must
@@ -145,6 +149,7 @@ pub(super) fn report(
     request: &NodeRequest,
     command: &str,
     as_markdown: bool,
+    environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let signals = match request.mode {
@@ -154,9 +159,12 @@ pub(super) fn report(
         RunMode::Noop => None,
     };
     let deadline = Instant::now() + args.wait.unwrap_or_default();
+    let live = LiveResults::new(output, request.mode);
     let mut report = loop {
-        let progress = RunProgress::new(output, command).with_starts(args.author.is_some());
-        match runtime_node::apply(request, &progress, None) {
+        let progress = RunProgress::new(output, command)
+            .with_starts(args.author.is_some())
+            .with_results(&live);
+        match progress.watch(|| runtime_node::apply(request, &progress, None)) {
             Err(error)
                 if error.kind() == ErrorKind::Locked
                     && Instant::now() < deadline
@@ -179,6 +187,9 @@ pub(super) fn report(
             ),
         });
     }
+    if report.summary().changed > 0 {
+        runtime_agent::note_hotfix(&request.state_dir, &report.owner)?;
+    }
     // The process ends soon, and freeing a large catalog takes longer than that.
     std::mem::forget(request.manifest.clone());
     if let Some(revealed) = &request.revealed {
@@ -187,15 +198,15 @@ pub(super) fn report(
     let view = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
-    Ok(CommandResult {
-        exit,
-        ..CommandResult::data(
-            if as_markdown {
-                markdown::of_report(&report)
-            } else {
-                runtime_report::render(&report, &view)
-            },
-            runtime_report::conclusion(&report),
-        )
-    })
+    let text = match as_markdown {
+        true => markdown::of_report(&report),
+        false => live.without_shown(runtime_report::render(&report, &view)),
+    };
+    let mut result = CommandResult::data(text, runtime_report::conclusion(&report));
+    if !environment.is_root && args.node.state.root.is_none() && exit == Exit::Failed {
+        result.remark += &format!(
+            "hint: most resources need root: run `sudo runtime {command}`, or name a server with `--on`\n"
+        );
+    }
+    Ok(CommandResult { exit, ..result })
 }

@@ -42,7 +42,6 @@ pub fn run_request(
 ) -> Result<NodeRequest, CommandError> {
     let request = node_request(Some(&run.subject), &run.node, mode, environment)?;
     Ok(NodeRequest {
-        parallelism: run.parallelism.map_or(request.parallelism, usize::from),
         allow_older: run.allow_older,
         allow_removals: run.allow_removals,
         full: run.full,
@@ -81,8 +80,8 @@ pub fn node_request(
             .policy
             .clone()
             .or_else(|| environment.policy.clone())
-            .filter(|_| !node.without_policy),
-        without_policy: node.without_policy,
+            .filter(|_| !node.is_without_policy()),
+        without_policy: node.is_without_policy(),
         rebuilt_modules: Vec::new(),
         released_builtins: Default::default(),
         secrets_dir: PathBuf::from(SECRETS_PATH),
@@ -90,7 +89,7 @@ pub fn node_request(
         scratch: environment.scratch.clone(),
         program: environment.program.clone(),
         mode,
-        parallelism: DEFAULT_PARALLELISM,
+        parallelism: environment.settings.parallelism.unwrap_or(DEFAULT_PARALLELISM),
         fail_fast: false,
         health_only: false,
         checks_other_manifests: false,
@@ -216,8 +215,8 @@ mod tests {
     #[test]
     fn parallelism_has_default() {
         assert_eq!(request(&NodeOptions::default(), &user()).parallelism, DEFAULT_PARALLELISM);
-        let run = RunArgs { parallelism: Some(200), ..RunArgs::default() };
-        let wide = run_request(&run, RunMode::Apply, &user()).unwrap();
-        assert_eq!(wide.parallelism, 200);
+        let mut wide = user();
+        wide.settings.parallelism = Some(200);
+        assert_eq!(request(&NodeOptions::default(), &wide).parallelism, 200);
     }
 }

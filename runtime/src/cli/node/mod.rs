@@ -10,6 +10,7 @@ mod accept;
 mod agent;
 mod apply;
 mod context;
+mod disown;
 mod export;
 mod facts;
 mod history;
@@ -18,7 +19,6 @@ mod plan;
 mod policy;
 mod recover;
 mod rehearse;
-mod release;
 mod run;
 mod serve;
 mod show;
@@ -42,7 +42,7 @@ pub(super) fn run(
         NodeCommand::History(args) => history::run(args, environment, output),
         NodeCommand::Show(args) => show::run(args, environment, output),
         NodeCommand::Why(args) => why::run(args, environment, output),
-        NodeCommand::Release(args) => release::run(args, environment),
+        NodeCommand::Disown(args) => disown::run(args, environment),
         NodeCommand::Export(args) => export::run(args, environment),
         NodeCommand::Run(args) => run::run(args, environment),
         NodeCommand::Agent(command) => agent::run(command, environment, output),

@@ -1,4 +1,4 @@
-//! `runtime plan`, the same as `runtime apply --noop`.
+//! `runtime plan`.
 
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
@@ -15,5 +15,5 @@ pub(super) fn run(
 ) -> Result<CommandResult, CommandError> {
     let mut request = apply::request(&args.run, RunMode::Noop, environment, output)?;
     request.save_plan.clone_from(&args.out);
-    apply::report(&args.run, &request, "plan", args.markdown, output)
+    apply::report(&args.run, &request, "plan", args.markdown, environment, output)
 }

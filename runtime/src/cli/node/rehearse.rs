@@ -30,15 +30,16 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let mut request = apply::request(&args.run, RunMode::Apply, environment, output)?;
+    let options = args.options.with(&environment.settings);
     let (copy, bundle) = match &args.image {
-        None => copy_node(&request, &args.options, environment),
+        None => copy_node(&request, &options, environment),
         Some(image) => {
             // The secrets and the state of this machine are not those of the image.
             request.secrets_dir = args.run.secrets_dir.clone().unwrap_or_default();
             let image = Some(image::directory(image, environment)?);
             let copy = NodeCopy::start(&CopyRequest {
                 image,
-                ..CopyRequest::of(&request, (&args.options.machine).into(), environment)?
+                ..CopyRequest::of(&request, (&options.machine).into(), environment)?
             })?;
             if is_manifest(&args.run.subject) {
                 let facts = TargetFacts::Given(copy.facts()?);
@@ -56,7 +57,7 @@ pub(super) fn run(
     let mut answer = answer(&report, args.run.detailed_exitcode, output);
     if args.shell {
         output.text(&std::mem::take(&mut answer.text));
-        output.remark("this shell runs in the copy, which goes when you leave it\n");
+        output.remark("this shell runs in the copy, which is deleted when you leave it\n");
         copy.shell(environment)?;
     }
     Ok(answer)

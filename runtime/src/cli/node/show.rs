@@ -20,7 +20,8 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let report_style = ReportStyle { palette: output.palette(), details: true };
+    let report_style =
+        ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let record_resources = |report: &Report| {
         report.resources.iter().for_each(|resource| {
             output.record("resource", || [("resource", runtime_report::resource_record(resource))])
@@ -37,7 +38,6 @@ pub(super) fn run(
             error => error.into(),
         })?;
         record_resources(&plan.report);
-        let report_style = ReportStyle { details: output.options().verbosity > 0, ..report_style };
         return Ok(CommandResult::data(
             match args.markdown {
                 true => markdown::of_report(&plan.report),

@@ -54,7 +54,7 @@ pub(super) fn run(
     if !args.noop && !args.yes && question::can_ask(environment, output) {
         let (run, plan) =
             runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &undo)?;
-        question::ask(&runtime_report::render(&plan, &report_style), "Take this run back?")?;
+        question::ask(&runtime_report::render(&plan, &report_style), "Roll this run back?")?;
         undo.run = Some(run.to_string());
     }
     // A closed terminal must not leave the undo halfway.

@@ -9,7 +9,7 @@ use runtime_report::value;
 
 use super::table;
 
-/// Returns the description of the component `digest`, with the policy row that allows it.
+/// Returns the description of the component `digest`, with the policy rule that allows it.
 pub(in crate::cli) fn render(
     digest: &ComponentDigest,
     description: &Description,
@@ -28,7 +28,7 @@ pub(in crate::cli) fn render(
     lines.join("\n") + "\n"
 }
 
-/// Returns the permissions that a component requests, and the policy row that grants them.
+/// Returns the permissions that a component requests, and the policy rule that grants them.
 pub(super) fn permission_lines(
     digest: &ComponentDigest,
     description: &Description,
@@ -50,14 +50,14 @@ pub(super) fn permission_lines(
         );
     } else {
         let indented = |text: &str| format!("  {}", line(text));
-        lines.push("policy row that grants them".to_owned());
+        lines.push("policy rule that grants them".to_owned());
         lines.extend(policy_row(digest, description).lines().map(indented));
         let secret_row =
             runtime_policy::requested_secret_row(&description.type_name, &description.capabilities);
         if let Some(row) = secret_row {
             lines.extend([
                 String::new(),
-                "policy row for each secret of the node that it uses".to_owned(),
+                "policy rule for each secret of the node that it uses".to_owned(),
             ]);
             lines.extend(row.lines().map(indented));
         }
@@ -65,7 +65,7 @@ pub(super) fn permission_lines(
     lines
 }
 
-/// Returns the policy row that grants all requested permissions.
+/// Returns the policy rule that grants all requested permissions.
 pub(in crate::cli) fn policy_row(digest: &ComponentDigest, description: &Description) -> String {
     runtime_policy::requested_row(&description.type_name, *digest, &description.capabilities)
 }
@@ -265,7 +265,7 @@ mod tests {
           files.write  /etc/nginx/a   to do its work
           files.write  /b             to do its work
 
-        policy row that grants them
+        policy rule that grants them
           module "vhost" {
             digest = "sha256:1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c"
             files { read = ["/etc/nginx/**"] }

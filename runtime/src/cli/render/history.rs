@@ -128,19 +128,19 @@ pub(super) mod tests {
             recovered,
             record(RunKind::Release, Some(RunEnding::Released)),
         ];
-        insta::assert_snapshot!(render(&runs, &Palette::plain()), @r"
+        insta::assert_snapshot!(render(&runs, &Palette::plain()), @"
         run           began                     took   mode     owner  outcome    by  commit  resources
         001122334455  2025-01-01T00:00:00.000Z  1.2 s  apply    site   converged  -   -       2 changed, 1 skipped
         001122334455  2025-01-01T00:00:00.000Z  -      apply    site   lost       -   -       -
         001122334455  2025-01-01T00:00:00.000Z  1.2 s  recover  -      converged  -   -       -
-        001122334455  2025-01-01T00:00:00.000Z  1.2 s  release  site   released   -   -       -
+        001122334455  2025-01-01T00:00:00.000Z  1.2 s  disown   site   released   -   -       -
         ");
         assert!(render(&runs, &Palette::coloured()).starts_with("\u{1b}[1mrun "));
     }
 
     #[test]
     fn run_is_converted_to_json() {
-        insta::assert_snapshot!(fields(&applied()), @r#"{"author":null,"began":"2025-01-01T00:00:00.000Z","bundle":"sha256:abababababababababababababababababababababababababababababababab","counts":{"cannot_plan":0,"changed":2,"drifted":0,"failed":0,"no_provider":0,"not_reached":0,"refused":0,"skipped":1,"total":3,"unchanged":0,"unmet":0,"unresolved":0,"would_change":0},"ended":"2025-01-01T00:00:01.250Z","id":"00112233445566778899aabbccddeeff","mode":"apply","outcome":"converged","owner":"site","took_ms":1250}"#);
+        insta::assert_snapshot!(fields(&applied()), @r#"{"author":null,"began":"2025-01-01T00:00:00.000Z","bundle":"sha256:abababababababababababababababababababababababababababababababab","counts":{"blocked":0,"changed":2,"drifted":0,"failed":0,"skipped":1,"stuck":0,"total":3,"unchanged":0,"unknown":0,"would_change":0},"ended":"2025-01-01T00:00:01.250Z","id":"00112233445566778899aabbccddeeff","mode":"apply","outcome":"converged","owner":"site","took_ms":1250}"#);
         insta::assert_snapshot!(fields(&record(RunKind::Apply, None)), @r#"{"author":null,"began":"2025-01-01T00:00:00.000Z","bundle":"sha256:abababababababababababababababababababababababababababababababab","counts":null,"ended":null,"id":"00112233445566778899aabbccddeeff","mode":"apply","outcome":"lost","owner":"site","took_ms":null}"#);
     }
 

@@ -7,7 +7,7 @@ use runtime_model::provider::{ANY_SYSTEM, ProviderDescription, System};
 use super::description::{attribute_lines, permission_lines};
 use super::table;
 
-/// Returns the description of the provider `digest`, with the policy row that allows it.
+/// Returns the description of the provider `digest`, with the policy rule that allows it.
 pub(in crate::cli) fn render(
     digest: &ComponentDigest,
     description: &ProviderDescription,
@@ -105,7 +105,7 @@ mod tests {
         requested permissions
           files.read  /var/lib/dpkg/**  to do its work
 
-        policy row that grants them
+        policy rule that grants them
           module "package_apt" {
             digest = "sha256:1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c"
             files { read = ["/var/lib/dpkg/**"] }

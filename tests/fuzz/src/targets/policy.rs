@@ -1,6 +1,6 @@
 //! Node policies.
 //!
-//! No policy can grant what must never be granted, and each policy row that a refusal suggests
+//! No policy can grant what must never be granted, and each policy rule that a refusal suggests
 //! must be valid.
 
 use std::collections::BTreeSet;

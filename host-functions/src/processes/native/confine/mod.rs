@@ -123,7 +123,7 @@ impl<'v> Sandbox<'v> {
         let limit = match self.groups.as_ref().and_then(|(groups, _)| groups.reached_limit()) {
             None => return Ok(self.watch.as_ref().is_some_and(FileWatch::has_events)),
             Some("memory") => format!(
-                "{} MiB of memory; `limits {{ memory }}` in the policy row of the module sets another",
+                "{} MiB of memory; `limits {{ memory }}` in the policy rule of the module sets another",
                 self.memory_bytes >> 20
             ),
             Some(_) => format!("{MAX_PROCESSES} processes"),

@@ -398,9 +398,11 @@ impl DeclaredAttributes {
                 Diagnostic::error(&span, "the key `$secret` is reserved").label("in this value"),
             ));
         }
-        let checked = attribute.check(json);
-        let checked = checked
-            .map_err(|mismatch| self.refuse(Diagnostic::error(&span, mismatch.to_string())))?;
+        let checked = attribute.check(json).map_err(|mismatch| {
+            let hint = crate::other_tools::advice_for_value(self.id.type_name.as_str(), name)
+                .or_else(|| conversion_hint(&attribute.attribute_type, &value.json()?));
+            self.refuse(Diagnostic::error(&span, mismatch.to_string()).hint(hint))
+        })?;
         let Some(json) = checked else { return Ok(None) };
         self.record_addresses(attribute, &json, &span)?;
         if !attribute.sensitive && !value.marks().is_sensitive() {
@@ -543,4 +545,25 @@ impl Compiler {
             drop(attributes.for_part(part).read(name));
         }
     }
+}
+
+/// Says how to write a value in the expected type. It does not quote the value, which may be secret.
+fn conversion_hint(expected: &AttributeType, found: &Json) -> Option<String> {
+    let hint = match (expected, found) {
+        (AttributeType::Boolean, _) => "write `true` or `false`, without quotes",
+        (AttributeType::Integer | AttributeType::Number, Json::String(_)) => {
+            "write the number without quotes"
+        }
+        (AttributeType::String | AttributeType::Text(_), Json::Number(_)) => {
+            "put the number in quotes, such as `\"0644\"`"
+        }
+        (AttributeType::List(_), Json::String(_) | Json::Number(_)) => {
+            "write a list, such as `[\"a\", \"b\"]`"
+        }
+        (AttributeType::Map(_), Json::String(_) | Json::Array(_)) => {
+            "write a map, such as `{ NAME = \"value\" }`"
+        }
+        _ => return None,
+    };
+    Some(hint.to_owned())
 }

@@ -16,6 +16,7 @@ use runtime_model::ids::{ProviderName, ResourceId, TypeName};
 
 use super::ProvidersByType;
 use crate::manifest::{AttributeMap, Declaration, DeclarationPart, Evaluation};
+use crate::other_tools;
 
 /// Attributes of one declaration, with the names that the manifest uses for them.
 #[derive(Debug, Default)]
@@ -80,12 +81,20 @@ fn unknown_type_error(
 ) -> Diagnostic {
     let name = declaration.id.type_name.as_str();
     let known = modules.keys().map(TypeName::as_str);
-    let hint = suggest::did_you_mean(name, known).unwrap_or_else(|| {
-        format!("name its module: `module \"{name}\" {{ source = \"./{name}.wasm\" }}`")
-    });
-    Diagnostic::error(&declaration.type_span, format!("unknown resource type `{name}`"))
-        .label("no module for this type")
-        .hint(hint)
+    let role = crate::manifest::BuiltinRole::ALL.iter().find(|role| role.name == name);
+    let hint = role
+        .map(|_| {
+            format!(
+                "this is a role: write `role \"{name}\" {{ … }}`, and see `runtime help {name}`"
+            )
+        })
+        .or_else(|| other_tools::advice_for_type(name))
+        .or_else(|| suggest::did_you_mean(name, known))
+        .unwrap_or_else(|| {
+            "`runtime help` lists the built-in types; a type of your own needs a `module` block"
+                .to_owned()
+        });
+    Diagnostic::error(&declaration.type_span, format!("unknown resource type `{name}`")).hint(hint)
 }
 
 fn check_declaration(
@@ -233,7 +242,9 @@ impl DeclarationChecker<'_> {
             self.description.block(spelling).filter(|_| namespace.part == DeclarationPart::Own);
         let hint = match block {
             Some(block) => Some(format!("`{spelling}` is a block: write `{}`", block.written())),
-            None => other_tool_hint(spelling, namespace.part)
+            None => (namespace.part == DeclarationPart::Own)
+                .then(|| other_tool_hint(self.description.type_name.as_str(), spelling))
+                .flatten()
                 .or_else(|| unknown_attribute_hint(spelling, namespace.known)),
         };
         Diagnostic::error(span, format!("{} has no attribute `{spelling}`", namespace.kind))
@@ -270,19 +281,13 @@ fn unknown_attribute_hint(spelling: &str, known: &[Attribute]) -> Option<String>
 }
 
 /// Returns the hint for names that other tools use, such as `count` or `depends_on`.
-fn other_tool_hint(spelling: &str, part: DeclarationPart) -> Option<String> {
-    let hint = match (part, spelling) {
-        (DeclarationPart::Own, "count") => "use `for_each` with a map or a list of strings",
-        (DeclarationPart::Own, "depends_on") => "write `meta { require = [TYPE.NAME] }`",
-        (
-            DeclarationPart::Own,
-            "require" | "before" | "notify" | "subscribe" | "timeout" | "provider",
-        ) => {
-            return Some(format!("write `meta {{ {spelling} = … }}`"));
+fn other_tool_hint(type_name: &str, spelling: &str) -> Option<String> {
+    match spelling {
+        "require" | "before" | "subscribe" | "timeout" | "provider" => {
+            Some(format!("write `meta {{ {spelling} = … }}`"))
         }
-        _ => return None,
-    };
-    Some(hint.to_owned())
+        _ => other_tools::advice_for_attribute(type_name, spelling),
+    }
 }
 
 fn first_sentence(doc: &str) -> Option<String> {

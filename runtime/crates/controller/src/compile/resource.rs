@@ -142,7 +142,7 @@ impl Compiler {
         None
     }
 
-    /// Returns true if one condition that must hold reads the file of hosts, and nothing about
+    /// Returns true if one condition that must hold reads the inventory, and nothing about
     /// which a host can lie, and if no other narrows it by facts that identify a host.
     fn is_guarded_by_host(self: &Arc<Self>, declaration: &Declaration) -> bool {
         let Some(gate) = &declaration.meta.control else { return false };

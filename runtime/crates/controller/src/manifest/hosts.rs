@@ -24,7 +24,7 @@ use super::{RolloutBlock, VariableFile, VariableLayer, VariableOrigin};
 pub(super) const ALL_HOSTS: &str = "all";
 
 const TOP_LEVEL_NAMES: AllowedNames = AllowedNames {
-    block: "a file of hosts",
+    block: "an inventory",
     attributes: &[],
     blocks: &["host", "group", ROLLOUT_BLOCK],
     later: &[],
@@ -127,7 +127,7 @@ impl Host {
     }
 }
 
-/// The content of a file of hosts, with the files of variables beside it.
+/// The content of an inventory, with the files of variables beside it.
 #[derive(Debug, Clone)]
 pub struct Inventory {
     pub hosts: Vec<Host>,
@@ -148,12 +148,12 @@ impl From<Vec<Host>> for Inventory {
     }
 }
 
-/// Parses the text of a file of hosts.
+/// Parses the text of an inventory.
 pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
     Ok(read_inventory(file, text, Vec::new(), &[])?.hosts)
 }
 
-/// Parses the text of a file of hosts, and adds `hosts` and the variables of `files`.
+/// Parses the text of an inventory, and adds `hosts` and the variables of `files`.
 pub fn read_inventory(
     file: &str,
     text: String,
@@ -201,13 +201,17 @@ pub fn read_inventory(
         let layer =
             if is_group { VariableLayer::Group } else { VariableLayer::Host }(name.to_owned());
         for (name, value) in variables.iter().flat_map(|(object, _)| object.ordered_members()) {
+            if ["ansible_host", "ansible_user", "ansible_port"].contains(&&name[..]) {
+                reader.error(&span, format!("`{name}` has no effect here")).hint =
+                    Some("write `address = \"USER@HOST:PORT\"` in the `host` block".to_owned());
+            }
             reader.errors.extend(layers.add(&layer, (name, value), file, false));
         }
         let is_duplicate = if is_group {
             groups.insert(name.to_owned(), HostGroup { labels, span: span.clone() }).is_some()
         } else {
             let address = reader.text(&found, "address").map_or(name.to_owned(), |(it, _)| it);
-            hosts.push(Host { address, labels, ..Host::new(name) });
+            hosts.push(Host { address: with_scheme(address), labels, ..Host::new(name) });
             hosts.iter().rev().skip(1).any(|other| other.name == name)
         };
         if is_duplicate {
@@ -236,6 +240,14 @@ pub fn read_inventory(
     match reader.0.errors {
         list if list.is_empty() => Ok(Inventory { hosts, unlisted, rollouts, sources }),
         list => Err(Diagnostics { list, sources }),
+    }
+}
+
+/// Turns `HOST:PORT` into the URL that `ssh` needs. An IPv6 address has more than one colon.
+fn with_scheme(address: String) -> String {
+    match address.split_once(':') {
+        Some((_, port)) if port.parse::<u16>().is_ok() => format!("ssh://{address}"),
+        _ => address,
     }
 }
 
@@ -458,5 +470,12 @@ host "web2" { labels = ["web", "new"] }
         assert!(
             message("host \"a\" { labels = \"b\" }").contains("`labels` must be a list of strings")
         );
+    }
+
+    #[test]
+    fn address_with_port_becomes_url() {
+        let addresses = ["ann@web:2222", "web", "fd00::22", "ssh://web:22"]
+            .map(|text| with_scheme(text.into()));
+        assert_eq!(addresses, ["ssh://ann@web:2222", "web", "fd00::22", "ssh://web:22"]);
     }
 }

@@ -84,7 +84,7 @@ pub struct Manifest {
     pub roles: Vec<Declaration>,
     /// `module` blocks.
     pub modules: Vec<ModuleBlock>,
-    /// `rollout` blocks, after those of the file of hosts.
+    /// `rollout` blocks, after those of the inventory.
     pub rollouts: Vec<RolloutBlock>,
     /// Content of the roles that the manifest and its roles use, by directory.
     pub bodies: BTreeMap<String, Arc<Manifest>>,

@@ -327,6 +327,7 @@ impl<'s> ManifestReader<'s> {
                     let span = self.header(block);
                     self.unknown(&span, name, "block", &TOP_LEVEL_NAMES);
                     let is_resource = block.labels.len() == 1
+                        && name != "provider"
                         && suggest::closest(
                             name,
                             TOP_LEVEL_NAMES.blocks.iter().chain(TOP_LEVEL_NAMES.later).copied(),
@@ -427,7 +428,10 @@ impl<'s> ManifestReader<'s> {
         let hint = format!("write `source = \"./{name}.wasm\"`");
         if !found.attributes.contains_key(SOURCE_ATTRIBUTE) {
             let error = Diagnostic::error(&span, format!("the module `{name}` has no `source`"));
-            self.errors.push(error.hint(hint.clone()));
+            let role = format!(
+                "to reuse a part of a manifest, write `role \"{name}\"`; for a resource type, {hint}"
+            );
+            self.errors.push(error.hint(role));
         }
         let source = self.text(&found, SOURCE_ATTRIBUTE).and_then(|(text, span)| {
             let source = match text.split_once(':') {
@@ -523,7 +527,7 @@ impl<'s> ManifestReader<'s> {
             return;
         }
         if let Err(error) = &type_name {
-            self.error(&type_span, error.to_string());
+            self.error(&type_span, error.to_string()).hint = crate::advice_for_type(type_label);
         }
         match &name {
             Err(error) => {

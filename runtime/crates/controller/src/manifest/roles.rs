@@ -28,7 +28,7 @@ pub const SOURCE_ATTRIBUTE: &str = "source";
 pub(super) const ON_ATTRIBUTE: &str = "on";
 
 /// Returns the names and texts of the manifest in a directory: all `.hcl` files, except for tests,
-/// declared types and `hosts.hcl`.
+/// declared types, `hosts.hcl` and `runtime.hcl`.
 ///
 /// # Errors
 /// If the directory cannot be read, or contains no manifest.
@@ -39,7 +39,7 @@ pub fn texts_of(directory: &str, files: &dyn Files) -> Result<Vec<(String, Strin
             && name.ends_with(".hcl")
             && !name.ends_with(".test.hcl")
             && !name.ends_with(".type.hcl")
-            && name != "hosts.hcl"
+            && !["hosts.hcl", "runtime.hcl"].contains(&name.as_str())
     };
     let names = files
         .list(if directory.is_empty() { "." } else { directory })?
@@ -180,7 +180,7 @@ impl RoleLoader<'_> {
                 self.errors.append(&mut body.errors);
                 self.errors.extend(body.rollouts.iter().map(|rollout| {
                     Diagnostic::error(&rollout.span, "a role cannot contain the block `rollout`")
-                        .hint("move it to the top manifest, or to the file of hosts".to_owned())
+                        .hint("move it to the top manifest, or to the inventory".to_owned())
                 }));
                 self.sources = self.sources.joined(&body.sources);
                 self.above.push(directory.clone());

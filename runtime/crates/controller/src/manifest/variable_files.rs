@@ -40,6 +40,11 @@ impl HiddenNames {
 }
 
 impl VariableFile {
+    /// Returns the name and the value of each entry.
+    pub fn entries(&self) -> impl Iterator<Item = (&str, Option<serde_json::Value>)> {
+        self.values.iter().map(|(name, value, _)| (name.as_str(), value.json()))
+    }
+
     /// Marks all values as sensitive.
     pub fn into_sensitive(mut self) -> Self {
         for (_, value, _) in &mut self.values {

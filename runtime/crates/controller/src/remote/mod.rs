@@ -47,7 +47,7 @@ pub enum RemoteError {
     /// It has the standard error of `ssh`.
     #[error("the connection has ended: {}", last_error(.0))]
     Closed(String),
-    #[error("no program runs on `{found}`: pass one that does with `--program`")]
+    #[error("no program runs on `{found}`: pass one that does with `--set programs=FILE`")]
     System { found: String },
     #[error("`sudo` needs a password: pass `--ask-sudo-password`")]
     SudoPassword,
@@ -63,13 +63,13 @@ pub enum RemoteError {
     Interrupted,
     #[error("the bundle was compiled with `--host {0}`, so no other host gets it")]
     OtherHost(String),
-    #[error("the manifest is for `{}`, and this host has none of these names in the file of hosts", audience.join("`, `"))]
+    #[error("the manifest is for `{}`, and this host has none of these names in the inventory", audience.join("`, `"))]
     OtherAudience { audience: Vec<String> },
     #[error(
         "the bundle has a secret of `{0}`, which only some hosts may need: pass the manifest instead, so that each host gets only its own"
     )]
     SecretOfOthers(ResourceId),
-    #[error("the run is not confirmed, so the host takes it back by itself")]
+    #[error("the run is not confirmed, so the host rolls it back by itself")]
     Unconfirmed(#[source] Box<RemoteError>),
     #[error("{0}")]
     Failed(String),

@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 struct Record {
     record: String,
     total: Option<usize>,
+    phase: Option<String>,
     id: Option<ResourceId>,
     resource: Option<ResourceReport>,
     data: Option<serde_json::Map<String, Json>>,
@@ -30,6 +31,8 @@ pub struct RunRecords {
     pub resources: Vec<ResourceReport>,
     /// Resources that have started and not ended.
     pub active: Vec<ResourceId>,
+    /// What the package manager is doing.
+    pub phase: Option<String>,
     /// The report, or the message of the error that prevented the run.
     pub result: Option<Result<Report, RunError>>,
     is_damaged: bool,
@@ -48,8 +51,10 @@ impl RunRecords {
         match record.record.as_str() {
             "begun" => self.total = record.total?,
             "started" if self.active.len() < MAX_ACTIVE => self.active.push(record.id?),
+            "phase" => self.phase = record.phase,
             "resource" => {
                 let resource = record.resource?;
+                self.phase = None;
                 self.active.retain(|id| *id != resource.id);
                 self.resources.push(resource);
             }

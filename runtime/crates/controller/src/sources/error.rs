@@ -127,10 +127,12 @@ pub enum RedirectError {
 impl AcquireError {
     /// Returns a suggested fix, if there is one.
     pub fn hint(&self) -> Option<String> {
-        let allow = |prefix: &String| format!("to allow the URL, pass `--allow-url {prefix}`");
+        let allow = |prefix: &String| {
+            format!("to allow the URL, write `allow_urls = [\"{prefix}\"]` into `runtime.hcl`")
+        };
         match self {
             Self::Outside { directory } => Some(format!(
-                "move the file to the manifest's directory, or pass `--allow-source {}`",
+                "move the file to the manifest's directory, or write `allow_sources = [\"{}\"]` into `runtime.hcl`",
                 directory.display()
             )),
             Self::NotAllowed { prefix } => Some(allow(prefix)),
@@ -138,17 +140,17 @@ impl AcquireError {
                 Some(allow(prefix))
             }
             Self::TooLarge { .. } => {
-                Some("to allow larger files, raise `--max-source-size`".to_owned())
+                Some("to allow larger files, raise `max_source_size` in `runtime.hcl`".to_owned())
             }
             Self::TimedOut { .. } => {
-                Some("to allow more time, raise `--source-timeout`".to_owned())
+                Some("to allow more time, raise `source_timeout` in `runtime.hcl`".to_owned())
             }
             Self::Tls { .. } => Some(
-                "to trust your own certificates, pass `--ca-file FILE` or set `SSL_CERT_FILE`"
+                "to trust your own certificates, set `ca_file` in `runtime.hcl`, or `SSL_CERT_FILE`"
                     .to_owned(),
             ),
             Self::Status { status: 401 | 403 } => {
-                Some("if the server needs a login, pass `--url-logins FILE`".to_owned())
+                Some("if the server needs a login, set `url_logins` in `runtime.hcl`".to_owned())
             }
             Self::Proxy { .. } => {
                 Some("check the proxy in `https_proxy`, or add the host to `no_proxy`".to_owned())

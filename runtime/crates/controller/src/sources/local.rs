@@ -168,7 +168,7 @@ mod tests {
             assert!(matches!(error, AcquireError::Outside { .. }), "{path}: {error}");
             let hint = error.hint().unwrap();
             assert!(
-                hint.contains("--allow-source /") && hint.ends_with(&format!("/{directory}`")),
+                hint.contains("allow_sources = [\"/") && hint.contains(&format!("/{directory}\"]")),
                 "{hint}"
             );
         }

@@ -93,7 +93,7 @@ pub struct RequiredChanges {
     pub observed: Option<CanonicalJson>,
     /// Requests of the module that the work will use.
     pub requests: Vec<runtime_model::description::Capability>,
-    /// Reason why an undo could not take the change back.
+    /// Reason why an undo could not roll the change back.
     pub irreversible: Option<String>,
     /// True if the node needs a reboot after the change.
     pub needs_reboot: bool,
@@ -199,11 +199,11 @@ impl LifecycleError {
         Self { effect: EffectClass::BeforeChange, diagnostic, denied: false, unsupported: true }
     }
 
-    /// Returns the error for a file that matches the manifest, but not the policy's row for its
+    /// Returns the error for a file that matches the manifest, but not the policy's rule for its
     /// secret.
     pub(super) fn exposed(message: String) -> Self {
         let hint = Some(
-            "declare a `mode`, `owner` and `group` that the `secret` row of the policy allows"
+            "declare a `mode`, `owner` and `group` that the `secret` rule of the policy allows"
                 .to_owned(),
         );
         let diagnostic = ModuleDiagnostic { message, hint, attribute: None };

@@ -92,7 +92,10 @@ pub(super) fn check_digest(
 pub fn secret_selection_error(span: &SourceSpan) -> Diagnostic {
     Diagnostic::error(span, "a fact of the host selects a sensitive value")
         .label("a host could lie, and get the secret of another")
-        .hint("select by the file of hosts: `var.keys[host.name]`, or `contains(host.labels, \"db\")`".to_owned())
+        .hint(
+            "select by the inventory: `var.keys[host.name]`, or `contains(host.labels, \"db\")`"
+                .to_owned(),
+        )
 }
 
 /// Returns the error for a fact that selects a file.
@@ -100,7 +103,7 @@ pub fn file_selection_error(span: &SourceSpan) -> Diagnostic {
     Diagnostic::error(span, "a fact of the host selects a file")
         .label("a host could lie, and get another file")
         .note("only `facts.os` and `facts.architecture` may select files, if their value is a word or a version")
-        .hint("select by the file of hosts: `\"conf/${host.name}\"`".to_owned())
+        .hint("select by the inventory: `\"conf/${host.name}\"`".to_owned())
 }
 
 /// Returns true if the value contains a secret of the controller. Those of the node do not count.

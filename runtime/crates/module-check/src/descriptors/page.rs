@@ -24,7 +24,7 @@ const INDEX_TERMS: &str = "
 ## Terms on these pages
 
 - What *the controller must know* identifies the object, or decides what the resource may access. It cannot be a
-  [value that is settled on the node](../language.md#values-settled-on-the-node).
+  [value that only the node knows](../language.md#values-that-only-the-node-knows).
 - `null` means the same as leaving the attribute out.
 - Other resources *read* an attribute or an output by a [reference](../language.md#references), such as `file.motd.path`.
 - A *sensitive* value is [never shown](../language.md#sensitive-values).
@@ -98,21 +98,6 @@ fn write_attributes(text: &mut String, heading: &str, attributes: &[Attribute]) 
             cell(&attribute.doc)
         );
     }
-    let clauses = [
-        (
-            "the controller must know",
-            names_where(attributes, |attribute| attribute.identity || attribute.source),
-        ),
-        ("you can write `null` for", names_where(attributes, |attribute| attribute.nullable)),
-        ("other resources can read", names_where(attributes, |attribute| attribute.exported)),
-    ];
-    let clauses: Vec<String> = clauses
-        .into_iter()
-        .filter_map(|(start, names)| Some(format!("{start} {}", names?)))
-        .collect();
-    if let Some((initial, rest)) = clauses.join("; ").split_at_checked(1) {
-        let _ = writeln!(text, "\n{}{rest}.", initial.to_uppercase());
-    }
 }
 
 fn type_cell(attribute: &Attribute) -> String {
@@ -121,29 +106,14 @@ fn type_cell(attribute: &Attribute) -> String {
     parts.extend(attribute.default.as_ref().map(|default| format!("default `{default}`")));
     parts.extend(attribute.sensitive.then(|| "sensitive".to_owned()));
     parts.extend(attribute.destructive.then(|| "destructive".to_owned()));
+    parts.extend(attribute.exported.then(|| "readable".to_owned()));
     cell(&parts.join(", "))
 }
 
-/// Lists the attributes that match, or the exceptions if that is much shorter. `None` if none
-/// matches.
-fn names_where(attributes: &[Attribute], matches: fn(&Attribute) -> bool) -> Option<String> {
-    let names = |expected: bool| -> Vec<String> {
-        let selected = attributes.iter().filter(|attribute| matches(attribute) == expected);
-        selected.map(|attribute| format!("`{}`", attribute.name)).collect()
-    };
-    let (matching, exceptions) = (names(true), names(false));
-    if matching.is_empty() {
-        None
-    } else if matching.len() <= exceptions.len() + 2 {
-        Some(matching.join(", "))
-    } else if exceptions.is_empty() {
-        Some("all of them".to_owned())
-    } else {
-        Some(format!("all but {}", exceptions.join(", ")))
-    }
-}
-
 fn write_ensure(text: &mut String, ensure: &Ensure) {
+    if ensure.values.iter().all(|(_, meaning)| meaning.starts_with("The object ")) {
+        return;
+    }
     text.push_str("\n### Values of `ensure`\n\n| value | meaning |\n|---|---|\n");
     for (word, meaning) in &ensure.values {
         let aliases = ensure
@@ -302,10 +272,8 @@ mod tests {
 
         | name | type | meaning |
         |---|---|---|
-        | `path`, also `name` | string, **required** | What is called path. |
+        | `path`, also `name` | string, **required**, readable | What is called path. |
         | `mode` | string, default `"a\|b"`, sensitive | What is called mode. |
-
-        The controller must know `path`; you can write `null` for `mode`; other resources can read `path`.
 
         ### Values of `ensure`
 

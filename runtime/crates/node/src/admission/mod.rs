@@ -51,7 +51,7 @@ pub struct AdmittedBundle {
     pub secret_readers: SecretReaders,
     /// Decisions of the policy, as JSON for the receipt.
     pub policy: String,
-    /// Notes for the report, such as unused policy rows.
+    /// Notes for the report, such as unused policy rules.
     pub notes: Vec<Note>,
     /// New file with the answers of the modules, if it differs.
     pub cache_file: Option<Vec<u8>>,
@@ -162,7 +162,7 @@ fn unused_rows(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
         kind: Some(NoteKind::UnusedRow { row: unused.row.clone() }),
         severity: Severity::Info,
         message: format!(
-            "the policy row `{}` (line {}) does not apply to this bundle",
+            "the policy rule `{}` (line {}) does not apply to this bundle",
             unused.row, unused.line
         ),
         hint: None,

@@ -7,7 +7,7 @@
 //! - `component`: digest of the component
 //! - `by`: rules that allow it
 //! - `files`: `read`, `write`, `deny`, `setuid`, `chown`, `links` and `code`
-//! - `objects`: permissions for packages, units, accounts and programs, as `everything`, `rows`,
+//! - `objects`: permissions for packages, units, accounts and programs, as `everything`, `rules`,
 //!   `maintenance`, `commands`, `unconfined_queries` and `deny`
 //! - `accounts` and `facts`: true if they may be read
 //! - `secrets`: names of the node's secrets that it may use
@@ -100,7 +100,7 @@ fn object_grant_json(grant: &ObjectGrant) -> Json {
     };
     json!({
         "everything": everything.iter().map(|interface| interface.as_str()).collect::<Vec<_>>(),
-        "rows": rows.iter().map(row).collect::<Vec<_>>(),
+        "rules": rows.iter().map(row).collect::<Vec<_>>(),
         "maintenance": maintenance.iter().map(|(interface, verb)| format!("{}.{verb}", interface.as_str())).collect::<Vec<_>>(),
         "commands": commands.iter().map(|(verb, patterns)| ((*verb).to_owned(), lines(patterns).into())).collect::<serde_json::Map<_, _>>(),
         "requests": requests.iter().flat_map(|(verb, patterns)| patterns.iter().map(move |pattern| format!("{verb} {pattern}"))).collect::<Vec<_>>(),

@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn denial_turns_failure_into_refusal() {
-        let denial = DeniedCall { message: "denied".into(), hint: Some("row".into()) };
+        let denial = DeniedCall { message: "denied".into(), hint: Some("rule".into()) };
         let activity = AttemptActivity { changed: false, denial: Some(denial) };
         let verdict = of_error(
             "file",
@@ -246,7 +246,7 @@ mod tests {
         );
         assert_eq!(
             (verdict.outcome, verdict.failure.hint.as_deref()),
-            (Outcome::Refused, Some("row"))
+            (Outcome::Refused, Some("rule"))
         );
         let trap = GuestCallError { module: "file".into(), function: "check", fault: Fault::Stack };
         let verdict = of_error("file", ReportedPhase::Check, AttemptError::Call(trap), &activity);

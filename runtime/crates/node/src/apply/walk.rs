@@ -678,8 +678,7 @@ impl Walk<'_> {
             Outcome::NotRehearsed => (cause, cause),
             _ => (Outcome::Unmet, unmet.outcome),
         };
-        let reason =
-            format!("requires `{prerequisite}` ({})", of_prerequisite.as_str().replace('-', " "));
+        let reason = format!("requires `{prerequisite}` ({})", of_prerequisite.class().as_str());
         let report = self.unstarted_report(unmet.index, outcome, reason);
         self.store_report(unmet.index, report);
     }

@@ -51,7 +51,7 @@ impl<'c> PolicyNeeds<'c> {
         });
         let providers = providers.filter_map(|(type_name, name, provider)| {
             let mut required = required_access::of_provider(catalog, type_name, name);
-            // A built-in provider also has the rows of its type.
+            // A built-in provider also has the rules of its type.
             if builtins.with_digest(&provider.component).is_some() {
                 required.retain(|access| !modules[type_name].required.contains(access));
             }

@@ -46,7 +46,7 @@ pub(super) fn renamed_commands(
     recorded.iter().filter(|(id, _)| !declared.contains(id)).filter_map(new_address).collect()
 }
 
-/// Returns true if a declared resource may want what the undo of the command `id` takes back: another
+/// Returns true if a declared resource may want what the undo of the command `id` rolls back: another
 /// command, or a resource on a path that the undo names.
 pub(super) fn may_be_wanted(
     catalog: &Catalog,

@@ -186,7 +186,7 @@ impl<'r> Orders<'r> {
         }
     }
 
-    /// The undo of a command may need what goes with it, and must not take back the work of a new command.
+    /// The undo of a command may need what goes with it, and must not roll back the work of a new command.
     fn undo_first(&self, deletion: &'r Resource) -> Vec<Order<'r>> {
         if !deletion.claims.is_empty() {
             return Vec::new();

@@ -117,7 +117,7 @@ impl RunSecrets {
             let reader =
                 reader.map_or_else(|| "a condition".to_owned(), |reader| format!("`{reader}`"));
             return Err(format!(
-                "no policy row allows {reader} to use the secret `{name}`, which it reads through another resource"
+                "no policy rule allows {reader} to use the secret `{name}`, which it reads through another resource"
             ));
         };
         let value =

@@ -1,4 +1,4 @@
-//! Makes the node take a run back by itself, unless somebody confirms it in time: `apply --confirm`.
+//! Makes the node roll a run back by itself, unless somebody confirms it in time: `apply --confirm`.
 //!
 //! Before the first change, the run writes the file `pending`, stores this program, and starts a
 //! unit that also starts at boot. The confirmation removes that file, and the unit renames it.
@@ -65,7 +65,7 @@ impl Confirmation {
         }
     }
 
-    /// Makes the node take the run back unless it is confirmed `within` this time after its end.
+    /// Makes the node roll the run back unless it is confirmed `within` this time after its end.
     /// The first time counts.
     pub(crate) fn request(&self, within: Duration) -> Result<(), NodeError> {
         let (request, run) = self.run.as_ref().ok_or(NodeError::UndoDisabled)?;
@@ -134,7 +134,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     let logs = UndoLogs::of(&request.state_dir)?;
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     let (program, state) = (absolute(&logs.file("program")), absolute(&request.state_dir));
-    let policy = request.policy.as_ref().map_or("--without-policy".to_owned(), |path| {
+    let policy = request.policy.as_ref().map_or("--policy=none".to_owned(), |path| {
         format!("--policy={}", absolute(path).display())
     });
     let words = [
@@ -224,7 +224,7 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
     }
 }
 
-/// Waits for the confirmation, and takes the run back if none comes. Returns the report of that
+/// Waits for the confirmation, and rolls the run back if none comes. Returns the report of that
 /// undo.
 ///
 /// # Errors

@@ -33,7 +33,7 @@ use crate::run::{Work, run};
 use crate::session::{LockedState, Session};
 use crate::time::now;
 
-/// Selects the run that an undo takes back.
+/// Selects the run that an undo rolls back.
 #[derive(Debug, Clone, Default)]
 pub struct UndoRequest {
     /// Beginning of the id of the run. `None` is the newest apply that has changed something, and
@@ -43,7 +43,7 @@ pub struct UndoRequest {
     pub packages: bool,
 }
 
-/// Takes a run back. With [`RunMode::Noop`], only plans that. Also returns the id of that run.
+/// Rolls a run back. With [`RunMode::Noop`], only plans that. Also returns the id of that run.
 ///
 /// # Errors
 /// If the run has no log, or the state cannot be used.
@@ -60,7 +60,7 @@ pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Rep
     undo_in_session(&mut Session::new(request, state)?, what)
 }
 
-/// Takes a run back within a session, which may be that of an apply.
+/// Rolls a run back within a session, which may be that of an apply.
 pub(crate) fn undo_in_session(
     session: &mut Session<'_>,
     what: &UndoRequest,
@@ -134,7 +134,7 @@ impl Work for Undoing<'_> {
             return Ok(selection.report(None, &undo.steps, started.clone(), author));
         };
         let LogHeader { run: target, owner, release, .. } = &selection.target.header;
-        // Taking an undo back lifts the hold on its release.
+        // Rolling an undo back lifts the hold on its release.
         let holds = selection.target.header.undo.as_ref().is_none_or(|undo| !undo.holds);
         let (log_directory, header) = match selection.interrupted {
             Some(log) => (log.directory.clone(), log.header.clone()),
@@ -266,7 +266,7 @@ pub(crate) fn release_identity(
     })
 }
 
-/// Refuses an apply of a release that an undo has taken back, and warns in its plan. Any other apply
+/// Refuses an apply of a release that an undo has rolled back, and warns in its plan. Any other apply
 /// lifts the hold.
 ///
 /// The error repeats the note about an undo that this run has `completed`, since no report follows.
@@ -353,7 +353,7 @@ pub(crate) fn end_log(
     Ok(has_changes)
 }
 
-/// The run to take back.
+/// The run to roll back.
 struct Selection<'l> {
     target: &'l StoredLog,
     packages: bool,
@@ -475,7 +475,7 @@ impl<'l> Selection<'l> {
             kind: Some(NoteKind::Undoes { run: target.clone(), began: began.clone() }),
             severity: Severity::Info,
             message: format!(
-                "takes back run {target} of {began}{}",
+                "rolls back run {target} of {began}{}",
                 author.map(|author| format!(", by {author}")).unwrap_or_default()
             ),
             hint: None,
@@ -502,7 +502,7 @@ impl<'l> Selection<'l> {
     }
 }
 
-/// Returns true if an undo has taken this run back without a failure, and is itself not undone.
+/// Returns true if an undo has rolled this run back without a failure, and is itself not undone.
 fn is_undone(logs: &[StoredLog], log: &StoredLog) -> bool {
     let undoes_it = |other: &&StoredLog| {
         other.header.undo.as_ref().is_some_and(|undo| undo.of == log.header.run)

@@ -1,4 +1,4 @@
-//! Parses rows about packages, units, accounts and programs.
+//! Parses rules about packages, units, accounts and programs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

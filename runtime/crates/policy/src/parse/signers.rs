@@ -1,4 +1,4 @@
-//! Parses the rows `signer`.
+//! Parses the rules `signer`.
 
 use std::collections::BTreeSet;
 
@@ -68,11 +68,11 @@ impl PolicyParser<'_> {
     }
 }
 
-/// Returns an error for each `module` row whose signer may sign no module.
+/// Returns an error for each `module` rule whose signer may sign no module.
 pub(super) fn problems(policy: &Policy) -> impl Iterator<Item = PolicyProblem> {
     let problem = |row: &ModuleRow| {
         let signer = row.signer.as_ref().filter(|it| policy.module_key(it).is_none())?;
-        let message = format!("no row `signer \"{}\"` has `modules` in `may`", escape(signer));
+        let message = format!("no rule `signer \"{}\"` has `modules` in `may`", escape(signer));
         Some(PolicyProblem { line: row.line, column: 1, message, hint: None })
     };
     policy.modules.iter().filter_map(problem)

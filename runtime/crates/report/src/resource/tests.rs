@@ -15,8 +15,7 @@ fn created_file_with_content_diff() {
     plan of site
 
       + file.motd will be created
-          ensure = "file"
-          mode   = "0644"
+          mode = "0644"
           content:
             +Welcome to db1
             +	Be kind
@@ -31,7 +30,7 @@ fn update_shows_old_and_new_mode() {
     plan of site
 
       ~ file.hosts will be updated
-          mode = "0600" -> "0644" (the mode differs)
+          mode = "0600" -> "0644"
 
     plan: 1 to update
     "#);
@@ -69,7 +68,7 @@ fn drift_is_shown() {
     apply of site
 
       ~ file.hosts updated (drift: changed since the last run)
-          mode = "0600" -> "0644" (the mode differs)
+          mode = "0600" -> "0644"
 
     apply: 1 updated
     "#);
@@ -99,13 +98,13 @@ fn refused_and_skipped_show_reasons() {
     assert_snapshot!(plain(&samples::report(resources)), @"
     plan of site
 
-      ! file.sly was refused
+      ! file.sly failed
           error: `files.write` of `/etc/shadow` is denied: the phase `check` allows no changes
 
       > file.gated is skipped: `control { if }` is false
-      ! file.open is unresolved: run 00112233445566778899aabbccddeeff was interrupted during a change
+      ! file.open failed: run 00112233445566778899aabbccddeeff was interrupted during a change
 
-    plan: no changes, 1 refused, 1 unresolved, 1 skipped
+    plan: 2 failed, 1 skipped
     ");
 }
 
@@ -131,18 +130,18 @@ fn unconverged_resources_show_reasons() {
     assert_snapshot!(plain(&samples::applied(resources)), @"
     apply of site
 
-      ? package.web has no provider: no provider serves `alpine`
-      ? service.web cannot be planned: services do not run below `--root`
-      ? file.last was not reached: the run stopped at the first failure
+      ? package.web is blocked: no provider serves `alpine`
+      ? service.web has an unknown result: services do not run below `--root`
+      ? file.last is blocked: the run stopped at the first failure
 
-    apply: no changes, 1 without a provider, 1 cannot be planned, 1 not reached
+    apply: 2 blocked, 1 unknown
     ");
 }
 
 #[test]
 fn notes_are_shown_without_changes() {
-    let hint = Some("remove the row".to_owned());
-    let message = "the policy row `nginx` is not used".to_owned();
+    let hint = Some("remove the rule".to_owned());
+    let message = "the policy rule `nginx` is not used".to_owned();
     let notes = vec![
         Note { kind: None, severity: Severity::Info, message, hint },
         Note {
@@ -155,8 +154,8 @@ fn notes_are_shown_without_changes() {
     let report = Report { notes, ..samples::applied(vec![samples::unchanged()]) };
     assert_snapshot!(plain(&report), @"
     apply of site
-    note: the policy row `nginx` is not used
-      hint: remove the row
+    note: the policy rule `nginx` is not used
+      hint: remove the rule
     warning: the cache is not used
 
     apply: no changes, 1 unchanged

@@ -129,7 +129,7 @@ fn release_rejects_unsettled_changes() {
         );
     }
     assert!(matches!(store.release(&release("site", None)), Err(StoreError::Blocked { .. })));
-    assert_eq!(left(&store).len(), 4, "a refused release takes nothing back");
+    assert_eq!(left(&store).len(), 4, "a refused release rolls nothing back");
     assert_eq!(
         paths(&store.release(&release("site", Some("/b"))).unwrap().claims),
         ["file.b /b"],

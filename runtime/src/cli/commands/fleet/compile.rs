@@ -67,7 +67,7 @@ impl ReleaseCompiler<'_> {
             list if list.is_empty() => Ok(uploads),
             list => Err(usage(
                 format!("these members would get no manifest: {list}"),
-                "a release replaces the last one as a whole: add them to the file of hosts, name their manifest, or run `runtime fleet remove`",
+                "a release replaces the last one as a whole: add them to the inventory, name their manifest, or run `runtime fleet remove`",
             )),
         }
     }
@@ -90,9 +90,8 @@ impl ReleaseCompiler<'_> {
             strangers.iter().map(|it| it.name.as_str()),
         ));
         if !std::mem::take(&mut inventory.rollouts).is_empty() {
-            output.remark(
-                "note: the `rollout` blocks in the file of hosts hold only for `apply --on`\n",
-            );
+            output
+                .remark("note: the `rollout` blocks in the inventory hold only for `apply --on`\n");
         }
         let bundles = if context::is_manifest(path) {
             let request = context::inputs_request(path, &args.inputs(file.path()), environment)?;

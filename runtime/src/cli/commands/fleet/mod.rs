@@ -55,7 +55,7 @@ pub(super) fn run(
     fleet.login_file = environment.variable(&["nats_creds"]).map_or(fleet.login_file, Into::into);
     let hosts_file =
         HostsFile::find(args.hosts.as_deref(), Some(&args.directory.with_file_name("hosts.hcl")));
-    // A mistake in the file of hosts must not keep anybody from stopping a release, or from ending a login.
+    // A mistake in the inventory must not keep anybody from stopping a release, or from ending a login.
     let needs_hosts = !matches!(
         args.command,
         FleetCommand::Hold { .. }
@@ -127,7 +127,7 @@ fn change_operators(
         FleetOperatorCommand::Remove { name } => {
             block_on(fleet.remove_operator(name))?;
             format!(
-                "the login of `{name}` has ended. The nodes trust that key until the next release, so go on now:\n  1. `runtime fleet status` shows whether that key has signed the newest release\n  2. if you do not trust that release, run `runtime fleet rollback`: a new release alone keeps what it has added\n  3. run `runtime fleet publish`\n"
+                "the login of `{name}` has ended. The nodes trust that key until the next release, so go on now:\n  1. `runtime fleet status` names the last release of that key\n  2. if you do not trust that release, run `runtime fleet rollback` until the status no longer names it\n  3. run `runtime fleet publish`, with `--trust-release` for a release that you trust\n"
             )
         }
     };
@@ -227,7 +227,7 @@ fn set_secret(
     {
         return Err(usage(
             format!("`{word}` is the name of a node, and a label of others"),
-            "rename one of them in the file of hosts",
+            "rename one of them in the inventory",
         ));
     }
     let is_selected = |node: &&Enrolment| selected.iter().any(|host| host.name == node.name);

@@ -169,9 +169,9 @@ pub(super) fn publish(
     let (publisher, mut view) = Publisher::new(&args.rollout, fleet, environment, output)?;
     rollout::check_start(&view)?;
     // A new release would hide it, while the nodes keep all that it has added.
-    if view.foreign_release.is_some() && view.foreign_release != args.trust_release {
-        let problem = view.registry_problem.unwrap_or_default();
-        return Err(CommandError::Refused(problem));
+    let foreign = view.foreign_releases();
+    if foreign.last().is_some_and(|last| Some(last.number) != args.trust_release) {
+        return Err(CommandError::Refused(view.foreign_problem().unwrap_or_default()));
     }
     output.text(&super::warning(
         "these hosts are not enrolled, and get nothing",
@@ -202,6 +202,7 @@ pub(super) fn publish(
             &publisher.push_options(),
             |it| {
                 (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
+                it.trusted.extend(foreign);
                 it.keys = Some(view.fleet.signed_keys.clone());
             },
         )?;

@@ -51,7 +51,7 @@ pub(in crate::cli::commands) fn run(
     runtime_fleet::block_on(fleet.connect())?;
     let members = Mutex::new(fleet.nodes()?.into_iter().map(|it| (it.keys.id, it.name)).collect());
     let enrolling = Enrolling { args, fleet: &fleet, policy, members };
-    let estate = Estate::open(inventory, &(&args.connection).into(), environment, output)?;
+    let estate = Estate::open(inventory, &args.connection.login(environment), environment, output)?;
     let enrol = |host: &Host| {
         let enrolled =
             estate.progress.track(&host.name, "connects", || match estate.is_interrupted() {

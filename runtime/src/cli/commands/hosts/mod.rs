@@ -21,27 +21,35 @@ use runtime_rollout::overview::message;
 use runtime_rollout::saved_plans::HostPlans;
 use runtime_rollout::{ApplyOptions, HostPayload, RolloutOptions, RunPurpose};
 
-use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, RunArgs};
+use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, RehearsalOptions, RunArgs};
 use crate::cli::context;
 
-impl From<&ConnectionOptions> for LoginOptions {
-    fn from(options: &ConnectionOptions) -> Self {
-        Self {
-            programs: options.programs.clone(),
-            ask_sudo_password: options.ask_sudo_password,
-            timeout: options.login_timeout,
+impl ConnectionOptions {
+    fn login(&self, environment: &Environment) -> LoginOptions {
+        LoginOptions {
+            programs: environment.settings.programs.clone(),
+            ask_sudo_password: self.ask_sudo_password,
+            timeout: environment.settings.login_timeout,
         }
     }
 }
 
-pub(super) fn apply_options(args: &ApplyArgs, approved: Option<HostPlans>) -> ApplyOptions {
+pub(super) fn apply_options(
+    args: &ApplyArgs,
+    approved: Option<HostPlans>,
+    environment: &Environment,
+) -> ApplyOptions {
+    let settings = &environment.settings;
     ApplyOptions {
         approved,
-        fail_fast: args.fail_fast,
-        undo_on_failure: args.undo_on_failure,
-        confirm: args.confirm.unwrap_or(runtime_model::confirm::ConfirmMode::Auto),
+        fail_fast: settings.fail_fast,
+        undo_on_failure: args.undo_on_failure || settings.undo_on_failure,
+        confirm: args
+            .confirm
+            .or(settings.confirm)
+            .unwrap_or(runtime_model::confirm::ConfirmMode::Auto),
         yes: args.yes,
-        rehearsal: args.rehearse.then(|| args.rehearsal.arguments()),
+        rehearsal: args.rehearse.then(|| RehearsalOptions::default().with(settings).arguments()),
     }
 }
 
@@ -52,6 +60,11 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
+    if args.node.policy.is_some() && !args.node.is_without_policy() {
+        let (message, hint) =
+            ("with `--on`, each host uses its own policy".into(), "remove `--policy`".into());
+        return Err(CommandError::Usage { message, hint });
+    }
     let approved = purpose.approved();
     let file = HostsFile::find(args.inputs.hosts.as_deref(), Some(&args.subject));
     let selectors = match approved.filter(|_| args.hosts.on.is_empty()) {
@@ -69,7 +82,8 @@ pub(super) fn run(
     let request =
         is_manifest.then(|| context::run_inputs_request(args, environment)).transpose()?;
     let preparation = request.as_ref().map(Preparation::new).transpose()?;
-    let estate = Estate::open(inventory, &(&args.hosts.connection).into(), environment, output)?;
+    let estate =
+        Estate::open(inventory, &args.hosts.connection.login(environment), environment, output)?;
     let facts = known_facts(
         &estate,
         &file,
@@ -85,13 +99,13 @@ pub(super) fn run(
         None => HostPayload::of_bundle(&context::bundle_file(&args.subject)?, &args.subject)?,
     };
     let options = RolloutOptions {
-        arguments: host_arguments(args),
+        arguments: host_arguments(args, environment),
         selection: approved.map_or_else(|| args.selection(), |plans| plans.selection.clone()),
         may_reboot: approved.map_or(args.hosts.reboot, |plans| plans.reboot),
         wait: args.wait,
-        host_timeout: args.hosts.host_timeout,
-        batch: args.hosts.batch,
-        max_failed: args.hosts.max_failed,
+        host_timeout: environment.settings.host_timeout,
+        batch: args.hosts.batch.or(environment.settings.batch.filter(|_| !args.hosts.reboot)),
+        max_failed: environment.settings.max_failed,
         allow_older: args.allow_older,
         reveal: args.reveal,
         detailed_exitcode: args.detailed_exitcode,
@@ -104,16 +118,17 @@ pub(super) fn run(
 }
 
 /// Returns the options that the run on each host gets as they are.
-fn host_arguments(args: &RunArgs) -> Vec<String> {
+fn host_arguments(args: &RunArgs, environment: &Environment) -> Vec<String> {
     let flags = set_flags([
         ("--again", args.again),
         ("--allow-older", args.allow_older),
         ("--allow-removals", args.allow_removals),
         ("--full", args.full),
         ("--reveal", args.reveal),
-        ("--without-policy", args.node.without_policy),
+        ("--policy=none", args.node.is_without_policy()),
     ]);
-    let parallelism = args.parallelism.map(|count| format!("--parallelism={count}"));
+    let parallelism =
+        environment.settings.parallelism.map(|count| format!("--set=parallelism={count}"));
     let wait = args.wait.map(|time| format!("--wait={}ms", time.as_millis()));
     flags.chain(parallelism).chain(wait).collect()
 }

@@ -24,7 +24,7 @@ pub(in crate::cli::commands) fn run(
         let message = format!("`{selector}` names several hosts");
         return Err(CommandError::Usage { message, hint: "name one".to_owned() });
     };
-    let estate = Estate::open(inventory, &(&args.connection).into(), environment, output)?;
+    let estate = Estate::open(inventory, &args.connection.login(environment), environment, output)?;
     let image = args.image.iter().map(|it| format!("--image={}", it.display()));
     let words = ["module", "try", "--received"].map(str::to_owned).into_iter().chain(image);
     let stdin = CommandInput::Text(json!(input).to_string());

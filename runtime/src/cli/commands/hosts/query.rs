@@ -43,7 +43,8 @@ pub(in crate::cli::commands) fn run(
         NodeCommand::Undo(_) | NodeCommand::Recover(_) => (None, APPLY_TIMEOUT),
         _ => (None, QUERY_TIMEOUT),
     };
-    let estate = Estate::open(inventory, &(&options.connection).into(), environment, output)?;
+    let estate =
+        Estate::open(inventory, &options.connection.login(environment), environment, output)?;
     let drain = match command {
         NodeCommand::Undo(args) if !args.noop && !args.forget => {
             Some(Drain::new(args, &estate, &file, environment))
@@ -59,7 +60,7 @@ pub(in crate::cli::commands) fn run(
         let json = output.options().json.then(|| "--json".to_owned());
         let stdin = input.clone().map(CommandInput::Text).unwrap_or_default();
         let call = Invocation { stdin, ..invocation(json.iter().chain(arguments)) };
-        match drain.as_ref().filter(|_| !arguments.iter().any(|it| it == "--noop")) {
+        match drain.as_ref().filter(|_| !arguments.iter().any(|it| it == "--dry-run")) {
             Some(drain) => drain.undo(host, &mut session, call, timeout),
             None => session.output(call, timeout),
         }
@@ -89,7 +90,7 @@ pub(in crate::cli::commands) fn run(
     {
         let asks = !args.noop && !args.yes && question::can_ask(environment, output);
         if asks || hosts.len() > 1 {
-            let noop = (!args.noop).then(|| "--noop".to_owned());
+            let noop = (!args.noop).then(|| "--dry-run".to_owned());
             let plan = Vec::from_iter(
                 ["undo".to_owned()].into_iter().chain(noop).chain(arguments[1..].to_vec()),
             );
@@ -108,7 +109,7 @@ pub(in crate::cli::commands) fn run(
             }
             if asks {
                 let (text, remark) = fold(&hosts, &ask(&hosts, &plan, batch));
-                let question = || question::ask(&(text + &remark), "Take this run back?");
+                let question = || question::ask(&(text + &remark), "Roll this run back?");
                 estate.interrupts.with_default_effect(question)?;
             }
         }
@@ -152,10 +153,10 @@ pub(in crate::cli::commands) fn run(
     })
 }
 
-/// Returns the run that the plans of an undo take back. `None` if no host has one.
+/// Returns the run that the plans of an undo roll back. `None` if no host has one.
 ///
 /// # Errors
-/// If the hosts would take back different runs, which have nothing to do with each other.
+/// If the hosts would roll back different runs, which have nothing to do with each other.
 fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, CommandError> {
     let target = |plan: &Answer| {
         let mut records = RunRecords::default();

@@ -60,7 +60,7 @@ pub(in crate::cli) struct TrialReport {
     rules: Vec<RuleResult>,
     /// Requests of the module that no call has needed.
     pub(in crate::cli) unused: Vec<String>,
-    /// The policy row under which the module has run.
+    /// The policy rule under which the module has run.
     row: String,
 }
 
@@ -99,8 +99,10 @@ impl TrialReport {
                 .iter()
                 .map(|it| format!("warning: no step has needed the request `{}`", line(it))),
         );
-        lines
-            .extend(block(&format!("the module has run under this row:\n{}", self.row.trim_end())));
+        lines.extend(block(&format!(
+            "the module has run under this rule:\n{}",
+            self.row.trim_end()
+        )));
         let [passed, failed, not_tried] = counts;
         lines.push(format!("\n{passed} passed, {failed} failed, {not_tried} not tried\n"));
         let exit = match (failed, not_tried) {

@@ -1,4 +1,4 @@
-//! `runtime agent enable` and `disable`: the settings, the row in the policy, and the units of systemd.
+//! `runtime agent enable` and `disable`: the settings, the rule in the policy, and the units of systemd.
 
 use std::fs;
 use std::path::Path;
@@ -37,7 +37,7 @@ const INSTALLED_PROGRAM: &str = "/usr/local/bin/runtime";
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// Start of a new policy. It allows what a node without a policy allows.
-const OPEN_POLICY: &str = r#"# Written by `runtime agent enable`. `runtime policy suggest` prints narrower rows.
+const OPEN_POLICY: &str = r#"# Written by `runtime agent enable`. `runtime policy suggest` prints narrower rules.
 builtins { allow = ["*"] }
 health { run = [["**"]] }
 manifest { read = ["/", "/**"] }
@@ -120,7 +120,7 @@ pub(super) fn enable(
     let is_member =
         Member::open(&super::fleet::directory(&StateOptions::default(), environment)?)?.is_some();
     if is_member {
-        // The pass has a unit of its own, so these limits hold only for what talks to the broker all day.
+        // The run has a unit of its own, so these limits hold only for what talks to the broker all day.
         let unit = format!(
             "# Written by `runtime agent enable`.\n[Unit]\nDescription=Start the agent when the fleet has news\n\
              After=network.target\nStartLimitIntervalSec=0\n\n[Service]\nExecStart={program} agent listen --systemd\n\
@@ -137,7 +137,7 @@ pub(super) fn enable(
         systemctl(&["enable", &format!("{name}.timer")])?;
         systemctl(&["restart", "--no-block", &format!("{name}.timer")])?;
     }
-    // cloud-init runs during the boot, for which the pass may wait.
+    // cloud-init runs during the boot, for which the run may wait.
     systemctl(&["start", "--no-block", &format!("{PASS_UNIT}.service")])?;
     if Path::new(UNIT_DIRECTORY).join("timers.target.wants/runtime-apply.timer").exists() {
         remark += "warning: `runtime-apply.timer` applies /etc/runtime/site.hcl too\n";
@@ -344,7 +344,7 @@ fn new_policy(
         if policy.denies_key(key) {
             return Err(CommandError::Refused(format!("`deny` in the policy lists the key {key}")));
         }
-        // The owner of the node may have narrowed the row, so no second one widens it.
+        // The owner of the node may have narrowed the rule, so no second one widens it.
         if let Ok(name) = policy.assigning_signer(key, None) {
             remark += &format!(
                 "note: the policy has this key as the signer `{name}`, and stays as it is\n"

@@ -52,7 +52,7 @@ pub(super) fn listen(
         output.remark("the agent starts\n");
         move || {
             let _ =
-                command.status().inspect_err(|error| tracing::warn!(%error, "cannot start a pass"));
+                command.status().inspect_err(|error| tracing::warn!(%error, "cannot start a run"));
         }
     };
     match block_on(member.listen(next_pass))? {}

@@ -34,7 +34,7 @@ fn failed_run_starts_with_cause() {
         report: Some(samples::applied(resources)),
         ..run(record(RunKind::Apply, Some(RunEnding::Failed)))
     };
-    assert_snapshot!(text(&failed), @r"
+    assert_snapshot!(text(&failed), @"
     run 00112233445566778899aabbccddeeff: apply of `site`, failed
     cause: `file.slow` failed: exceeded the deadline of 30000 ms (and 1 more)
     hint: increase `meta { timeout }` if the work needs more time
@@ -58,14 +58,14 @@ fn failed_run_starts_with_cause() {
           log: writing
           log: still writing
 
-      ! file.sly was refused
+      ! file.sly failed
           error: `files.write` of `/etc/shadow` is denied: the phase `check` allows no changes
           state: nothing was changed
           where: module file, phase check
           module: file 1c1c1c1c1c1c
           used: 1.5 ms
 
-    apply: 1 failed, 1 refused, 1 blocked, 1 unchanged
+    apply: 2 failed, 1 blocked, 1 unchanged
     ");
     let first: Vec<String> = text(&failed).lines().take(3).map(str::to_owned).collect();
     assert!(
@@ -150,15 +150,15 @@ fn release_lists_claims() {
     ];
     let release =
         RunOnRecord { entries, ..run(record(RunKind::Release, Some(RunEnding::Released))) };
-    assert_snapshot!(text(&release), @r#"
-    run 00112233445566778899aabbccddeeff: release of `site`, released
+    assert_snapshot!(text(&release), @"
+    run 00112233445566778899aabbccddeeff: disown of `site`, released
     bundle abababababab, began 2025-01-01T00:00:00.000Z, took 1.2 s
 
       file.motd: path /etc/motd (*)
 
     release: 1 claim released
-    "#);
-    assert_snapshot!(fields(&release), @r#"{"cause":null,"journal":[{"detail":null,"event":"run_began","resource":null},{"detail":{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"},"event":"released","resource":null}],"open":[],"report":null,"run":{"author":null,"began":"2025-01-01T00:00:00.000Z","bundle":"sha256:abababababababababababababababababababababababababababababababab","counts":null,"ended":"2025-01-01T00:00:01.250Z","id":"00112233445566778899aabbccddeeff","mode":"release","outcome":"released","owner":"site","took_ms":1250}}"#);
+    ");
+    assert_snapshot!(fields(&release), @r#"{"cause":null,"journal":[{"detail":null,"event":"run_began","resource":null},{"detail":{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"},"event":"released","resource":null}],"open":[],"report":null,"run":{"author":null,"began":"2025-01-01T00:00:00.000Z","bundle":"sha256:abababababababababababababababababababababababababababababababab","counts":null,"ended":"2025-01-01T00:00:01.250Z","id":"00112233445566778899aabbccddeeff","mode":"disown","outcome":"released","owner":"site","took_ms":1250}}"#);
 }
 
 #[test]

@@ -213,7 +213,7 @@ impl EvaluationScope for ExpressionScope<'_> {
         };
         let OtherFacts { mut facts, age } =
             hosts.facts(name).map_err(|reason| EvaluationError::fatal(span, reason))?;
-        if let Some(age) = age {
+        if let Some(age) = age.filter(|age| age.as_secs() >= 3_600) {
             let summary = format!("the facts of `{name}` are {} old", rough_duration(age));
             let warning = Diagnostic::general(summary)
                 .hint(format!("`runtime facts --on {name}` renews them"));

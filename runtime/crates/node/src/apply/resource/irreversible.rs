@@ -1,4 +1,4 @@
-//! Finds the changes of a plan that an undo could not take back.
+//! Finds the changes of a plan that an undo could not roll back.
 
 use host_access::UNDO_COMMAND_CAPABILITY;
 use host_functions::undo::is_reversible;
@@ -8,7 +8,7 @@ use runtime_model::report::Action;
 use super::ResourceTurn;
 
 impl ResourceTurn<'_> {
-    /// Returns the reason why an undo could not take the `needed` change back.
+    /// Returns the reason why an undo could not roll the `needed` change back.
     pub(super) fn irreversibility_reason(&self, needed: &RequiredChanges) -> Option<String> {
         let (semantics, is_builtin) =
             (self.resolved.semantics(), self.resolved.permissions().grant.builtin);

@@ -139,7 +139,7 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Says that no run will take back what a command has done, if the resource declares another
+    /// Says that no run will roll back what a command has done, if the resource declares another
     /// one in its place.
     pub(super) fn warn_of_earlier_command(&mut self) {
         let Some(last) = self.recorded().filter(|it| self.is_command() && it.removal.is_created)
@@ -311,12 +311,16 @@ impl ResourceTurn<'_> {
         let (name, mut retirement) = (self.user_name().unwrap_or_default(), self.retirement());
         let spooled =
             USER_SPOOL_DIRECTORIES.map(|directory| format!("{directory}/{name}").into_bytes());
-        let removed = if self.is_undeclared() { Vec::from_iter(self.run.removed_paths.iter()) } else { Vec::new() };
+        let removed = if self.is_undeclared() {
+            Vec::from_iter(self.run.removed_paths.iter())
+        } else {
+            Vec::new()
+        };
         for path in removed.into_iter().chain(&spooled).chain([&user.home.clone().into_bytes()]) {
             let error = retirement.give_to_root(path, user.id).err();
-            self.report.log.extend(
-                error.map(|error| format!("warning: a later user with this id gets its files: {error}")),
-            );
+            self.report.log.extend(error.map(|error| {
+                format!("warning: a later user with this id gets its files: {error}")
+            }));
         }
     }
 
@@ -364,8 +368,7 @@ impl ResourceTurn<'_> {
                     }));
                 }
                 let home = Key::from(user.home.as_str());
-                if self.is_declared_by_others(&home)
-                {
+                if self.is_declared_by_others(&home) {
                     self.report
                         .log
                         .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));

@@ -220,7 +220,7 @@ impl ResourceTurn<'_> {
         let (why, hint) = match self.resolved.resource().forbids_replacement {
             true => (
                 "its `meta` block has `replace = false`",
-                "take the change back, or remove `replace = false` for one run",
+                "roll the change back, or remove `replace = false` for one run",
             ),
             false if is_foreign => ("no run of this node created it", ADOPT_HINT),
             false => return Ok(()),
@@ -247,7 +247,7 @@ impl ResourceTurn<'_> {
             is_foreign,
         )?;
         if self.is_relocation && self.would_misdirect_credentials() {
-            let hint = "first declare it with `ensure = \"absent\"` on the old server, or keep it there with `runtime release`";
+            let hint = "first declare it with `ensure = \"absent\"` on the old server, or keep it there with `runtime disown`";
             return Err(self.replacement_refusal(
                 &self.report.changes,
                 "the old server would get the credentials of the new one",

@@ -1,4 +1,4 @@
-//! `runtime release`.
+//! `runtime disown`.
 
 use host_access::terminal::line;
 use runtime_command::count;
@@ -12,11 +12,11 @@ use runtime_state::journal::OpenObligation;
 use serde_json::{Value as Json, json};
 
 use super::context;
-use crate::cli::args::ReleaseArgs;
+use crate::cli::args::DisownArgs;
 use crate::cli::render::run as render;
 
 pub(super) fn run(
-    args: &ReleaseArgs,
+    args: &DisownArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let request = ReleaseRequest {
@@ -45,7 +45,7 @@ fn command_result(request: &ReleaseRequest, summary: &ReleaseSummary) -> Command
     let mut lines: Vec<String> = released.claims.iter().map(render::claim).collect();
     let would = if request.noop { "would be " } else { "" };
     lines.push(format!(
-        "release: {} of `{owner}` {would}released",
+        "disown: {} of `{owner}` {would}given up",
         count(released.claims.len(), "claim")
     ));
     let dropped = if request.noop { "would be dropped" } else { "dropped" };

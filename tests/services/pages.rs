@@ -1,0 +1,172 @@
+//! Follows the tutorial and the pages about jobs as a reader would, against real servers.
+//!
+//! The word after a fence says what a block is. `file=NAME` is a whole file. `edit=NAME` has blocks that replace those
+//! with the same first line, or are added. `example` is only validated. `console` has commands with their output,
+//! in which `…` stands for any text.
+
+#![allow(clippy::disallowed_methods, reason = "tests write files and run programs")]
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use testkit::machine::{Machine, Setup, System, ssh};
+use testkit::markdown::blocks;
+
+use crate::services::acme::PEBBLE;
+use crate::services::fixture::ServiceTestMachine;
+use crate::services::hosts::{Hosts, text_of};
+
+/// What only works on the internet, and its stand-in.
+const STAND_INS: [(&str, &str); 2] = [
+    ("email = \"ada@example.org\"", "acme_server = \"https://acme.test:14000/dir\""),
+    ("registry.example.org", "localhost:5000"),
+];
+
+/// A shell of the reader.
+struct Reader {
+    directory: PathBuf,
+    /// Functions and variables that each command gets.
+    prelude: String,
+    /// Commands that have not done what their page shows.
+    mismatches: Vec<String>,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        assert!(self.mismatches.is_empty() || std::thread::panicking(), "{:#?}", self.mismatches);
+    }
+}
+
+impl Reader {
+    fn new(hosts: &Hosts) -> Self {
+        let (directory, program) = (hosts.path("project"), hosts.path("program"));
+        std::fs::create_dir(&directory).unwrap();
+        let (ssh, home) = (&hosts.ssh, hosts.path(""));
+        let prelude = format!(
+            "exec 2>&1 < /dev/null; export HOME={} RUNTIME_SSH='{ssh}' RUNTIME_CACHE_DIR={}
+            runtime() {{ {} --set programs={} \"$@\"; }}
+            ssh() {{ command {ssh} \"$@\"; }}\n",
+            home.display(),
+            testkit::code_cache::directory().display(),
+            env!("CARGO_BIN_EXE_runtime"),
+            program.display()
+        );
+        Self { directory, prelude, mismatches: Vec::new() }
+    }
+
+    fn follow(&mut self, page: &str) {
+        let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
+        for block in blocks(&std::fs::read_to_string(path).unwrap()) {
+            let text = block.lines.join("\n") + "\n";
+            let source = STAND_INS
+                .iter()
+                .fold(text.clone(), |text, (real, local)| text.replace(real, local));
+            match block
+                .info
+                .split_once(' ')
+                .map_or(block.info, |(_, action)| action)
+                .split_once('=')
+            {
+                Some(("file", name)) => self.write(name, &source),
+                Some(("edit", name)) => self.edit(name, &source),
+                _ if block.info == "hcl example" => {
+                    self.write("../example.hcl", &source);
+                    self.type_command(page, "runtime validate ../example.hcl\n");
+                }
+                _ => {
+                    assert_eq!(block.info, "console", "{page} has a block that no test runs");
+                    let commands = format!("\n{text}");
+                    commands.split("\n$ ").skip(1).for_each(|entry| self.type_command(page, entry));
+                }
+            }
+        }
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        let path = self.directory.join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+
+    fn edit(&self, name: &str, text: &str) {
+        let old = std::fs::read_to_string(self.directory.join(name)).unwrap();
+        let mut paragraphs = Vec::from_iter(old.trim_end().split("\n\n"));
+        for new in text.trim_end().split("\n\n") {
+            match paragraphs.iter_mut().find(|old| old.lines().next() == new.lines().next()) {
+                Some(old) => *old = new,
+                None => paragraphs.push(new),
+            }
+        }
+        self.write(name, &(paragraphs.join("\n\n") + "\n"));
+    }
+
+    /// Runs the first line of `entry`, whose output must match the other lines.
+    fn type_command(&mut self, page: &str, entry: &str) {
+        let (command, shown) = entry.split_once('\n').unwrap_or((entry, ""));
+        if let Some(name) = command.strip_prefix("cd ") {
+            return self.directory.push(name);
+        } else if command.starts_with("export ") {
+            return self.prelude += &format!("{command}\n");
+        }
+        let script = self.prelude.clone() + command;
+        let (code, output) =
+            text_of(Command::new("bash").args(["-c", &script]).current_dir(&self.directory));
+        println!("{page}: $ {command}\n{output}");
+        let pattern =
+            regex::escape(shown.trim_end()).replace("\n…\n", "\n(.*\n)?").replace("\n…", "…");
+        let pattern = format!("(?s)^{}$", pattern.replace("…\n", "…").replace('…', ".*"));
+        let is_shown = shown.trim().is_empty()
+            || regex::Regex::new(&pattern).unwrap().is_match(output.trim_end());
+        let shows_failure =
+            ["1 failed", "denied", "refused"].iter().any(|word| shown.contains(word));
+        if !is_shown || (code != Some(0) && !shows_failure) {
+            self.mismatches.push(format!("{page}: `{command}` has exited with {code:?}"));
+        }
+    }
+}
+
+#[test]
+fn tutorial_and_jobs_work_as_written() {
+    let start =
+        |setup: Setup| setup.on(System::Debian13).with_packages("pebble docker-registry").boot();
+    let mut hosts = Hosts::with(&["web1"], start);
+    let node = ServiceTestMachine::with_neighbour(hosts.machines.remove(0).1);
+    node.machine.shell(&PEBBLE.replace("www.test shop.test", "www.example.org shop.example.org"));
+    node.machine.shell(include_str!("roles/registry.sh"));
+    let outside = format!("nsenter --net={}", node.machine.path("/run/netns/outside").display());
+    hosts.ssh = format!("{outside} {} -o ProxyCommand=none -o HostName=10.0.0.2", hosts.ssh);
+    let mut reader = Reader::new(&hosts);
+    // nginx takes a moment to stop its old workers.
+    reader.prelude += &format!(
+        "curl() {{ sleep 1; {outside} curl -sS --noproxy '*' --retry 3 --retry-all-errors --connect-to ::10.0.0.2: --cacert {} \"$@\"; }}\n",
+        node.machine.path("/root/root.pem").display()
+    );
+    reader.follow("tutorial");
+    let key = std::fs::read_to_string(hosts.path("key.pub")).unwrap();
+    ["ada.pub", "bob.pub"].iter().for_each(|name| reader.write(name, &key));
+    for page in
+        ["people", "web-application", "secrets", "updates", "bad-change", "ci", "troubleshooting"]
+    {
+        reader.follow(page);
+    }
+}
+
+#[test]
+fn rolling_deploy_works_as_written() {
+    let mut hosts = Hosts::with(&["lb1", "web1", "web2"], Setup::boot);
+    let switch = Machine::enter(System::Debian);
+    let machines = Vec::from_iter(hosts.machines.iter().map(|(name, machine)| (*name, machine)));
+    hosts.ssh = ssh::connect(&hosts.path(""), &switch, &machines);
+    Reader::new(&hosts).follow("rolling-deploy");
+}
+
+#[test]
+fn move_from_ansible_ends_with_empty_plan() {
+    let hosts = Hosts::with(&["web1"], |setup| setup.with_packages("python3-apt").boot());
+    let mut reader = Reader::new(&hosts);
+    reader.prelude += &format!(
+        "export LC_ALL=C.UTF-8 ANSIBLE_SSH_ARGS='-F {}'\n",
+        hosts.path("config").display()
+    );
+    reader.follow("from-ansible");
+}
