@@ -18,6 +18,9 @@ fn mistake_in_manifest_gets_advice() {
         ("file", r#"path = "/a"; content = ansible_hostname"#, "`facts.hostname`"),
         ("file", r#"path = "/a"; content = "{{ port }}""#, "`${var.port}`"),
         ("file", r#"path = "/a"; owner = "a:a""#, "`group`"),
+        ("file", r#"path = "/a"; owner = "var.port""#, "without quotes"),
+        ("file", r#"path = "/a"; lifecycle {; }"#, "replace = false"),
+        ("package", r#"name = "a"; version = "latest""#, r#"`ensure = "latest"`"#),
         ("package", r#"name = "a b""#, "for_each"),
         ("service", r#"name = "a"; enabled = yes"#, "write `true`"),
         ("service", r#"name = "a"; state = "restarted""#, "subscribe"),
@@ -34,16 +37,19 @@ fn mistake_in_manifest_gets_advice() {
 
 #[test]
 fn mistake_in_command_gets_advice() {
+    let node = node();
+    node.write("hosts.hcl", "host \"web2\" {}\n");
     for (line, advice) in [
         ("plan", "`runtime init`"),
         ("plan playbook.yml", "`runtime help from-ansible`"),
         ("plan web1", "`--on web1`"),
         ("apply --dry-run", "`runtime plan`"),
+        ("hosts web:!web2", "`web,!web2`"),
         ("rollback", "`runtime undo`"),
         ("help apt", "use `package`"),
         ("plan --set version=2", "`--var`"),
     ] {
-        let output = node().run(&Vec::from_iter(line.split(' '))).exits_with(64);
+        let output = node.run(&Vec::from_iter(line.split(' '))).exits_with(64);
         assert!(output.stderr.contains(advice), "{output}");
     }
 }

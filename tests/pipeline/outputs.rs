@@ -180,7 +180,10 @@ fn skipped_resource_provides_recorded_output() {
     let closed = gate("facts.hostname != \"db1\"");
     let node = compiled(&(it("", &closed) + READER));
     let report = node.apply("site");
-    assert_eq!(outcomes(&report), ["hostile.it skipped", "file.reader unmet", "file.after unmet"]);
+    assert_eq!(
+        outcomes(&report),
+        ["hostile.it skipped", "file.reader blocked", "file.after blocked"]
+    );
     let message = reason(&report, "file.reader");
     assert!(
         message.contains("`hostile.it` is skipped") && message.contains("no earlier run"),
@@ -202,7 +205,10 @@ fn skipped_resource_provides_recorded_output() {
 fn readers_of_failed_resource_are_skipped() {
     let node = compiled(&(it("never-converge@verify", "") + READER));
     let report = node.apply("site");
-    assert_eq!(outcomes(&report), ["hostile.it failed", "file.reader unmet", "file.after unmet"]);
+    assert_eq!(
+        outcomes(&report),
+        ["hostile.it failed", "file.reader blocked", "file.after blocked"]
+    );
 }
 
 #[test]

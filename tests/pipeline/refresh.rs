@@ -221,7 +221,7 @@ fn failed_change_triggers_no_refresh() {
     fs::create_dir(node.rooted("/srv/conf")).unwrap();
     node.write("root/srv/conf/kept", "");
     let report = apply(&node, &site("two", "", ""));
-    assert_eq!(outcomes(&report), ["file.conf failed", "refreshable.it unmet"]);
+    assert_eq!(outcomes(&report), ["file.conf failed", "refreshable.it blocked"]);
     assert_eq!(refreshes(&node), 0);
     fs::remove_dir_all(node.rooted("/srv/conf")).unwrap();
     let report = node.apply("site");

@@ -116,7 +116,7 @@ impl Reader {
             regex::escape(shown.trim_end()).replace("\n…\n", "\n(.*\n)?").replace("\n…", "…");
         let pattern = format!("(?s)^{}$", pattern.replace("…\n", "…").replace('…', ".*"));
         let is_shown = shown.trim().is_empty()
-            || regex::Regex::new(&pattern).unwrap().is_match(output.trim_end());
+            || regex::Regex::new(&pattern).unwrap().is_match(&output.trim_end().replace('\r', ""));
         let shows_failure =
             ["1 failed", "denied", "refused"].iter().any(|word| shown.contains(word));
         if !is_shown || (code != Some(0) && !shows_failure) {
@@ -162,7 +162,9 @@ fn rolling_deploy_works_as_written() {
 
 #[test]
 fn move_from_ansible_ends_with_empty_plan() {
-    let hosts = Hosts::with(&["web1"], |setup| setup.with_packages("python3-apt").boot());
+    let hosts = Hosts::with(&["web1"], |setup| {
+        setup.on(System::Debian12Server).with_packages("python3-apt").boot()
+    });
     let mut reader = Reader::new(&hosts);
     reader.prelude += &format!(
         "export LC_ALL=C.UTF-8 ANSIBLE_SSH_ARGS='-F {}'\n",

@@ -56,7 +56,7 @@ fn application_leaves_in_one_run() {
     node.machine.shell(
         "! id app && ! pgrep -x sleep && ! systemctl cat app && ! find /etc/systemd | grep app.service && ! test -e /srv/x",
     );
-    assert_eq!(node.machine.shell("stat -c '%U %a' /srv/app; ls /srv/app"), "root 700\nrows\n");
+    assert_eq!(node.machine.shell("stat -c '%U %a' /srv/app; ls /srv/app"), "root 700\nrules\n");
     assert!(!node.site("plan").success().stdout.contains("no longer"));
 
     let _ = node.run(&["undo"]).success();

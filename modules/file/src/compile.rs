@@ -97,7 +97,17 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         );
         return Err(error.hint("add `\\n` to the end, or use the type `cron`").into());
     }
-    let compiled = Compiled::new(desired);
+    let is_unrendered = !desired.path.ends_with(".j2")
+        && matches!(Attributes::source(parameters), Ok(Some(source)) if source.ends_with(".j2"));
+    let mut compiled = Compiled::new(desired);
+    if is_unrendered {
+        let warning = runtime_sdk::Diagnostic::at(
+            "source",
+            "`source` copies a template without rendering it",
+        );
+        compiled = compiled
+            .warning(warning.hint("write `content = jinjafile(\"PATH\", { NAME = var.NAME })`"));
+    }
     Ok(match origin {
         Some(Origin { source, checksum, attribute }) => {
             let asked = compiled.asset(CONTENT_SLOT, source, attribute);

@@ -120,6 +120,10 @@ impl Desired {
     /// Rejects invalid values and combinations that no package manager supports.
     pub fn check(&self) -> Result<(), Diagnostic> {
         check_name("name", &self.name)?;
+        if self.version.as_deref() == Some("latest") {
+            return Err(Diagnostic::at("version", "`latest` is not a version")
+                .hint("write `ensure = \"latest\"`"));
+        }
         for (attribute, word) in [("version", &self.version), ("architecture", &self.architecture)]
         {
             if let Some(word) = word {

@@ -61,6 +61,14 @@ pub(super) fn read(
     if let Some(directory) = directory.filter(|directory| directory.join(FILE_NAME).exists()) {
         let path = directory.join(FILE_NAME);
         let invalid = |reason| CommandError::InvalidFile { path: path.clone(), reason };
+        #[cfg(unix)]
+        if directory
+            .join(".")
+            .metadata()
+            .is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o002 != 0)
+        {
+            return Err(invalid("every user can write to its directory; move your project, or run `chmod o-w` on it".into()));
+        }
         let file = read_variables(FILE_NAME, "hcl", runtime_controller::read_text(&path)?)
             .map_err(|errors| invalid(errors.to_string()))?;
         for (name, value) in file.entries() {

@@ -115,7 +115,6 @@ const OFFERED: &[&str] = &[
     "podman",
     "prometheus",
     "python3",
-    "python3-apt",
     "python3-venv",
     "skopeo",
     "wireguard-go",

@@ -203,6 +203,12 @@ impl GitSource {
         let read =
             || serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
         let committed: Json = read();
+        // Only the node decides what it downloads, so `fetch` must not find the settings of the repository.
+        let settings = path.with_file_name("runtime.hcl");
+        if settings.exists() {
+            fs::remove_file(&settings)
+                .map_err(|source| CommandError::Write { path: settings, source })?;
+        }
         let mut command =
             Command::new(pass.environment.program.as_deref().unwrap_or("runtime".as_ref()));
         command

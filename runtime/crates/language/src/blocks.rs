@@ -131,6 +131,11 @@ impl BlockReader<'_> {
             {
                 Some("write `address = \"USER@HOST\"`, or `\"USER@HOST:PORT\"`".to_owned())
             }
+            "attribute"
+                if allowed.attributes.contains(&"address") && name.starts_with("ansible_") =>
+            {
+                Some("put keys and other options of `ssh` into `~/.ssh/config`".to_owned())
+            }
             _ => None,
         };
         let [first, second] = if kind == "block" {

@@ -104,6 +104,15 @@ impl<'s> Lowering<'s> {
                 error.hint(format!("write `${{var.{name}}}`; to keep the braces, use a heredoc")),
             );
         }
+        if let (hcl::Expression::String(text), Some(names)) = (expression, self.names)
+            && text.strip_prefix("var.").is_some_and(|name| names.variables.contains(name))
+        {
+            let error = Diagnostic::error(
+                &self.span(expression.span()),
+                "in quotes, a variable is only text",
+            );
+            self.errors.push(error.hint(format!("write `{}` without quotes", text.as_str())));
+        }
         let lowered = self.expression_with_addresses(expression);
         self.check_depth(lowered)
     }

@@ -360,7 +360,7 @@ impl CliCommand {
             Self::Validate(ValidateArgs { subject, .. })
             | Self::Inspect(InspectArgs { subject, .. })
             | Self::Test(TestArgs { subject, .. }) => (Some(subject), false),
-            _ => (None, matches!(self, Self::Fleet(_) | Self::LanguageServer(_))),
+            _ => (None, matches!(self, Self::Fleet(_))),
         };
         match subject.filter(|path| path.as_os_str() != "-" && super::context::is_manifest(path)) {
             Some(manifest) => Some(runtime_controller::manifest_directory(manifest)),

@@ -36,7 +36,9 @@ pub enum FileError {
     NotADirectory,
     #[error("not UTF-8 text")]
     NotText,
-    #[error("the directory has no `.hcl` file")]
+    #[error(
+        "the directory has no `.hcl` file; for a role of Ansible, see `runtime help from-ansible`"
+    )]
     NoManifest,
     #[error("larger than {} MiB", max_bytes >> 20)]
     TooLarge { max_bytes: u64 },

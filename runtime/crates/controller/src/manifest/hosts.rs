@@ -211,6 +211,11 @@ pub fn read_inventory(
             groups.insert(name.to_owned(), HostGroup { labels, span: span.clone() }).is_some()
         } else {
             let address = reader.text(&found, "address").map_or(name.to_owned(), |(it, _)| it);
+            if address.contains(' ') || (name.contains('[') && address == name) {
+                reader.error(&span, format!("`{address}` is not an address")).hint = Some(
+                    "write one `host` block for each server, with `address = \"USER@HOST:PORT\"`; put other options into `~/.ssh/config`".to_owned(),
+                );
+            }
             hosts.push(Host { address: with_scheme(address), labels, ..Host::new(name) });
             hosts.iter().rev().skip(1).any(|other| other.name == name)
         };
@@ -337,7 +342,9 @@ impl Inventory {
         for selector in selectors.iter().filter(|selector| !selector.starts_with('!')) {
             let mut found = Vec::from_iter(find(hosts, selector).into_iter().cloned());
             if found.is_empty()
-                && (selector.is_empty() || selector.contains(['*', '&']) || *selector == ALL_HOSTS)
+                && (selector.is_empty()
+                    || selector.contains(['*', '&', '!'])
+                    || *selector == ALL_HOSTS)
             {
                 return Err(unknown(selector));
             }
@@ -369,11 +376,15 @@ impl Inventory {
     pub fn selector_error(&self, selector: &str) -> SelectorError {
         let names = self.hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
         let names = BTreeSet::from_iter(names.map(String::as_str));
+        let with_commas =
+            selector.contains(":!").then(|| format!("write `{}`", selector.replace(':', ",")));
         SelectorError {
             message: format!("`{selector}` selects no host"),
-            hint: suggest::one_of(selector, names.iter().copied()).unwrap_or_else(|| {
-                "describe the hosts in `hosts.hcl`, or name that file with `--hosts`".to_owned()
-            }),
+            hint: with_commas
+                .or_else(|| suggest::one_of(selector, names.iter().copied()))
+                .unwrap_or_else(|| {
+                    "describe the hosts in `hosts.hcl`, or name that file with `--hosts`".to_owned()
+                }),
         }
     }
 }

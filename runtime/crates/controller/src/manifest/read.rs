@@ -378,8 +378,13 @@ impl<'s> ManifestReader<'s> {
             let span = self.span(label.span());
             let error =
                 self.error(&span, format!("`{}` is not a valid {kind} name", label.as_str()));
-            error.hint =
-                Some("use letters, digits, `_` and `-`, starting with a letter or `_`".to_owned());
+            let hint = match kind {
+                "role" if label.as_str().contains('.') => {
+                    "roles from Ansible Galaxy do not work here; `runtime role list` shows the built-in roles"
+                }
+                _ => "use letters, digits, `_` and `-`, starting with a letter or `_`",
+            };
+            error.hint = Some(hint.to_owned());
         }
         is_valid
     }

@@ -39,6 +39,9 @@ impl DeclarationChecker<'_> {
             _ if self.description.attribute(name).is_some() => {
                 Some(format!("`{name}` is an attribute: write `{name} = {{ … }}`"))
             }
+            _ if let Some(advice) = crate::other_tools::advice_for_attribute("", name) => {
+                Some(advice)
+            }
             "control" => Some("move the block to `meta { … }`".to_owned()),
             _ => suggest::did_you_mean(name, known.clone()).or_else(|| {
                 let none_described = self.description.blocks.is_empty();

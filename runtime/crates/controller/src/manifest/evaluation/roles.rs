@@ -284,9 +284,12 @@ impl Evaluation {
                     &attribute.name_span,
                     format!("`{id}` has no variable `{name}`"),
                 );
-                self.add(
-                    error.hint(suggest::one_of(name, body.variables.keys().map(String::as_str))),
-                );
+                let hint = crate::other_tools::advice_for_attribute("", name)
+                    .filter(|_| {
+                        ["hosts", "when", "tags", "become", "depends_on"].contains(&name.as_str())
+                    })
+                    .or_else(|| suggest::one_of(name, body.variables.keys().map(String::as_str)));
+                self.add(error.hint(hint));
             }
         }
         for (name, variable) in &body.variables {
