@@ -20,7 +20,7 @@ fn site(content: &str) -> String {
 
 /// Makes the service run with an older configuration than the compiled manifest declares.
 fn prepare_restart(node: &ServiceTestMachine) {
-    // Many restarts in a rule would reach the start limit of systemd.
+    // Many restarts in a row would reach the start limit of systemd.
     node.machine.shell("systemctl reset-failed; : > /var/starts");
     node.converges(&site("one"));
     assert_eq!(starts(node), 1);
