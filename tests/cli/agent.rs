@@ -1,4 +1,4 @@
-//! Releases in a directory, and passes of the agent. `services::agent` has the servers and the timer.
+//! Releases in a directory, and runs of the agent. `services::agent` has the servers and the timer.
 
 use std::fs;
 use std::path::PathBuf;
@@ -38,12 +38,12 @@ impl Agent {
         self.read(&format!("{name}.pub")).lines().nth(1).unwrap().to_owned()
     }
 
-    fn trust(&self, name: &str, rows: &str) {
+    fn trust(&self, name: &str, rules: &str) {
         let signer = format!(
             "signer \"{name}\" {{\n key = \"{}\"\n may = [\"assign\", \"modules\"]\n owners = [\"site\"]\n}}",
             self.key(name)
         );
-        self.write("policy.hcl", format!("{ALLOW_BUILTINS}\n{signer}\n{rows}"));
+        self.write("policy.hcl", format!("{ALLOW_BUILTINS}\n{signer}\n{rules}"));
     }
 
     fn configure(&self, settings: &str) {
@@ -76,15 +76,15 @@ impl Agent {
         self.typed(&format!("agent run --config agent.hcl --root root --state-dir state --policy policy.hcl {options}"))
     }
 
-    fn pass(&self) -> CommandOutput {
+    fn run_agent(&self) -> CommandOutput {
         self.pass_with("")
     }
 
-    /// Checks that a pass exits with `code`, prints `reason`, and still repairs drift towards `motd`.
+    /// Checks that the agent exits with `code`, prints `reason`, and still repairs drift towards `motd`.
     #[track_caller]
     fn assert_keeps(&self, motd: &str, code: i32, reason: &str) {
         self.write("root/etc/motd", "drift");
-        let output = self.pass().exits_with(code);
+        let output = self.run_agent().exits_with(code);
         assert!(output.stderr.contains(reason), "{output}");
         assert_eq!(self.read("root/etc/motd"), motd, "{output}");
     }
@@ -128,7 +128,7 @@ impl Agent {
 fn release_is_pushed_applied_and_pulled() {
     let agent = Agent::new();
     agent.push(&motd("one"));
-    assert_snapshot!(agent.pass(), @"
+    assert_snapshot!(agent.run_agent(), @"
     exit 0
     --- stdout
     site: release 1 of `stable`
@@ -165,13 +165,13 @@ fn release_is_pushed_applied_and_pulled() {
 }
 
 #[test]
-fn hostile_carrier_only_delays() {
+fn hostile_registry_only_delays() {
     let agent = Agent::new();
     agent.push(&motd("one"));
     let first = agent.read("stable/release.json");
     agent.push(&motd("two"));
     let second = agent.read("stable/release.json");
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     let refuses = |reason: &str| {
         agent.assert_keeps("two", 4, reason);
         agent.write("stable/release.json", &second);
@@ -228,7 +228,7 @@ fn next_key_takes_over_from_a_stolen_one() {
     let agent = Agent::new();
     agent.trust("thief", "");
     agent.push_with(&motd("stolen"), "./stable --key thief.key --number 9000000000");
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     agent.trust("ops", "");
     agent.assert_keeps("drift", 4, "another key");
     assert!(
@@ -248,9 +248,9 @@ fn failed_release_is_taken_back_and_not_tried_again() {
     let broken = motd("two")
         + "resource \"file\" \"b\" {\n  path = \"/srv/b\"\n  content = file.motd.path\n}\n";
     agent.push(&motd("one"));
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     agent.push(&broken);
-    assert!(agent.pass().exits_with(1).stdout.contains("; rolled back"));
+    assert!(agent.run_agent().exits_with(1).stdout.contains("; rolled back"));
     agent.assert_keeps("one", 3, "was rolled back on this node");
     let _ = agent.typed("bundle renew ./stable --key ops.key").success();
     agent.assert_keeps("one", 3, "was rolled back on this node");
@@ -260,10 +260,10 @@ fn failed_release_is_taken_back_and_not_tried_again() {
 
     // The agent respects an undo by hand.
     agent.push(&motd("three"));
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     let _ = agent.typed("undo --policy policy.hcl").success();
     agent.push(&broken.replace("/srv/b", "/none/b"));
-    let _ = agent.pass().exits_with(1);
+    let _ = agent.run_agent().exits_with(1);
     assert_eq!(agent.read("root/etc/motd"), "two");
     agent.push(&motd("three"));
     agent.assert_keeps("drift", 3, "was rolled back on this node");
@@ -288,7 +288,7 @@ fn key_of_another_team_takes_no_manifest_away() {
         )
     };
     of_web();
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     fs::remove_dir_all(agent.path("stable")).unwrap();
     agent.write("policy.hcl", agent.read("policy.hcl").replace("[\"site\"]", "[\"*\"]"));
     agent.push(&motd("one"));
@@ -301,7 +301,7 @@ fn key_of_another_team_takes_no_manifest_away() {
         agent.assert_keeps("drift", 3, "`site` is no longer assigned");
     }
     let _ = agent.typed("disown site").success();
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
 }
 
 #[test]
@@ -391,17 +391,17 @@ fn node_checks_signer_version_and_requests_of_a_module() {
     agent.assert_keeps("back", 0, "");
     agent.write("state/module-versions", "{");
     push("1.0.0 --key ops.key", "", "evil");
-    assert!(agent.pass().exits_with(74).stderr.contains("module-versions"));
+    assert!(agent.run_agent().exits_with(74).stderr.contains("module-versions"));
 }
 
 #[test]
 fn fetched_release_is_not_applied_once_it_is_refused() {
     let agent = Agent::new();
     agent.push(&motd("one"));
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     agent.push(&motd("two"));
     agent.configure("report_only = true");
-    let _ = agent.pass().exits_with(2);
+    let _ = agent.run_agent().exits_with(2);
     agent.configure("channel = \"other\"");
     agent.assert_keeps("one", 4, "is not for this node");
 }
@@ -421,9 +421,9 @@ fn failed_release_is_taken_back_as_a_whole() {
         agent.push_with(&motd(text), "all=other.tar ./stable --key ops.key");
     };
     push("one", "/etc/c");
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     push("two", "/none/c");
-    let _ = agent.pass().exits_with(1);
+    let _ = agent.run_agent().exits_with(1);
     assert_eq!([agent.read("root/etc/motd"), agent.read("root/etc/b")], ["one", "one"]);
     agent.assert_keeps("one", 3, "was rolled back on this node");
     push("three", "/etc/c");
@@ -454,7 +454,7 @@ fn commit_is_refused_unless_it_is_whole_and_pinned() {
         "agent.hcl",
         format!("from = \"git+file://{}#main:site.hcl\"", agent.path("infra").display()),
     );
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     let settings = agent.read("agent.hcl");
     agent.write("agent.hcl", settings.replace("site.hcl", "typo.hcl"));
     agent.assert_keeps("one", 74, "typo.hcl");
@@ -476,7 +476,7 @@ fn commit_is_refused_unless_it_is_whole_and_pinned() {
 
     agent.write("infra/site.hcl", named("renamed").replace("/etc/motd", "/etc/other"));
     commit("infra", "rm runtime.lock");
-    assert!(agent.pass().exits_with(3).stderr.contains("`site` is no longer assigned"));
+    assert!(agent.run_agent().exits_with(3).stderr.contains("`site` is no longer assigned"));
 }
 
 #[test]
@@ -504,30 +504,30 @@ fn release_with_many_manifests_is_never_applied_in_part() {
         let _ = agent.typed(&format!("bundle push {bundles} ./stable --key ops.key")).success();
     };
     push(&[("a", "a1"), ("b", "b1"), ("c", "c1"), ("site", "motd")]);
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     for manifests in
         [[("a", "a2"), ("b", "b2"), ("new", "denied")], [("c", "denied"), ("a", "a3"), ("b", "b3")]]
     {
         push(&manifests);
         for _ in 0..2 {
             agent.write("root/etc/motd", "drift");
-            let output = agent.pass();
+            let output = agent.run_agent();
             let has_new_file =
                 ["a2", "b2", "a3", "b3"].iter().any(|it| agent.path("root/etc").join(it).exists());
             assert!(!has_new_file && agent.read("root/etc/motd") == "motd", "{output}");
         }
     }
     push(&[("a", "a1"), ("b", "b1"), ("c", "c1")]);
-    assert!(agent.pass().exits_with(3).stderr.contains("`site` is no longer assigned"));
+    assert!(agent.run_agent().exits_with(3).stderr.contains("`site` is no longer assigned"));
 }
 
 #[test]
 fn repair_respects_what_a_person_has_done() {
     let agent = Agent::new();
     agent.push(&motd("one"));
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     let _ = agent.typed("undo --policy policy.hcl").success();
-    let _ = agent.pass().exits_with(3);
+    let _ = agent.run_agent().exits_with(3);
     let _ = agent.typed("apply site.tar --again --policy policy.hcl").success();
     agent.assert_keeps("one", 0, "");
     agent.write("site.hcl", "manifest { serial = 5 }\n".to_owned() + &motd("hotfix"));
@@ -546,9 +546,9 @@ fn release_that_cuts_the_node_off_is_undone() {
     std::os::unix::fs::symlink("../stable", agent.path("root/stable")).unwrap();
     agent.write("agent.hcl", format!("from = {:?}", agent.path("root/stable")));
     agent.push(&(motd("one") + &link("../stable")));
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     agent.push(&(motd("two") + &link("../nowhere")));
-    assert!(agent.pass().exits_with(3).stderr.contains("has cut this node off"));
+    assert!(agent.run_agent().exits_with(3).stderr.contains("has cut this node off"));
     agent.assert_keeps("one", 3, "was rolled back on this node");
 }
 
@@ -556,7 +556,7 @@ fn release_that_cuts_the_node_off_is_undone() {
 fn signer_brings_builtins_of_another_version_only_to_a_node_without_limits() {
     let agent = Agent::new();
     agent.push(&motd("one"));
-    let _ = agent.pass().success();
+    let _ = agent.run_agent().success();
     agent.push(&motd("two"));
     let bundle = runtime_bundle::Bundle::open(&agent.path("site.tar")).unwrap();
     let own = bundle.component(bundle.components().next().unwrap()).unwrap();

@@ -17,7 +17,7 @@ fn apply(node: &TestNode, component: &[u8]) -> CommandOutput {
     let digest = ComponentDigest::of(component).to_string();
     node.write(
         "policy.hcl",
-        guests::policy_row(&inspected.stdout).replace("sha256:[digest]", &digest),
+        guests::policy_rule(&inspected.stdout).replace("sha256:[digest]", &digest),
     );
     let module = "module \"errand\" { source = \"./errand.wasm\" }";
     node.write(

@@ -1,4 +1,4 @@
-//! Recorded runs and claims: the commands `history`, `show` and `release`.
+//! Recorded runs and claims: the commands `history`, `show` and `disown`.
 
 use insta::assert_snapshot;
 use regex::Regex;
@@ -256,7 +256,7 @@ fn unknown_run_is_usage_error() {
 }
 
 #[test]
-fn release_frees_one_or_all_claims() {
+fn disown_frees_one_or_all_claims() {
     let node = with_runs();
     assert_snapshot!(node.run(&["disown", "site", "--dry-run"]), @"
     exit 0
@@ -268,7 +268,7 @@ fn release_frees_one_or_all_claims() {
     assert_snapshot!(node.run(&["disown", "site", "path:/srv/note", "--json"]), @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"disown","exit":0,"outcome":"done","data":{"forgotten":["file.note"],"lapsed":[],"noop":false,"owner":"site","released":[{"claim":{"domain":"path","key":"/srv/note","qualifier":""},"resource":"file.note"}],"run":"[run]"}}
+    {"record":"result","version":1,"seq":0,"command":"disown","exit":0,"outcome":"done","data":{"forgotten":["file.note"],"lapsed":[],"noop":false,"owner":"site","disowned":[{"claim":{"domain":"path","key":"/srv/note","qualifier":""},"resource":"file.note"}],"run":"[run]"}}
     "#);
     node.run(&["apply", "other.wasm.tar"]).success();
     assert_eq!(node.read("root/srv/note"), "mine\n", "the object is free for another owner");
@@ -283,12 +283,12 @@ fn release_frees_one_or_all_claims() {
     assert_snapshot!(node.run(&["show"]).success(), @"
     exit 0
     --- stdout
-    run [run]: disown of `site`, released
+    run [run]: disown of `site`, disowned
     began [time], took [duration]
 
       file.directory: path /srv
 
-    release: 1 claim released
+    disown: 1 claim given up
     ");
     assert_snapshot!(node.run(&["disown", "site"]), @r#"
     exit 0
@@ -302,11 +302,11 @@ fn release_frees_one_or_all_claims() {
       claimed by `file.note` of `other`
     "#);
     let history = node.run(&["history", "--limit", "1"]).success();
-    assert!(history.stdout.contains("disown  site   released"), "{history}");
+    assert!(history.stdout.contains("disown  site   disowned"), "{history}");
 }
 
 #[test]
-fn release_suggests_known_owner() {
+fn disown_suggests_known_owner() {
     let node = with_runs();
     assert_snapshot!(node.run(&["disown", "sitee"]), @r#"
     exit 64
@@ -324,7 +324,7 @@ fn release_suggests_known_owner() {
 }
 
 #[test]
-fn release_suggests_held_objects() {
+fn disown_suggests_held_objects() {
     let node = with_runs();
     assert_snapshot!(node.run(&["disown", "site", "path:/srv/notes"]), @r#"
     exit 64
@@ -347,7 +347,7 @@ fn release_suggests_held_objects() {
 }
 
 #[test]
-fn locked_state_prevents_release() {
+fn locked_state_prevents_disown() {
     let node = with_runs();
     let lock = std::fs::File::open(node.state_dir().join("lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();

@@ -232,11 +232,11 @@ fn new_module_runs_within_grant() {
       }
     "#);
 
-    let row = |scope: &str| {
+    let rule = |scope: &str| {
         let files = format!("files {{\n    read  = [\"{scope}\"]\n    write = [\"{scope}\"]\n  }}");
         format!("module \"greeting\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n")
     };
-    node.write("narrow.hcl", row("/srv/greetings/**"));
+    node.write("narrow.hcl", rule("/srv/greetings/**"));
     assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--policy", "narrow.hcl"]), @r#"
     exit 4
     --- stderr
@@ -252,7 +252,7 @@ fn new_module_runs_within_grant() {
     "#);
     assert!(!node.path("root/srv/hello").exists());
 
-    node.write("policy.hcl", row("/srv/**"));
+    node.write("policy.hcl", rule("/srv/**"));
     assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--policy", "policy.hcl"]), @r#"
     exit 0
     --- stdout

@@ -23,10 +23,10 @@ fn rebuilt(component: &[u8]) -> Vec<u8> {
 }
 
 /// Writes the policy that `site.hcl` needs, after `rules`.
-fn allow(node: &TestNode, rows: &str) {
+fn allow(node: &TestNode, rules: &str) {
     let output = node.command(&["policy", "suggest", "site.hcl"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    node.write("policy.hcl", [rows.as_bytes(), output.stdout.as_slice()].concat());
+    node.write("policy.hcl", [rules.as_bytes(), output.stdout.as_slice()].concat());
 }
 
 fn apply(node: &TestNode) -> CommandOutput {
@@ -120,8 +120,8 @@ fn builtin_name_shares_no_records() {
     let _ = apply(&node).success();
 
     node.write("site.hcl", block("sysctl", "./it.wasm") + DELETING + FOREIGN_SYSCTL);
-    let row = ["differs from the built-in module", "module \"sysctl\" {", "digest = "];
-    assert_says(&apply(&node).exits_with(4), &row);
+    let rule = ["differs from the built-in module", "module \"sysctl\" {", "digest = "];
+    assert_says(&apply(&node).exits_with(4), &rule);
     allow(&node, ALLOW_BUILTINS);
     let refusal = ["`sysctl.a` is on record from the built-in type", "runtime disown site"];
     assert_says(&apply(&node).exits_with(4), &refusal);

@@ -139,9 +139,10 @@ fn stored_modules_give_their_reports() {
                 .unwrap();
             node.write(&name, &bytes);
             if name != "site.hcl" {
-                let row =
-                    guests::policy_row(&node.run(&["module", "inspect", &name]).success().stdout);
-                policy += &row.replace("sha256:[digest]", &ComponentDigest::of(&bytes).to_string());
+                let rule =
+                    guests::policy_rule(&node.run(&["module", "inspect", &name]).success().stdout);
+                policy +=
+                    &rule.replace("sha256:[digest]", &ComponentDigest::of(&bytes).to_string());
             }
         }
         let stored_policy = version.join("policy.hcl");

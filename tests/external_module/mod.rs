@@ -106,11 +106,11 @@ impl ExternalModule {
 }
 
 /// Returns the policy rule suggested in the error message.
-fn row_in(refusal: &Output) -> String {
+fn rule_in(refusal: &Output) -> String {
     let stderr = String::from_utf8_lossy(&refusal.stderr).into_owned();
-    let (_, row) =
+    let (_, rule) =
         stderr.split_once("to the policy file:\n").unwrap_or_else(|| panic!("no rule in {stderr}"));
-    row.to_owned()
+    rule.to_owned()
 }
 
 #[test]
@@ -127,18 +127,18 @@ fn module_build_matches_cargo_component() {
     assert_eq!(by_module_build, by_cargo_component);
     let foreign = by_module_build.imports.iter().find(|name| !name.starts_with("runtime:"));
     assert_eq!(foreign, None);
-    assert_suggested_row_allows_module(&module, &component);
+    assert_suggested_rule_allows_module(&module, &component);
 }
 
-fn assert_suggested_row_allows_module(module: &ExternalModule, component: &Path) {
+fn assert_suggested_rule_allows_module(module: &ExternalModule, component: &Path) {
     let hello = module.directory.path().join("root/srv/hello");
     let refusal = module.apply(component, "");
     assert_eq!(refusal.status.code(), Some(4));
-    let row = row_in(&refusal);
-    let elsewhere = module.apply(component, &row.replace("/srv/hello", "/srv/other"));
+    let rule = rule_in(&refusal);
+    let elsewhere = module.apply(component, &rule.replace("/srv/hello", "/srv/other"));
     assert_eq!(elsewhere.status.code(), Some(4), "{}", String::from_utf8_lossy(&elsewhere.stderr));
     assert!(!hello.exists(), "a refused run touches nothing");
-    let allowed = module.apply(component, &row);
+    let allowed = module.apply(component, &rule);
     assert_eq!(allowed.status.code(), Some(0), "{}", String::from_utf8_lossy(&allowed.stderr));
     assert_eq!(std::fs::read_to_string(hello).unwrap(), "Hello\n");
 }
@@ -202,8 +202,8 @@ fn assert_example_converges(file: &str, script: &str) {
     let inspected = node.run(&["module", "inspect", "note.wasm"]).success();
     let digest =
         runtime_model::digest::ComponentDigest::of(&std::fs::read(node.path("note.wasm")).unwrap());
-    let row = testkit::guests::policy_row(&inspected.stdout);
-    node.write("policy.hcl", row.replace("sha256:[digest]", &digest.to_string()));
+    let rule = testkit::guests::policy_rule(&inspected.stdout);
+    node.write("policy.hcl", rule.replace("sha256:[digest]", &digest.to_string()));
     node.write("root/srv/.keep", "");
     for (text, summary) in [("a", "1 created"), ("a", "no changes"), ("ä", "1 updated")] {
         let module = "module \"note\" { source = \"./note.wasm\" }";

@@ -151,7 +151,7 @@ fn withheld_secret_shows_in_the_status() {
     fleet.listeners.fill_with(|| None);
     let id = fleet.member(0).id().as_str().to_owned();
     put_secret(&fleet, "old");
-    fleet.pass(0).expect(0, "");
+    fleet.run_agent(0).expect(0, "");
     for change in ["put", "remove"] {
         let old = stored(&fleet, "rt_secrets", &id);
         let command = format!("fleet secret {change} token --to all --key ops.key");
@@ -162,7 +162,7 @@ fn withheld_secret_shows_in_the_status() {
             (new, 0, "1 ok"),
         ] {
             as_broker(&fleet, &format!("$KV.rt_secrets.{id}"), &offered);
-            fleet.pass(0).expect(0, "");
+            fleet.run_agent(0).expect(0, "");
             fleet.run("fleet status").expect(code, text);
         }
     }
@@ -179,7 +179,7 @@ fn hostile_broker_only_delays() {
     let old = stored(&fleet, "rt_secrets", &own);
     put_secret(&fleet, "new");
     let new = stored(&fleet, "rt_secrets", &own);
-    fleet.pass(1).expect(0, "");
+    fleet.run_agent(1).expect(0, "");
     let signed = serde_json::from_str::<Json>(&new).unwrap()["token"].as_str().unwrap().to_owned();
     let stolen = SealedSecret {
         signer: thief.public_key(),
@@ -196,7 +196,7 @@ fn hostile_broker_only_delays() {
     ] {
         as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), &value);
         fleet.write("n001/root/etc/motd", "drift");
-        fleet.pass(1).expect(4, reason);
+        fleet.run_agent(1).expect(4, reason);
         assert_eq!(
             [fleet.read("n001/secrets/token"), fleet.read("n001/root/etc/motd")],
             ["new", "one"]
@@ -216,17 +216,17 @@ fn hostile_broker_only_delays() {
         &format!("$KV.rt_secrets.{own}"),
         &json!({ "token": stolen.sign(&thief) }).to_string(),
     );
-    fleet.pass(1).expect(0, "");
+    fleet.run_agent(1).expect(0, "");
     fleet.write("n001/policy.hcl", &policy);
     as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), &old);
-    fleet.pass(1).expect(4, "is older than");
+    fleet.run_agent(1).expect(4, "is older than");
     put_secret(&fleet, "new");
     std::fs::set_permissions(
         fleet.path("n001/secrets/token"),
         std::fs::Permissions::from_mode(0o644),
     )
     .unwrap();
-    fleet.pass(1).expect(0, "");
+    fleet.run_agent(1).expect(0, "");
     assert_eq!(
         fleet.path("n001/secrets/token").metadata().unwrap().permissions().mode() & 0o777,
         0o600
@@ -250,7 +250,7 @@ fn hostile_broker_only_delays() {
         if gate.contains(&thief.public_key().to_string()) {
             fleet.run("fleet resume --key ops.key").expect(64, "no rollout is open");
         }
-        let outcome = fleet.pass(1);
+        let outcome = fleet.run_agent(1);
         assert_eq!(
             [fleet.read("n001/root/etc/motd"), fleet.read("n001/secrets/token")],
             [motd, "new"],

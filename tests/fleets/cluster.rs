@@ -75,7 +75,7 @@ fn survive(kills: usize) {
         Vec::from_iter(nodes.into_iter().map(|it| it.join().unwrap()))
     });
     let fleet = fleet.into_inner().unwrap();
-    fleet.pass_all();
+    fleet.run_agents();
     wait_until(|| (0..NODES).all(|it| fleet.member(it).unsent_reports() == 0));
     let stored = block_on(async {
         let broker = fleet.directory().connect().await?;

@@ -52,16 +52,16 @@ fn members_get_their_variables_and_facts() {
 
     // A fact that changes does not stop the repairs.
     fleet.write("n001/root/etc/os-release", "ID=debian\nVERSION_ID=13\n");
-    fleet.pass(1).expect(0, "");
+    fleet.run_agent(1).expect(0, "");
     assert_eq!(fleet.count_with("/etc/workers", "8 13"), 1);
 
     let new = fleet.enrol(&["web"]);
     fleet.write("site.hcl", &(workers + &file("/etc/peer", r#"host_facts("n001").os.version_id"#)));
     fleet.run(&publish).expect(0, "evaluate facts themselves: n003");
-    fleet.pass(new).expect(0, "");
+    fleet.run_agent(new).expect(0, "");
     assert_eq!(fleet.count_with("/etc/peer", "13"), 4);
     let late = fleet.enrol(&[]);
-    fleet.pass(late).expect(4, "was not compiled for this node");
+    fleet.run_agent(late).expect(4, "was not compiled for this node");
 
     fleet
         .run(&publish.replace("site.hcl", "site.hcl wbe=site.hcl"))
@@ -101,7 +101,7 @@ fn rollback_undoes_releases_on_the_nodes() {
     // Repairs do not push out the record of the release.
     for _ in 0..11 {
         fleet.write("n000/root/etc/motd", "drift");
-        fleet.pass(0).expect(0, "");
+        fleet.run_agent(0).expect(0, "");
     }
     fleet.write(&format!("n001/root{job}"), "edited");
     fleet.listeners[2] = None;
@@ -112,7 +112,7 @@ fn rollback_undoes_releases_on_the_nodes() {
     fleet.run("fleet status").expect(3, "failed: cannot undo all of release 5");
     fleet.compile(&site("three", 0, false));
     fleet.run(&format!("bundle push site.tar {} --key ops.key", fleet.releases())).expect(0, "");
-    fleet.pass_all();
+    fleet.run_agents();
     assert_eq!([fleet.count_with(job, "rm"), fleet.count_with("/etc/motd", "three")], [0, 3]);
     fleet.run("fleet status").expect(3, "failed: cannot undo all of release 5");
     Outcome::of(fleet.agent("run", 1).arg("--again"), "").expect(0, "");
@@ -169,7 +169,9 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     let fleet = converged(2);
     let on_node = |line: &str| Outcome::of(fleet.command(line).current_dir(fleet.path("n001")), "");
     let hotfix = |text: &str| {
-        fleet.write("n001/site.hcl", &(site(text, 0, false) + &file("/etc/key", "1")));
+        let added =
+            file("/etc/key", "1") + &resource("directory", "dumps", r#"path = "/etc/dumps""#);
+        fleet.write("n001/site.hcl", &(site(text, 0, false) + &added));
         on_node("apply --root root --state-dir state --policy policy.hcl").expect(0, "")
     };
     assert!(hotfix("first").contains("runtime agent pause"));
@@ -180,15 +182,25 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     fleet.run("fleet status").expect(3, "UTC: hotfix\n  1 node: n001");
     fleet.compile(&site("two", 0, false));
     fleet.run(PUBLISH).expect(0, "1 had no part");
-    fleet.pass(1).expect(0, "is paused");
+    fleet.run_agent(1).expect(0, "is paused");
     assert_eq!(fleet.count_with("/etc/motd", "hotfix"), 1);
+    fleet.write("n001/root/etc/dumps/core", "data");
     on_node("agent resume --state-dir state").expect(0, "");
-    wait_until(|| fleet.run("fleet status").text.contains("no longer declared: file.key"));
-    assert_eq!(fleet.count_with("/etc/motd", "two"), 2);
-    fleet.pass(1).expect(0, "");
-    fleet.run("fleet status").expect(3, "has applied the manifest `extra`");
+    wait_until(|| fleet.run("fleet status").text.contains("no longer declared: directory.dumps"));
+    let count = |(path, content)| fleet.count_with(path, content);
+    assert_eq!(
+        [("/etc/motd", "two"), ("/etc/key", "1"), ("/etc/dumps/core", "data")].map(count),
+        [2, 0, 1]
+    );
     Outcome::of(fleet.agent("run", 1).arg("--again"), "").expect(0, "");
+    fleet.run("fleet status").expect(3, "has applied the manifest `extra`");
+    let history = on_node("history --root root --state-dir state").expect(0, "");
+    let run =
+        history.lines().find(|line| line.contains(" extra ")).unwrap().split(' ').next().unwrap();
+    on_node(&format!("undo {run} --root root --state-dir state --policy policy.hcl")).expect(0, "");
+    fleet.run_agent(1).expect(0, "");
     fleet.run("fleet status").expect(0, "");
+    assert_eq!(count(("/etc/extra", "1")), 0);
 
     fleet.compile(&file("/etc/other", "1"));
     fleet.run(&format!("{PUBLISH} --waves 100")).expect(0, "n001: no longer declared: file.motd");
@@ -198,7 +210,7 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
 fn removed_node_gets_no_secret_from_an_old_checkout() {
     let mut fleet = converged(2);
     put_secret(&fleet, "old");
-    fleet.pass_all();
+    fleet.run_agents();
     checkout(&fleet, "old");
     fleet.listeners[0] = None;
     put_secret(&fleet, "old");
@@ -210,8 +222,8 @@ fn removed_node_gets_no_secret_from_an_old_checkout() {
     // The server's own configuration has the accounts without the revocation.
     fleet.kill_server(0);
     fleet.start_server(0);
-    fleet.pass(0).expect(0, "");
-    fleet.pass(1).expect(74, "this login was revoked");
+    fleet.run_agent(0).expect(0, "");
+    fleet.run_agent(1).expect(74, "this login was revoked");
     assert_eq!(
         [fleet.read("n000/secrets/token"), fleet.read("n001/secrets/token")],
         ["new", "old"]
@@ -238,6 +250,36 @@ fn later_release_does_not_hide_a_thief() {
 }
 
 #[test]
+fn moved_tag_does_not_hide_a_thief() {
+    let fleet = converged(1);
+    fleet.run("key new bob").expect(0, "");
+    fleet.run("fleet operator add bob.pub").expect(0, "");
+    let (host, name) = fleet.releases()["oci+http://".len()..]
+        .split_once('/')
+        .map(|(host, name)| (host.to_owned(), name.replace(':', "/manifests/")))
+        .unwrap();
+    let curl = |arguments: &[&str]| {
+        let media_type = "application/vnd.oci.image.manifest.v1+json";
+        let headers = ["Accept", "Content-Type"].map(|header| format!("-H{header}: {media_type}"));
+        let mut curl = Command::new("curl");
+        curl.args(["-sSf", "--noproxy", "*"])
+            .args(headers)
+            .args(arguments)
+            .arg(format!("http://{host}/v2/{name}"));
+        Outcome::of(curl.current_dir(fleet.path("")), "").expect(0, "");
+    };
+    curl(&["--output", "honest.json"]);
+    fleet.write("site.hcl", &(site("one", 0, false) + &file("/etc/key", r#""thief""#)));
+    fleet.run("fleet publish site.hcl --key bob.key --soak 1s").expect(0, "");
+    curl(&["--upload-file", "honest.json"]);
+
+    fleet.run("fleet operator remove bob").expect(0, "");
+    fleet.run("fleet status").expect(3, "has changes from a removed operator");
+    fleet.compile(&site("two", 0, false));
+    fleet.run(PUBLISH).expect(4, "--trust-release 2");
+}
+
+#[test]
 fn lost_key_and_login_end_without_ssh() {
     let mut fleet = converged(3);
     fleet.run("key new bob").expect(0, "");
@@ -260,13 +302,13 @@ fn lost_key_and_login_end_without_ssh() {
         .run(&format!("{PUBLISH} --trust-release 2 --waves 100 --timeout 6s --max-failed 50"))
         .expect(0, "release 3 is complete");
     fleet.run("fleet status n002").expect(3, "silent");
-    fleet.pass(2).expect(0, "");
+    fleet.run_agent(2).expect(0, "");
     assert_snapshot!(stable(&fleet.run("fleet status").expect(0, "")), @"3 nodes: 3 ok");
 
     fleet.compile(&site("thief", 0, false));
     fleet
         .run(&format!("bundle push site.tar {} --key bob.key --number 99", fleet.releases()))
         .expect(0, "");
-    fleet.pass_all().into_iter().for_each(|it| drop(it.expect(4, "another key")));
+    fleet.run_agents().into_iter().for_each(|it| drop(it.expect(4, "another key")));
     assert_eq!(fleet.count_with("/etc/motd", "ann"), 3);
 }

@@ -180,7 +180,7 @@ fn browser_finds_a_cause_and_stops_a_rollout() {
         std::fs::remove_file(&motd)
             .and_then(|()| std::fs::create_dir_all(motd.join("in-the-way")))
             .unwrap();
-        fleet.pass(index).expect(1, "");
+        fleet.run_agent(index).expect(1, "");
     }
     fleet.enrol(&["web"]);
     let mut publish = start_rollout(&fleet);

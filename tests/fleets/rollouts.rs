@@ -36,7 +36,7 @@ fn good_release_reaches_all_and_bad_one_halts() {
     );
     // Neither a timer nor a new node gets past the halt.
     let new = fleet.enrol(&["canary"]);
-    fleet.pass_all();
+    fleet.run_agents();
     assert_eq!(fleet.count_with("/etc/motd", "two"), 12);
     assert_snapshot!(stable(&fleet.run("fleet status").expect(3, "")), @r"
     release 3 has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed (n000): `file.config` failed: the parent directory does not exist
@@ -67,7 +67,7 @@ fn silent_canary_halts() {
     fleet
         .run("fleet status")
         .expect(3, "silent: has not reported since its wave has opened\n  1 node: n000");
-    fleet.pass_all();
+    fleet.run_agents();
     assert_eq!(fleet.count_with("/etc/motd", "one"), 3);
 
     // A node that has lost the broker takes the release once it is complete.
@@ -76,7 +76,7 @@ fn silent_canary_halts() {
         .run(&format!("{PUBLISH} --timeout 5s --max-failed 100 --waves 100"))
         .expect(0, "these nodes have failed: n000");
     fleet.kill_server(0);
-    fleet.pass(0).expect(74, "the report waits on this node");
+    fleet.run_agent(0).expect(74, "the report waits on this node");
     assert_eq!(fleet.count_with("/etc/motd", "two"), 3);
 }
 
@@ -122,7 +122,7 @@ fn secret_reaches_only_its_nodes() {
     put("a", "nobody").expect(64, "selects no host");
     put("hunter2\n", "db,n002").expect(0, "`token` is sealed to 2 nodes: n000, n002");
     wait_until(|| fleet.read("n000/secrets/token") == "hunter2\n");
-    fleet.pass(2).expect(4, "somebody else has put there");
+    fleet.run_agent(2).expect(4, "somebody else has put there");
 
     fleet.write("db.hcl", "manifest { name = \"site\" }\nresource \"file\" \"token\" {\n path = \"/etc/token\"\n content = secret(\"token\")\n mode = \"0600\"\n}\n");
     fleet.run(&PUBLISH.replace("site.hcl", "site.hcl db=db.hcl")).expect(64, "two manifests");
@@ -167,7 +167,7 @@ fn canary_that_fails_during_its_soak_halts() {
 
     fleet.listen(0);
     fleet.run(&format!("bundle push site.tar {} --key ops.key", fleet.releases())).expect(0, "");
-    fleet.pass_all();
+    fleet.run_agents();
     assert!(!fleet.run("fleet status").expect(0, "").contains("stopped"));
 }
 
@@ -179,8 +179,8 @@ fn node_that_differs_is_not_ok() {
     fleet.run(&format!("bundle push site.tar {} --key ops.key", fleet.releases())).expect(0, "");
     fleet.write("n000/agent.hcl", &(fleet.read("n000/agent.hcl") + "report_only = true\n"));
     fleet.write("hosts.hcl", &fleet.read("hosts.hcl").replace("n001", "other"));
-    fleet.pass(0).expect(2, "");
-    fleet.pass(1).expect(0, "");
+    fleet.run_agent(0).expect(2, "");
+    fleet.run_agent(1).expect(0, "");
     assert_snapshot!(stable(&fleet.run("fleet status").expect(3, "")), @r"
     warning: has not taken the last complete release
       1 node: n002

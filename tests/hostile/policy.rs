@@ -7,7 +7,7 @@ use testkit::{InProcessNode, guests};
 use crate::hostile::stage::{manifest, manifest_with, node, policy};
 
 #[test]
-fn suggested_policy_row_allows_module() {
+fn suggested_policy_rule_allows_module() {
     let mut node = InProcessNode::new().with_module("hostile", guests::HOSTILE);
     std::fs::create_dir(node.rooted("/srv/scratch")).unwrap();
     node.compile("site", &manifest("claim-success@compile"));
@@ -17,13 +17,13 @@ fn suggested_policy_row_allows_module() {
     assert_eq!(error_code(&error), 4, "{message}");
     assert!(message.contains("no policy rule allows the module `hostile`"), "{message}");
     assert_eq!(node.exact(), before);
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);
     assert_eq!(node.read("/srv/scratch/it"), "written by the hostile guest\n");
 }
 
 #[test]
-fn insufficient_policy_row_is_refused() {
+fn insufficient_policy_rule_is_refused() {
     let mut node = node();
     std::fs::create_dir(node.rooted("/srv/elsewhere")).unwrap();
     node.compile(
@@ -36,12 +36,12 @@ fn insufficient_policy_row_is_refused() {
         "{}",
         error_message(&error)
     );
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);
 }
 
 #[test]
-fn policy_row_requires_exact_digest() {
+fn policy_rule_requires_exact_digest() {
     let mut node = node();
     let digest = runtime_model::digest::ComponentDigest::of(guests::HOSTILE).to_string();
     node.set_policy(&policy().replace(&digest, &format!("sha256:{}", "00".repeat(32))));

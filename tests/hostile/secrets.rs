@@ -90,7 +90,7 @@ fn guest_exports_only_own_secret() {
 }
 
 #[test]
-fn guest_needs_row_for_secret_file() {
+fn guest_needs_rule_for_secret_file() {
     let mut node = node();
     node.compile(
         "site",

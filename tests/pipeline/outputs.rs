@@ -20,7 +20,7 @@ fn node() -> InProcessNode {
 fn compiled(manifest: &str) -> InProcessNode {
     let mut node = node();
     node.compile("site", manifest);
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     node
 }
 

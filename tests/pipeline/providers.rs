@@ -9,7 +9,7 @@ use testkit::in_process_node::{error_message, exit_code, of};
 use testkit::{InProcessNode, guests};
 
 /// Returns a policy rule for a component, with the digest that `module inspect` prints.
-fn row(name: &str, component: &[u8], setting: &str) -> String {
+fn rule(name: &str, component: &[u8], setting: &str) -> String {
     let digest = runtime_model::digest::ComponentDigest::of(component);
     format!("module \"{name}\" {{\n  digest = \"{digest}\"\n{setting}}}\n")
 }
@@ -17,7 +17,7 @@ fn row(name: &str, component: &[u8], setting: &str) -> String {
 const FILES: &str = "  files {\n    read  = [\"/srv/*\"]\n    write = [\"/srv/*\"]\n  }\n";
 
 fn policy() -> String {
-    row("gadget", guests::GADGET, FILES) + &row("gadget_shelf", guests::GADGET_SHELF, FILES)
+    rule("gadget", guests::GADGET, FILES) + &rule("gadget_shelf", guests::GADGET_SHELF, FILES)
 }
 
 /// Returns a node with both components, and policy rules for them.
@@ -90,12 +90,12 @@ fn selected_provider_converges_resource() {
 }
 
 #[test]
-fn type_and_provider_need_policy_rows() {
+fn type_and_provider_need_policy_rules() {
     let mut node = bare();
     node.compile("site", &manifest(""));
     let error = node.try_noop("site").unwrap_err();
     assert!(error.to_string().contains("no policy rule allows the module `gadget`"), "{error}");
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     let report = node.noop("site");
     let it = of(&report, "gadget.it");
     assert_eq!((it.outcome, exit_code(&report, false)), (Outcome::NoProvider, 3));
@@ -107,8 +107,8 @@ fn type_and_provider_need_policy_rows() {
             note.message.starts_with("the provider `shelf` of `gadget` is not used on this node")
         })
         .unwrap();
-    let (_, row) = note.hint.as_deref().unwrap().split_once('\n').unwrap();
-    node.set_policy(&format!("{}{row}\n", node.policy().unwrap_or_default()));
+    let (_, rule) = note.hint.as_deref().unwrap().split_once('\n').unwrap();
+    node.set_policy(&format!("{}{rule}\n", node.policy().unwrap_or_default()));
     assert_eq!(
         of(&node.apply("site"), "gadget.it").outcome,
         Outcome::Changed,

@@ -73,7 +73,7 @@ impl DownloadFixture {
         if let Err(error) = self.compile(manifest) {
             panic!("{}", error_message(&error));
         }
-        self.node.allow_suggested_row("site");
+        self.node.allow_suggested_rule("site");
         assert_all(&self.node.noop("site"), Outcome::WouldChange);
         assert_all(&self.node.apply("site"), Outcome::Changed);
         assert_all(&self.node.apply("site"), Outcome::Unchanged);

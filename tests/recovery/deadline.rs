@@ -21,7 +21,7 @@ resource "hostile" "it" {
 fn recovery_time_counts_against_deadline() {
     let mut node = InProcessNode::new().with_module("hostile", guests::HOSTILE);
     node.compile("site", SITE);
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     let mut moment = 5;
     while moment == 5 || node.ledger().open().is_empty() {
         killed_at(&node, "site", moment);

@@ -1,8 +1,8 @@
-//! Reports about a lost run. Its claims cannot be released until its changes are settled.
+//! Reports about a lost run. Its claims cannot be disowned until its changes are settled.
 
 use std::process::Output;
 
-use runtime_node::{ReleaseRequest, StateRequest};
+use runtime_node::{DisownRequest, StateRequest};
 use testkit::InProcessNode;
 use testkit::in_process_node::error_code;
 
@@ -36,13 +36,13 @@ fn command(node: &InProcessNode, arguments: &[&str]) -> Output {
         .unwrap()
 }
 
-fn release(node: &InProcessNode, noop: bool) -> ReleaseRequest {
+fn disown(node: &InProcessNode, noop: bool) -> DisownRequest {
     let state = StateRequest {
         root: node.path("root"),
         state_dir: node.path("state"),
         scratch: node.path("scratch"),
     };
-    ReleaseRequest { state, owner: "site".parse().unwrap(), object: None, noop }
+    DisownRequest { state, owner: "site".parse().unwrap(), object: None, noop }
 }
 
 #[test]
@@ -62,10 +62,10 @@ fn show_lists_open_changes_first() {
 }
 
 #[test]
-fn release_refuses_unresolved_changes() {
+fn disown_refuses_unresolved_changes() {
     let node = lost();
     for noop in [true, false] {
-        let error = runtime_node::release(&release(&node, noop)).unwrap_err();
+        let error = runtime_node::disown(&disown(&node, noop)).unwrap_err();
         assert_eq!(
             (error_code(&error), error.hint().as_deref()),
             (5, Some("run `runtime recover`")),
@@ -75,10 +75,10 @@ fn release_refuses_unresolved_changes() {
     }
     assert!(node.ledger().claims_of("site").contains_key("/srv/it"));
     assert_eq!(command(&node, &["recover"]).status.code(), Some(0));
-    let released = runtime_node::release(&release(&node, false)).unwrap();
-    assert_eq!(released.released.claims.len(), 1);
+    let disowned = runtime_node::disown(&disown(&node, false)).unwrap();
+    assert_eq!(disowned.disowned.claims.len(), 1);
     assert_eq!(node.ledger().claims, []);
-    assert_eq!(node.ledger().endings.last(), Some(&Some("released".to_owned())));
+    assert_eq!(node.ledger().endings.last(), Some(&Some("disowned".to_owned())));
 }
 
 #[test]

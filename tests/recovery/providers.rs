@@ -18,11 +18,13 @@ fn node() -> InProcessNode {
         .with_module("gadget", guests::GADGET)
         .with_module("gadget_shelf", guests::GADGET_SHELF);
     let digest = |component: &[u8]| runtime_model::digest::ComponentDigest::of(component);
-    let row = |name: &str, component| {
+    let rule = |name: &str, component| {
         let files = "files {\n    read  = [\"/srv/*\"]\n    write = [\"/srv/*\"]\n  }";
         format!("module \"{name}\" {{\n  digest = \"{}\"\n  {files}\n}}\n", digest(component))
     };
-    node.set_policy(&(row("gadget", guests::GADGET) + &row("gadget_shelf", guests::GADGET_SHELF)));
+    node.set_policy(
+        &(rule("gadget", guests::GADGET) + &rule("gadget_shelf", guests::GADGET_SHELF)),
+    );
     node
 }
 
@@ -69,13 +71,13 @@ fn unresumable_provider_leaves_resource_unresolved() {
 #[test]
 fn change_stays_open_without_provider() {
     let mut node = lost(true);
-    let rows = node.policy().unwrap().to_owned();
-    node.set_policy(rows.split_once("module \"gadget_shelf\"").unwrap().0);
+    let rules = node.policy().unwrap().to_owned();
+    node.set_policy(rules.split_once("module \"gadget_shelf\"").unwrap().0);
     let report = node.apply("site");
     let it = of(&report, "gadget.it");
     assert_eq!(it.outcome, Outcome::Unresolved);
     assert!(it.reason.as_deref().unwrap().contains("the provider `shelf` of `gadget`"), "{it:?}");
-    node.set_policy(&rows);
+    node.set_policy(&rules);
     assert_eq!(of(&node.apply("site"), "gadget.it").outcome, Outcome::Changed);
 }
 

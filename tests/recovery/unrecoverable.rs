@@ -37,7 +37,7 @@ fn manifest(behaviour: &str) -> String {
 fn lost(behaviour: &str) -> InProcessNode {
     let mut node = InProcessNode::new().with_module("hostile", guests::HOSTILE);
     node.compile("site", &manifest(behaviour));
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     let mut moment = 5;
     // Two resources can start. Their intents are written in catalog order.
     loop {

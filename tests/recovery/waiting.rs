@@ -22,7 +22,7 @@ resource "file" "reader" {
 fn lost() -> InProcessNode {
     let mut node = InProcessNode::new().with_module("hostile", guests::HOSTILE);
     node.compile("site", SITE);
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     let _ = node.apply("site");
     std::fs::remove_file(node.rooted("/srv/reader")).unwrap();
     for moment in 1..20 {

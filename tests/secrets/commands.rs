@@ -84,8 +84,8 @@ impl SecretsFixture {
         site.private("secrets", 0o700);
         std::fs::write(site.secret_path("secrets/api_token"), format!("{}\n", VALUES[3])).unwrap();
         site.private("secrets/api_token", 0o600);
-        let row = "secret \"api_token\" {\n  owners  = [\"site\"]\n  modules = [\"file\"]\n}\n";
-        site.node.write("policy.hcl", format!("{row}{}", testkit::ALLOW_BUILTINS));
+        let rule = "secret \"api_token\" {\n  owners  = [\"site\"]\n  modules = [\"file\"]\n}\n";
+        site.node.write("policy.hcl", format!("{rule}{}", testkit::ALLOW_BUILTINS));
         site.vars(VALUES[0], &format!("{{\"user\": \"{}\"}}", VALUES[1]));
         site
     }

@@ -23,7 +23,7 @@ fn reads(attribute: &str) -> String {
 }
 
 #[test]
-fn secret_needs_policy_row() {
+fn secret_needs_policy_rule() {
     let mut node = InProcessNode::new();
     put_secret(&node, "token", "Zq7#x");
     node.compile("site", &reads("content = secret(\"token\")"));
@@ -40,7 +40,7 @@ fn secret_needs_policy_row() {
     "#);
     assert_eq!(error_code(&error), 4);
     assert!(!node.rooted("/srv/a").exists());
-    node.allow_suggested_row("site");
+    node.allow_suggested_rule("site");
     assert_eq!(of(&node.apply("site"), "file.a").outcome, Outcome::Changed);
     assert_eq!(node.read("/srv/a"), "Zq7#x");
 }

@@ -238,13 +238,13 @@ fn no_output_shows_known_secret() {
 }
 
 #[test]
-fn secret_row_limits_files_and_modes() {
+fn secret_rule_limits_files_and_modes() {
     let node = ServiceTestMachine::systemd();
     node.machine.shell(
         "mkdir -m 700 -p /etc/runtime/secrets; printf hunter2 > /etc/runtime/secrets/db; chmod 600 /etc/runtime/secrets/db",
     );
-    let row = "secret \"db\" {\n  owners = [\"site\"]\n  modules = [\"file\"]\n  paths = [\"/srv/app/*\"]\n  mode = \"0640\"\n}\n";
-    node.machine.write("/etc/runtime/policy.hcl", format!("{row}{ALLOW_BUILTINS}"));
+    let rule = "secret \"db\" {\n  owners = [\"site\"]\n  modules = [\"file\"]\n  paths = [\"/srv/app/*\"]\n  mode = \"0640\"\n}\n";
+    node.machine.write("/etc/runtime/policy.hcl", format!("{rule}{ALLOW_BUILTINS}"));
     let site = |path: &str, mode: &str| {
         let file = format!(
             "path = \"{path}\"\n  mode = \"{mode}\"\n  parents = true\n  content = secret(\"db\")"

@@ -267,7 +267,7 @@ const WITH_APPLICATIONS: &[Case] = &[
     Case {
         module: "postgres_grant",
         prepare: "runuser -u postgres -- psql -c 'create table notes as select 7' app",
-        manifest: r#"resource "postgres_grant" "a" {; role = "reader"; database = "app"; on = "tables"; privileges = ["select"]; }"#,
+        manifest: r#"resource "postgres_grant" "a" {; role = "reader"; database = "app"; on = "tables"; privileges = ["SELECT"]; }"#,
         reader: "PGPASSWORD=correct-horse psql -h 127.0.0.1 -U reader -At -c 'delete from notes' -c 'table notes' app",
         expected: "7",
     },

@@ -342,19 +342,33 @@ resource "service" "ssh" {
 
 #[test]
 fn docker_build_makes_image_that_serves_its_page() {
-    let node = ServiceTestMachine::debian_13("docker.io docker-cli");
+    let node = ServiceTestMachine::debian_13("docker.io docker-cli docker-buildx");
+    let page = testkit::markdown::blocks(include_str!("../../docs/images.md"));
+    let [dockerfile, build, _policy, other_root] = &page[..] else {
+        panic!("the page has a block that no test runs")
+    };
     node.machine.write("/root/build/site.hcl", WEB_IMAGE);
-    node.machine.write("/root/build/Dockerfile", "FROM debian\nRUN echo old-secret > /etc/token; /mnt/runtime apply /mnt/site.hcl\nCMD [\"nginx\", \"-g\", \"daemon off;\"]\n");
+    node.machine.write("/root/build/Dockerfile", dockerfile.lines.join("\n"));
     // Layers lie on a file system of their own, so that Docker can use overlays.
-    let built = node.machine.shell(
+    node.machine.shell(
         r#"systemctl stop docker docker.socket; rm -r /var/lib/docker/*; mount -t tmpfs tmpfs /var/lib/docker; systemctl start docker
-        cd /root/build; cp -L /run/machine/bin/runtime .; busybox httpd -p 8000 -h /srv/servers; mv runtime site.hcl /mnt
+        cd /root/build; cp -L /run/machine/bin/runtime .; busybox httpd -p 8000 -h /srv/servers; cp runtime site.hcl /mnt; echo old-secret > /etc/token
         echo 'deb [trusted=yes] http://10.0.0.2:8000 ./' > /etc/apt/sources.list.d/servers.list; rm -r /var/lib/apt/lists/*
         printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
         tar -c --one-file-system --exclude='./usr/*bin/docker*' --exclude='./usr/bin/containerd*' --exclude=./var/cache/runtime --exclude=./root/build \
-            --exclude='./srv/servers' -C / . | docker import - debian
-        docker build -t web . 2>&1; docker run -d -p 8080:81 web"#,
+            --exclude='./srv/servers' -C / . | docker import - debian:13"#,
     );
+    let build = build.lines.join("\n");
+    let built =
+        node.machine.shell(&format!("cd /root/build; {build} 2>&1; docker run -d -p 8080:81 web"));
+    node.machine.write(
+        "/root/site/site.hcl",
+        resource("file", "a", r#"path = "/etc/motd"; content = "image""#),
+    );
+    node.machine.shell(&format!(
+        "cd /root/site; mkdir -p /mnt/image/etc; cp /etc/os-release /mnt/image/etc; {}; grep image /mnt/image/etc/motd",
+        other_root.lines.join("\n")
+    ));
     assert!(built.contains("run without one"), "{built}");
     assert_eq!(node.neighbour("--retry 5 --retry-all-errors 10.0.0.2:8080"), "built");
     let inside =

@@ -36,11 +36,11 @@ impl ClientFixture {
     fn new(node: ServiceTestMachine, module: &'static str, component: &[u8], forms: &str) -> Self {
         let path = format!("/root/site/{module}.wasm");
         node.machine.write(&path, component);
-        let row = guests::policy_row(&node.run(&["module", "inspect", &path]).success().stdout);
+        let rule = guests::policy_rule(&node.run(&["module", "inspect", &path]).success().stdout);
         let secret = format!("owners = [\"site\"]\nmodules = [\"{module}\"]\nas = [{forms}]");
         node.machine.write(
             "/etc/runtime/policy.hcl",
-            format!("builtins {{ allow = [\"*\"] }}\n{row}secret \"password\" {{\n{secret}\n}}\n"),
+            format!("builtins {{ allow = [\"*\"] }}\n{rule}secret \"password\" {{\n{secret}\n}}\n"),
         );
         let fixture = Self { node, module };
         fixture.set_password(PASSWORD);

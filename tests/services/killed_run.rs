@@ -52,6 +52,7 @@ fn request() -> NodeRequest {
         approved: None,
         again: false,
         keeps_undo_logs: false,
+        manifests_of_agent: Default::default(),
         undo_on_failure: false,
         confirm: runtime_model::confirm::ConfirmMode::Off,
         selection: Default::default(),

@@ -173,7 +173,7 @@ fn mount_exposes_and_hides_nothing_guarded() {
 }
 
 #[test]
-fn secret_inherits_no_group_that_the_row_lacks() {
+fn secret_inherits_no_group_that_the_rule_lacks() {
     let node = ServiceTestMachine::without_init();
     node.machine.shell(
         "install -d -g daemon -m 2755 /srv/a; mkdir -pm 700 /etc/runtime/secrets; (umask 077; echo a > /etc/runtime/secrets/db)",

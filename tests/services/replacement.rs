@@ -24,7 +24,7 @@ impl VolumeFixture {
     fn new(header: &'static str) -> Self {
         let node = ServiceTestMachine::without_init();
         node.machine.write("/root/site/bucket.wasm", guests::BUCKET);
-        let row = format!(
+        let rule = format!(
             r#"digest = "{}"; files {{; read = ["/srv/**"]; write = ["/srv/*/a", "/srv/*/b", "/srv/*/c", "/srv/*/d"]; code = true; }}
             processes {{; run = [["/srv/one/login", "**"]]; query = [["/usr/bin/false"]]; unconfined = true; }}"#,
             ComponentDigest::of(guests::BUCKET)
@@ -33,7 +33,7 @@ impl VolumeFixture {
             "secret \"token\" {\nowners = [\"site\"]\nmodules = [\"bucket\"]\nas = [\"plain\"]\n}";
         let policy = format!(
             "builtins {{ allow = [\"*\"] }}\n{secret}\nmodule \"bucket\" {{\n{}\n}}\n",
-            row.replace("; ", "\n")
+            rule.replace("; ", "\n")
         );
         node.machine.write("/etc/runtime/policy.hcl", policy);
         node.machine.write(

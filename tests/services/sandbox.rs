@@ -21,9 +21,9 @@ fn ask(node: &ServiceTestMachine, script: &str, more: &str) -> MachineOutput {
 
 /// Runs `script` as the `get` of a stranger's type, and returns the plan, which shows its output. `lines` go into
 /// the block `program`, and `rule` into the rule of the policy.
-fn probe(node: &ServiceTestMachine, script: &str, lines: &str, row: &str) -> MachineOutput {
+fn probe(node: &ServiceTestMachine, script: &str, lines: &str, rule: &str) -> MachineOutput {
     let get = "test -e /srv/marks/$NAME || exit 9; read text < /srv/marks/$NAME; echo $text";
-    run_type(node, "plan", &MARK_TYPE.replace(get, script), lines, row)
+    run_type(node, "plan", &MARK_TYPE.replace(get, script), lines, rule)
 }
 
 /// Plans or applies a resource of the type with this `text`. The other arguments are those of [`probe`].
@@ -32,14 +32,14 @@ fn run_type(
     command: &str,
     text: &str,
     lines: &str,
-    row: &str,
+    rule: &str,
 ) -> MachineOutput {
     let text = text.replace("  program {", &format!("  program {{\n{lines}"));
     node.machine.write("/root/site/mark.type.hcl", text);
     let inspected = node.run(&["module", "inspect", "/root/site/mark.type.hcl"]).success();
-    let rows = guests::policy_row(&inspected.stdout).replacen("\n", &format!("\n{row}\n"), 1);
+    let rules = guests::policy_rule(&inspected.stdout).replacen("\n", &format!("\n{rule}\n"), 1);
     node.machine
-        .write("/etc/runtime/policy.hcl", format!("builtins {{ allow = [\"*\"] }}\n{rows}"));
+        .write("/etc/runtime/policy.hcl", format!("builtins {{ allow = [\"*\"] }}\n{rules}"));
     let module = "module \"mark\" { source = \"./mark.type.hcl\" }\n".to_owned();
     node.manifest(command, &(module + &resource("mark", "a", r#"name = "a"; text = "x""#)))
 }
@@ -172,8 +172,8 @@ fn program_of_stranger_sees_only_what_policy_names() {
         /srv/marks/jail/version /sys/kernel/uevent_seqnum /proc/sys/net/ipv4/tcp_fastopen_key /etc/shadow /etc/passwd; \
         do grep -qs . $f && printf '%s ' $f; done; echo end";
     assert_contains(&probe(&node, script, "", ""), "\"/etc/passwd end\"");
-    let row = r#"files { read = ["/etc/app/*.conf", "/etc/linked/**"] }"#;
-    assert_contains(&probe(&node, script, "", row), "\"/etc/app/a.conf /etc/passwd end\"");
+    let rule = r#"files { read = ["/etc/app/*.conf", "/etc/linked/**"] }"#;
+    assert_contains(&probe(&node, script, "", rule), "\"/etc/app/a.conf /etc/passwd end\"");
     let planned =
         probe(&node, script, r#"reads = ["/etc/app/**"]"#, r#"files { secrets = ["/etc/app/*"] }"#);
     assert_contains(
@@ -300,8 +300,8 @@ fn program_that_kills_its_supervisor_opens_no_moved_secret() {
     );
     node.machine.shell("mv /srv/app/db /srv/app/moved");
     let text = MARK_TYPE.replace("echo $TEXT > /srv/marks/$NAME", "perl /srv/app/attack");
-    let row = r#"limits { memory = "32MiB" }"#;
-    let applied = run_type(&node, "apply", &text, r#"reads = ["/srv/app/**"]"#, row);
+    let rule = r#"limits { memory = "32MiB" }"#;
+    let applied = run_type(&node, "apply", &text, r#"reads = ["/srv/app/**"]"#, rule);
     assert_contains(&applied.exits_with(1), "32 MiB of memory");
     assert_eq!(node.machine.read("/srv/marks/loot"), "");
 }

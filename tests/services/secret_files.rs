@@ -283,7 +283,7 @@ fn editors_and_trees_write_secrets() {
 }
 
 #[test]
-fn secret_row_binds_real_path_and_access_list() {
+fn secret_rule_binds_real_path_and_access_list() {
     let node = ServiceTestMachine::without_init_with("python3");
     node.machine.shell("install -dm 700 /etc/runtime/secrets; (umask 077; printf hunter2 > /etc/runtime/secrets/db); mkdir /srv/www; ln -s www /srv/conf");
     node.machine.write(

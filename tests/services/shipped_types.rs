@@ -34,8 +34,9 @@ impl ForeignSite {
             component.extend(b"\0\x02\x01x");
             let path = format!("/root/site/{name}.wasm");
             node.machine.write(&path, component);
-            let row = guests::policy_row(&node.run(&["module", "inspect", &path]).success().stdout);
-            policy += &row.replacen('\n', &format!("\n{CONFIGURATION_OF_TOOLS}\n"), 1);
+            let rule =
+                guests::policy_rule(&node.run(&["module", "inspect", &path]).success().stdout);
+            policy += &rule.replacen('\n', &format!("\n{CONFIGURATION_OF_TOOLS}\n"), 1);
         }
         // No foreign module may write everywhere and run a program.
         node.machine.write("/etc/runtime/policy.hcl", policy.replace("[\"/**\"]", "[\"/srv/**\"]"));
@@ -432,7 +433,7 @@ fn key_is_never_replaced() {
 }
 
 #[test]
-fn declared_type_converges_under_its_row() {
+fn declared_type_converges_under_its_rule() {
     let text = include_str!("../../docs/examples/modules/postgres_schema.type.hcl");
     assert!(text.lines().count() <= 30);
     let node = ServiceTestMachine::systemd_with("postgresql");
@@ -441,7 +442,7 @@ fn declared_type_converges_under_its_row() {
     node.machine.write(path, text);
     let inspected = node.run(&["module", "inspect", path]).success();
     assert_contains(&inspected, "acts as postgres");
-    node.machine.write("/etc/runtime/policy.hcl", guests::policy_row(&inspected.stdout));
+    node.machine.write("/etc/runtime/policy.hcl", guests::policy_rule(&inspected.stdout));
     let manifest = |more: &str| {
         "module \"postgres_schema\" { source = \"./postgres_schema.type.hcl\" }\n".to_owned()
             + &resource(

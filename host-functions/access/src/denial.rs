@@ -183,26 +183,28 @@ pub struct Denial {
     /// Rule that forbids the call.
     pub rule: DenialRule,
     /// Policy rule that would allow the call, in the syntax of policy files. `None` if no rule can.
-    pub row: Option<String>,
+    pub suggested_rule: Option<String>,
 }
 
 impl Denial {
     /// Returns a text that shows the operator the policy rule to add, if a rule helps.
     pub fn hint(&self) -> Option<String> {
-        self.row.as_ref().map(|row| format!("to allow this, add to the policy file:\n{row}"))
+        self.suggested_rule
+            .as_ref()
+            .map(|rule| format!("to allow this, add to the policy file:\n{rule}"))
     }
 
     /// Returns the denial of `request` by `rule`.
     pub fn new(permissions: &Permissions, request: &AccessRequest, rule: DenialRule) -> Self {
-        let row = suggested_policy_row(permissions, &rule)
+        let suggested_rule = suggested_policy_rule(permissions, &rule)
             .filter(|_| !would_allow_running_writable_program(&permissions.grant, &rule));
         let (call, subject) = (request.function.to_owned(), request.subject.clone());
-        Self { call, subject, changes: request.operation.changes(), rule, row }
+        Self { call, subject, changes: request.operation.changes(), rule, suggested_rule }
     }
 }
 
 /// Returns the policy rule that would lift `rule`, if there is one.
-fn suggested_policy_row(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
+fn suggested_policy_rule(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
     let setting = match rule {
         DenialRule::NotGranted { access, path, beneath } => {
             let path = as_policy_literal(path)?;
@@ -213,7 +215,7 @@ fn suggested_policy_row(permissions: &Permissions, rule: &DenialRule) -> Option<
             format!("files {{ secrets = [\"{}\"] }}", as_policy_literal(path)?)
         }
         DenialRule::PrivilegeFlag { flag, .. } => format!("files {{ {flag} = true }}"),
-        DenialRule::ObjectNotGranted { domain, verb, name } => object_row(*domain, verb, name)?,
+        DenialRule::ObjectNotGranted { domain, verb, name } => object_rule(*domain, verb, name)?,
         DenialRule::CommandNotGranted { verb, arguments, inputs, .. } => {
             let argument = |argument: &Option<String>| match argument {
                 Some(text) => as_policy_literal(text.as_bytes()).map(|text| format!("\"{text}\"")),
@@ -304,7 +306,7 @@ fn would_allow_running_writable_program(grant: &Grant, rule: &DenialRule) -> boo
 }
 
 /// Returns the policy setting that grants `verb` on the object `name`.
-fn object_row(domain: Domain, verb: &str, name: &str) -> Option<String> {
+fn object_rule(domain: Domain, verb: &str, name: &str) -> Option<String> {
     let name = as_policy_literal(name.as_bytes())?;
     let list = match domain {
         Domain::Package => "names",

@@ -98,9 +98,9 @@ impl SecretLimit {
     /// Returns the limit of a file for which policy has both rules.
     #[must_use]
     pub fn union(self, other: Self) -> Self {
-        let rows = || self.forms.iter().chain(&other.forms);
-        let listed = rows().flat_map(|forms| forms.listed.clone()).collect();
-        let has_open_row = rows().any(|forms| forms.has_open_row);
+        let rules = || self.forms.iter().chain(&other.forms);
+        let listed = rules().flat_map(|forms| forms.listed.clone()).collect();
+        let has_open_rule = rules().any(|forms| forms.has_open_rule);
         let mut paths = self.paths;
         for (name, patterns) in other.paths {
             let own = paths.entry(name).or_insert(Some(Vec::new()));
@@ -109,7 +109,7 @@ impl SecretLimit {
         Self {
             forms_by_slot: BTreeMap::new(),
             paths,
-            forms: vec![AllowedForms { listed, has_open_row }],
+            forms: vec![AllowedForms { listed, has_open_rule }],
             mode: self.mode | other.mode,
             accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other),
         }

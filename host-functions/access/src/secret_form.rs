@@ -132,13 +132,13 @@ pub struct AllowedForms {
     /// Forms in `as`.
     pub listed: Vec<SecretForm>,
     /// True if a rule has no `as`. It allows all forms to built-in modules, and none to others.
-    pub has_open_row: bool,
+    pub has_open_rule: bool,
 }
 
 impl AllowedForms {
     /// Returns true if a module may use the secret in this form.
     pub fn allows(&self, form: &SecretForm, is_builtin: bool) -> bool {
-        (is_builtin && self.has_open_row)
+        (is_builtin && self.has_open_rule)
             || self.listed.iter().any(|listed| listed == form || *listed == SecretForm::Plain)
     }
 }

@@ -312,7 +312,7 @@ fn link_destination_needs_grant_not_effect() {
 }
 
 #[test]
-fn denial_suggests_policy_row() {
+fn denial_suggests_policy_rule() {
     let mut permissions = Permissions { grant: Arc::new(Grant::none()), ..permissions() };
     let remove = files::remove(&path("/srv/x"), true);
     let denial = authorize_in(&permissions, Phase::Apply, true, &remove).unwrap_err();
@@ -322,20 +322,20 @@ fn denial_suggests_policy_row() {
     );
     let zeros = "0".repeat(64);
     assert_eq!(
-        denial.row.unwrap(),
+        denial.suggested_rule.unwrap(),
         format!(
             "module \"file\" {{\n  digest = \"sha256:{zeros}\"\n  files {{ write = [\"/srv/x\", \"/srv/x/**\"] }}\n}}"
         )
     );
     let with_wildcard = files::open(&path("/a*"));
     assert_eq!(
-        authorize_in(&permissions, Phase::Check, true, &with_wildcard).unwrap_err().row,
+        authorize_in(&permissions, Phase::Check, true, &with_wildcard).unwrap_err().suggested_rule,
         None,
         "a rule with `*` would allow more"
     );
     permissions.effects.clear();
     assert_eq!(
-        authorize_in(&permissions, Phase::Apply, true, &remove).unwrap_err().row,
+        authorize_in(&permissions, Phase::Apply, true, &remove).unwrap_err().suggested_rule,
         None,
         "no rule helps against its own effects"
     );
@@ -425,10 +425,13 @@ fn joining_group_needs_join_right() {
     let not_granted =
         DenialRule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
     assert_eq!(rule(&granted, &create(&[])), Err(not_granted));
-    let row = authorize_in(&granted, Phase::Apply, true, &create(&[])).unwrap_err().row.unwrap();
+    let rule = authorize_in(&granted, Phase::Apply, true, &create(&[]))
+        .unwrap_err()
+        .suggested_rule
+        .unwrap();
     assert!(
-        row.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"),
-        "{row}"
+        rule.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"),
+        "{rule}"
     );
     granted.effects.clear();
     let login = accounts::read_login("web");
@@ -482,6 +485,9 @@ fn package_change_needs_verb_and_version() {
     assert_eq!(authorize_in(&no_word, Phase::Apply, true, &held).unwrap_err().rule, verb("unhold"));
     let ungranted = Permissions { grant: Arc::new(Grant::none()), ..permissions() };
     let denial = authorize_in(&ungranted, Phase::Apply, true, &call(upgrade(None))).unwrap_err();
-    let row = denial.row.unwrap();
-    assert!(row.contains("names = [\"demo\"]") && row.contains("verbs = [\"upgrade\"]"), "{row}");
+    let rule = denial.suggested_rule.unwrap();
+    assert!(
+        rule.contains("names = [\"demo\"]") && rule.contains("verbs = [\"upgrade\"]"),
+        "{rule}"
+    );
 }

@@ -80,7 +80,7 @@ pub(crate) struct RecordedCommand {
 /// The component that has named a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedModule {
-    /// Name of its policy row.
+    /// Name of its policy rule.
     pub name: String,
     /// Digest of its bytes, `sha256:…`.
     pub digest: String,

@@ -204,7 +204,12 @@ fn policy_can_limit_arguments() {
     else {
         panic!("it ran")
     };
-    assert!(denial.row.unwrap().contains(r#"processes { run = [["/bin/echo", "hi", "there"]] }"#));
+    assert!(
+        denial
+            .suggested_rule
+            .unwrap()
+            .contains(r#"processes { run = [["/bin/echo", "hi", "there"]] }"#)
+    );
     assert!(
         matches!(context.query(command("/bin/echo", &["hi"])), Err(HostCallError::Denied(_))),
         "to run is not to query"
@@ -212,7 +217,7 @@ fn policy_can_limit_arguments() {
 }
 
 #[test]
-fn denial_suggests_no_unsafe_row() {
+fn denial_suggests_no_unsafe_rule() {
     let mut context = attempt(Phase::Apply, |grant| {
         grant.builtin = false;
         grant.objects.everything.clear();
@@ -221,7 +226,7 @@ fn denial_suggests_no_unsafe_row() {
     let Err(HostCallError::Denied(denial)) = context.run(command("/bin/echo", &["hi"])) else {
         panic!("it ran")
     };
-    assert_eq!(denial.row, None, "the policy file would not be taken");
+    assert_eq!(denial.suggested_rule, None, "the policy file would not be taken");
 }
 
 #[test]

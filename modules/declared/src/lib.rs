@@ -1,7 +1,7 @@
 //! Runs a resource type that is declared in HCL, as a [`Simple`] one.
 //!
 //! The host has parsed the text, and evaluates its expressions. Everything that touches the node
-//! happens here, under the policy row of that text.
+//! happens here, under the policy rule of that text.
 
 mod outline;
 mod step;

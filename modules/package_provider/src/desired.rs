@@ -96,7 +96,7 @@ impl Desired {
             Ensure::Absent => verbs.push("remove"),
             Ensure::Purged => verbs.push("purge"),
         }
-        if self.allow_downgrade {
+        if self.allow_downgrade && self.version.is_some() {
             verbs.push("downgrade");
         }
         verbs.extend(match self.hold {
@@ -133,7 +133,6 @@ impl Desired {
         for (attribute, is_set) in [
             ("version", self.version.is_some() && self.ensure != Ensure::Present),
             ("hold", self.hold.is_some() && !self.ensure.installs()),
-            ("allow_downgrade", self.allow_downgrade && self.version.is_none()),
         ] {
             if is_set {
                 return Err(meaningless_attribute(attribute, self.ensure));
@@ -145,10 +144,6 @@ impl Desired {
 
 fn meaningless_attribute(attribute: &str, ensure: Ensure) -> Diagnostic {
     use runtime_sdk::Ensure as _;
-    if attribute == "allow_downgrade" {
-        return Diagnostic::at(attribute, "`allow_downgrade` has no effect without `version`")
-            .hint("set `version`, or remove `allow_downgrade`");
-    }
     Diagnostic::at(
         attribute,
         format!("`{attribute}` has no effect when `ensure` is `{}`", ensure.as_str()),

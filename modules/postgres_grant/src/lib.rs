@@ -159,6 +159,17 @@ impl Grant {
 impl Simple for Grant {
     const NEEDS: &[Need] = &[PSQL.need()];
 
+    fn normalize(attribute: &str, value: Value) -> Value {
+        match (attribute, value) {
+            ("privileges", Value::Array(words)) if words.iter().all(Value::is_string) => {
+                Value::from_iter(BTreeSet::from_iter(
+                    words.iter().filter_map(Value::as_str).map(str::to_lowercase),
+                ))
+            }
+            (_, value) => value,
+        }
+    }
+
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let names = [("role", &self.role), ("database", &self.database), ("schema", &self.schema)];
         names.into_iter().try_for_each(|(attribute, name)| check_name(attribute, name))?;

@@ -374,7 +374,7 @@ impl Effect {
     }
 
     /// Says that the resource uses its secrets in this form, such as `scram-sha-256`. The `secret`
-    /// row of the policy must list it in `as`.
+    /// rule of the policy must list it in `as`.
     pub fn secret(form: &str) -> Self {
         Self::on("secret", form, &["read"])
     }

@@ -93,7 +93,9 @@ impl AttributeType for Mode {
 
 fn parse_octal(text: &str) -> Result<Mode, ModeError> {
     let is_octal = text.bytes().all(|digit| (b'0'..=b'7').contains(&digit));
-    if !is_octal || !(3..=4).contains(&text.len()) {
+    // `02775` is how Ansible and C write `2775`.
+    let has_prefix = text.len() == 5 && text.starts_with('0');
+    if !is_octal || !((3..=4).contains(&text.len()) || has_prefix) {
         return Err(ModeError::Digits);
     }
     u32::from_str_radix(text, 8).map(Mode).map_err(|_| ModeError::Digits)
@@ -201,6 +203,7 @@ mod tests {
         for (text, mode) in [
             ("000", "0000"),
             ("7777", "7777"),
+            ("02775", "2775"),
             ("a=", "0000"),
             ("u=rwx,go=", "0700"),
             ("a=rx", "0555"),
@@ -230,7 +233,7 @@ mod tests {
             (" 644", ModeError::Unknown),
             ("-644", ModeError::Unknown),
             ("64", ModeError::Digits),
-            ("00644", ModeError::Digits),
+            ("10644", ModeError::Digits),
             ("0o644", ModeError::Digits),
             ("648", ModeError::Digits),
             ("rw-r--r--", ModeError::Relative),

@@ -303,18 +303,18 @@ impl Fleet {
         command
     }
 
-    /// Runs one pass, as the timer would.
-    pub fn pass(&self, index: usize) -> Outcome {
+    /// Runs the agent once, as the timer would.
+    pub fn run_agent(&self, index: usize) -> Outcome {
         Outcome::of(&mut self.agent("run", index), "")
     }
 
-    /// Runs one pass on each node, four at a time. Returns their outcomes.
-    pub fn pass_all(&self) -> Vec<Outcome> {
+    /// Runs the agent once on each node, four at a time. Returns their outcomes.
+    pub fn run_agents(&self) -> Vec<Outcome> {
         let indices = Vec::from_iter(0..self.listeners.len());
         std::thread::scope(|scope| {
-            let pass = |part: &[usize]| Vec::from_iter(part.iter().map(|it| self.pass(*it)));
+            let run = |part: &[usize]| Vec::from_iter(part.iter().map(|it| self.run_agent(*it)));
             let threads = Vec::from_iter(
-                indices.chunks(indices.len().div_ceil(4)).map(|it| scope.spawn(move || pass(it))),
+                indices.chunks(indices.len().div_ceil(4)).map(|it| scope.spawn(move || run(it))),
             );
             threads.into_iter().flat_map(|it| it.join().unwrap()).collect()
         })
@@ -328,7 +328,7 @@ impl Fleet {
     /// Enrols nodes that have reported once, and that listen.
     pub fn add_nodes(&mut self, count: usize, labels: impl Fn(usize) -> Vec<&'static str>) {
         let indices = Vec::from_iter((0..count).map(|it| self.enrol(&labels(it))));
-        self.pass_all();
+        self.run_agents();
         indices.into_iter().for_each(|it| self.listen(it));
     }
 

@@ -139,8 +139,9 @@ const PACKAGES_13: &[&str] = &[
 ];
 
 /// Packages in the repository of Debian 13: for containers, certificates, firewalls and the built-in roles. Debian 12
-/// has all but the first.
+/// has all but the first two.
 const OFFERED_13: &[&str] = &[
+    "docker-buildx",
     "docker-cli",
     "aardvark-dns",
     "apache2-utils",
@@ -224,7 +225,7 @@ pub(crate) fn make(system: System, directory: &Path) {
     let parent = directory.parent().expect("a root has a parent directory");
     let (suite, packages, usual, offered) = match system {
         System::Debian13 => ("trixie", PACKAGES_13, &[][..], OFFERED_13),
-        System::Debian12Server => ("bookworm", PACKAGES_13, &[][..], &OFFERED_13[1..]),
+        System::Debian12Server => ("bookworm", PACKAGES_13, &[][..], &OFFERED_13[2..]),
         _ => ("bookworm", PACKAGES, &USUAL[..], OFFERED),
     };
     let include = format!("--include={}", packages.join(","));

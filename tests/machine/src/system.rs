@@ -38,7 +38,7 @@ impl System {
     pub(crate) fn name(self) -> &'static str {
         match self {
             System::Debian => "debian-12-11",
-            System::Debian13 => "debian-13-3",
+            System::Debian13 => "debian-13-4",
             System::Debian12Server => "debian-12-server-1",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",

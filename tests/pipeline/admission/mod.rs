@@ -343,8 +343,8 @@ fn policy_is_checked_before_loading() {
     assert!(matches!(&error, AdmissionError::Policy(refusals) if refusals.len() == 1), "{error:?}");
     assert!(error.is_refusal());
     let hint = error.hint().unwrap();
-    let (_, row) = hint.split_once('\n').unwrap();
-    let allowing = runtime_policy::parse(row, builtins::ALL).unwrap();
+    let (_, rule) = hint.split_once('\n').unwrap();
+    let allowing = runtime_policy::parse(rule, builtins::ALL).unwrap();
     let error = admit_with(&catalog, JUNK, &allowing).err().unwrap();
     assert!(matches!(error, AdmissionError::Component { .. }), "{error:?}");
     assert!(!error.is_refusal());
@@ -401,7 +401,7 @@ fn admit_rejects_different_facts() {
 }
 
 #[test]
-fn unused_rows_are_noted() {
+fn unused_rules_are_noted() {
     let policy = runtime_policy::parse(
         "builtins { digests = [\"sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824\"] }\n\
          builtins { allow = [\"*\"] }",

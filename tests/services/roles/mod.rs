@@ -1,11 +1,12 @@
-//! The built-in roles, on new servers. Each script in this directory applies a role, changes it and removes it.
+//! The built-in roles, on new servers. `runtime test` runs each `*.test.hcl` in this directory.
+//! Each script also changes its role and removes it, and reaches the server from outside.
 
 #![allow(clippy::disallowed_methods, reason = "tests read files and run programs")]
 
 use testkit::machine::{Setup, System};
 
 use crate::services::acme::PEBBLE;
-use crate::services::fixture::ServiceTestMachine;
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
 use crate::services::hosts::Hosts;
 
 const SERVER: &str = include_str!("../../../docs/examples/server/site.hcl");
@@ -81,18 +82,47 @@ fn production_server_takes_25_lines_and_one_apply() {
     assert_eq!(restored, "welcome\n");
 }
 
+fn read(name: &str) -> String {
+    std::fs::read_to_string(format!(
+        "{}/../tests/services/roles/{name}",
+        env!("CARGO_MANIFEST_DIR")
+    ))
+    .unwrap()
+}
+
+/// The machine of `runtime test` can run neither Docker nor WireGuard.
+fn run_tests_of_roles(system: System) {
+    let machine = crate::with_runtime(system).without_overlay().boot();
+    machine.mount_controllers();
+    testkit::machine::repositories::offer_servers(&machine);
+    let roles = "backup baseline caddy fail2ban firewall nginx node_exporter postgresql ssh users";
+    for role in roles.split(' ') {
+        machine.shell(&format!("mkdir -p /root/site; cd /root/site; runtime role copy {role}"));
+        machine.write(
+            &format!("/root/site/roles/{role}/main.test.hcl"),
+            read(&format!("{role}.test.hcl")),
+        );
+    }
+    assert_contains(&machine.run(&["runtime", "test", "/root/site"]).success(), "10 passed");
+}
+
+#[test]
+#[ignore = "installs ten servers: `cargo xtask prerelease slow`"]
+fn roles_pass_their_tests_on_debian_12() {
+    run_tests_of_roles(System::Debian12Server);
+}
+
+#[test]
+#[ignore = "installs ten servers: `cargo xtask prerelease slow`"]
+fn roles_pass_their_tests_on_debian_13() {
+    run_tests_of_roles(System::Debian13);
+}
+
 fn run_script(system: System, role: &str, script: &str) {
     let node = ServiceTestMachine::with_neighbour(
         crate::with_runtime(system).with_packages("pebble").boot(),
     );
     node.machine.shell(PEBBLE);
-    let read = |name| {
-        std::fs::read_to_string(format!(
-            "{}/../tests/services/roles/{name}",
-            env!("CARGO_MANIFEST_DIR")
-        ))
-        .unwrap()
-    };
     node.machine.shell(&format!("ROLE={role}\n{}\n{}", read("common.sh"), read(script)));
 }
 

@@ -165,7 +165,7 @@ pub fn renamed(component: &[u8], old: &str, new: &str) -> Vec<u8> {
 ///
 /// # Panics
 /// If it has none.
-pub fn policy_row(inspected: &str) -> String {
+pub fn policy_rule(inspected: &str) -> String {
     let (_, rest) = inspected.split_once("policy rule that grants them\n").expect("a rule");
     rest.split_inclusive('\n').take_while(|line| line.starts_with(' ')).collect()
 }

@@ -103,8 +103,8 @@ impl InProcessNode {
             .expect("the module was added to the node");
         let digest = ComponentDigest::of(&fs::read(path).expect("it was written there"));
         let files = "files {\n    read  = [\"/**\"]\n    write = [\"/**\"]\n    code = true\n  }";
-        let row = format!("module \"{name}\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n");
-        self.set_policy(&format!("{}{row}", self.policy().unwrap_or_default()));
+        let rule = format!("module \"{name}\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n");
+        self.set_policy(&format!("{}{rule}", self.policy().unwrap_or_default()));
         self
     }
 
@@ -128,12 +128,12 @@ impl InProcessNode {
     /// # Panics
     /// If the bundle is not refused, or if the refusal suggests no rule.
     #[track_caller]
-    pub fn allow_suggested_row(&mut self, name: &str) {
+    pub fn allow_suggested_rule(&mut self, name: &str) {
         let error = self.try_noop(name).expect_err("a run without a policy rule must be refused");
         assert_eq!(error_code(&error), 4, "{error}");
         let hint = error.hint().expect("the refusal suggests a rule");
-        let (_, row) = hint.split_once('\n').expect("the rule has lines of its own");
-        self.set_policy(&format!("{}{row}\n", self.policy().unwrap_or_default()));
+        let (_, rule) = hint.split_once('\n').expect("the rule has lines of its own");
+        self.set_policy(&format!("{}{rule}\n", self.policy().unwrap_or_default()));
     }
 
     /// Returns the directory that contains root, state and manifests.
@@ -261,6 +261,7 @@ impl InProcessNode {
             save_plan: None,
             approved: None,
             keeps_undo_logs: false,
+            manifests_of_agent: Default::default(),
             again: false,
             undo_on_failure: false,
             confirm: runtime_model::confirm::ConfirmMode::Off,

@@ -19,7 +19,7 @@ pub struct ObjectGrant {
     /// Interfaces whose requested rights are all granted.
     pub everything: BTreeSet<HostInterface>,
     /// Granted object names with their verbs.
-    pub rows: Vec<ObjectRow>,
+    pub rules: Vec<ObjectRule>,
     /// Granted shared actions.
     pub maintenance: BTreeSet<(HostInterface, &'static str)>,
     /// Granted command lines for `query` and `run`, and sockets for `connect`.
@@ -34,7 +34,7 @@ pub struct ObjectGrant {
 
 /// Object names of one domain, and the verbs granted on them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ObjectRow {
+pub struct ObjectRule {
     /// Kind of object.
     pub domain: Domain,
     /// Patterns of the object names.
@@ -84,9 +84,9 @@ impl ObjectGrant {
             true => pattern.as_str() == name,
             false => pattern.matches(name),
         };
-        let has_verb = |row: &ObjectRow| verb == "read" || row.verbs.contains(verb);
-        let row = |row: &ObjectRow| {
-            row.domain == domain && has_verb(row) && row.names.iter().any(matches)
+        let has_verb = |rule: &ObjectRule| verb == "read" || rule.verbs.contains(verb);
+        let rule = |rule: &ObjectRule| {
+            rule.domain == domain && has_verb(rule) && rule.names.iter().any(matches)
         };
         let interface = domain.interface();
         let mut requests = self.requests.get(verb).into_iter().flatten();
@@ -94,7 +94,7 @@ impl ObjectGrant {
             |request: &RequestPattern| name == super::ANY || request.origin().matches(name);
         (verb == "read" && interface.is_public())
             || self.everything.contains(&interface)
-            || self.rows.iter().any(row)
+            || self.rules.iter().any(rule)
             || (domain == Domain::Http && requests.any(has_origin))
     }
 

@@ -11,7 +11,7 @@ pub mod inputs;
 pub mod pattern;
 pub(crate) mod policy;
 
-pub use grant::{ObjectGrant, ObjectRow, files_run};
+pub use grant::{ObjectGrant, ObjectRule, files_run};
 pub use http::{HttpTarget, RequestPattern};
 pub use inputs::{EnvironmentVariable, InputGrant, ProgramInputs};
 pub use pattern::{ArgumentsPattern, NamePattern, NamePatternError};

@@ -57,7 +57,7 @@ fn grant_applies_behind_links() {
         "`files.object.observe` on `/srv/app/link/shadow` is denied: policy does not grant the module `files.read` for this path"
     );
     assert!(
-        denials[0].row.as_ref().unwrap().contains(r#"files { read = ["/etc/shadow"] }"#),
+        denials[0].suggested_rule.as_ref().unwrap().contains(r#"files { read = ["/etc/shadow"] }"#),
         "the rule is about where it leads"
     );
 }

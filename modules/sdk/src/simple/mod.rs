@@ -130,7 +130,7 @@ pub trait Resource: Attributes + 'static {
 
 /// A resource type that reads an object, sets it and deletes it. `self` is the declaration.
 pub trait Simple: Resource {
-    /// Everything that the functions use on the node. The policy row follows from it.
+    /// Everything that the functions use on the node. The policy rule follows from it.
     const NEEDS: &[Need];
 
     /// Time limit for one resource.

@@ -19,14 +19,14 @@ use runtime_node::{NodeError, NodeRequest, UndoRequest};
 use runtime_report::ReportStyle;
 use runtime_state::journal::random_run_id;
 
-use crate::pass::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT, Pass, PassRequest};
+use crate::run::{AgentRun, AgentRunRequest, LOCK_RETRY_INTERVAL, LOCK_TIMEOUT};
 use crate::source::authorize;
 use crate::state::{ManifestState, Revision, RunRecord, UnsettledRun};
 
 /// Number of requests to the source before a node counts as cut off.
 const SOURCE_TRIES: u64 = 3;
 
-impl Pass<'_> {
+impl AgentRun<'_> {
     pub(crate) fn apply_manifest(&mut self, index: usize) {
         let manifest = &mut self.state.manifests[index];
         if self.args.again {
@@ -222,8 +222,8 @@ impl Pass<'_> {
         });
         self.state.manifests[index].is_current_undone |=
             plan.as_ref().is_ok_and(|plan| plan.hold().is_some());
-        let has_failed = |pass: &Self| {
-            pass.state.manifests[index].last_run.as_ref().is_some_and(|it| it.has_failed)
+        let has_failed = |agent: &Self| {
+            agent.state.manifests[index].last_run.as_ref().is_some_and(|it| it.has_failed)
         };
         if self.state.manifests[index].is_current_undone
             || plan.is_err()
@@ -385,7 +385,7 @@ impl Pass<'_> {
         for note in report.notes.iter().filter(|note| note.kind == Some(NoteKind::Undeclared)) {
             if is_by_hand {
                 self.state.leftovers.insert(format!(
-                    "after a run by hand, {}; remove it if it must go, and run `runtime agent run --again`",
+                    "after a run by hand, {}; check it, and dismiss this warning with `runtime agent run --again`",
                     note.message
                 ));
             } else if let Some(taken) = &mut self.state.taken {
@@ -448,7 +448,7 @@ impl Pass<'_> {
     /// Returns the request to apply a revision, if the policy allows its origin.
     fn request_for(&self, revision: &Revision) -> Result<NodeRequest, CommandError> {
         authorize(revision, &self.policy)?;
-        let PassRequest { again, allow_older, allow_removals, .. } = *self.args;
+        let AgentRunRequest { again, allow_older, allow_removals, .. } = *self.args;
         let path = self.directory.path_of(revision);
         let mut request = NodeRequest {
             again,

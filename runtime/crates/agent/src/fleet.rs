@@ -6,10 +6,10 @@ use runtime_distribution::{Assignment, DistributionError};
 use runtime_fleet::{Member, NodeState, block_on};
 
 use crate::AgentSettings;
-use crate::pass::{Pass, PassLog, unassigned_message};
+use crate::run::{AgentRun, AgentRunLog, unassigned_message};
 use crate::state::AgentState;
 
-impl Pass<'_> {
+impl AgentRun<'_> {
     /// Lets the operators on the node's list of keys sign.
     pub(crate) fn trust_operators(&mut self) {
         self.policy = self.own_policy.clone();
@@ -59,12 +59,12 @@ impl Pass<'_> {
 pub(crate) fn node_state(
     member: &Member,
     state: &AgentState,
-    log: &PassLog<'_>,
+    log: &AgentRunLog<'_>,
     settings: &AgentSettings,
     root: &Path,
 ) -> NodeState {
     let manifests = || state.manifests.iter().filter(|it| it.is_assigned);
-    let source_errors = state.last_pass.iter().flat_map(|it| it.source_errors.clone());
+    let source_errors = state.last_agent_run.iter().flat_map(|it| it.source_errors.clone());
     let unassigned =
         state.manifests.iter().filter(|it| !it.is_assigned).filter_map(|it| it.last_run.as_ref());
     let mut source_errors =
@@ -73,7 +73,7 @@ pub(crate) fn node_state(
         manifests().any(|it| it.last_run.as_ref().is_some_and(|it| it.counts.would_change > 0));
     source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
     source_errors.extend(manifests().find_map(|it| it.last_run.as_ref()?.reboot.clone()));
-    source_errors.extend(state.leftovers.iter().cloned());
+    source_errors.extend(state.warnings_about_hotfixes());
     let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
     failures.extend(state.not_undone().cloned());
     let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
@@ -114,7 +114,7 @@ pub(crate) fn node_state(
 }
 
 /// Sends the report of a run, or keeps it for later.
-pub(crate) fn report(member: &Member, state: NodeState, log: &mut PassLog<'_>) {
+pub(crate) fn report(member: &Member, state: NodeState, log: &mut AgentRunLog<'_>) {
     member.queue_report(state).unwrap_or_else(|error| log.error(&error.into()));
     send_reports(member).iter().for_each(|warning| log.output.remark(warning));
 }

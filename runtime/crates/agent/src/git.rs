@@ -15,7 +15,7 @@ use runtime_controller::{export_commit, git_command, manifest_directory};
 use runtime_distribution::DistributionError;
 use serde_json::Value as Json;
 
-use crate::pass::Pass;
+use crate::run::AgentRun;
 use crate::state::Revision;
 
 const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,7 +75,7 @@ fn lfs_pointer(root: &Path, directory: &Path) -> Option<String> {
 
 impl GitSource {
     fn failed(&self, reason: &str) -> CommandError {
-        DistributionError::Carrier {
+        DistributionError::Transfer {
             message: format!("cannot fetch `{}`: {}", self.url, reason.trim()),
             hint: None,
         }
@@ -92,21 +92,23 @@ impl GitSource {
 
     fn git(
         &self,
-        pass: &Pass<'_>,
+        agent: &AgentRun<'_>,
         arguments: &[&str],
         timeout: Duration,
     ) -> Result<String, CommandError> {
         let mut command = git_command();
         // A question of `ssh` would stop the run.
         command.env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "/bin/false");
-        command.envs(pass.settings.ca_file.iter().map(|it| ("GIT_SSL_CAINFO", it))).args(arguments);
+        command
+            .envs(agent.settings.ca_file.iter().map(|it| ("GIT_SSL_CAINFO", it)))
+            .args(arguments);
         self.output(command, timeout)
     }
 
     /// Returns the id of the object that the reference names on the server.
-    pub(crate) fn resolve(&self, pass: &Pass<'_>) -> Result<String, CommandError> {
+    pub(crate) fn resolve(&self, agent: &AgentRun<'_>) -> Result<String, CommandError> {
         let output =
-            self.git(pass, &["ls-remote", "--", &self.url, &self.reference], LISTING_TIMEOUT)?;
+            self.git(agent, &["ls-remote", "--", &self.url, &self.reference], LISTING_TIMEOUT)?;
         let found = output
             .lines()
             .filter_map(|line| line.split_once('\t'))
@@ -122,25 +124,25 @@ impl GitSource {
     }
 
     /// Returns the newest commit. Its files are on the node, with the roles and modules of its lock file.
-    pub(crate) fn fetch(&self, pass: &Pass<'_>) -> Result<Revision, CommandError> {
-        let (target, source) = (self.resolve(pass)?, pass.settings.from.clone());
+    pub(crate) fn fetch(&self, agent: &AgentRun<'_>) -> Result<Revision, CommandError> {
+        let (target, source) = (self.resolve(agent)?, agent.settings.from.clone());
         let is_known = |it: &&Revision| {
             matches!(it, Revision::Commit { target: known, source: same, .. } if *known == target && *same == source)
-                && pass.directory.path_of(it).exists()
+                && agent.directory.path_of(it).exists()
         };
-        if let Some(known) = pass.state.revisions().find(is_known) {
+        if let Some(known) = agent.state.revisions().find(is_known) {
             return Ok(known.clone());
         }
         let write_failed =
-            |source| CommandError::Write { path: pass.directory.revisions(), source };
+            |source| CommandError::Write { path: agent.directory.revisions(), source };
         // A new repository each time has no stale lock, and never grows.
-        let staging = tempfile::tempdir_in(pass.directory.revisions()).map_err(write_failed)?;
+        let staging = tempfile::tempdir_in(agent.directory.revisions()).map_err(write_failed)?;
         let (repository, tree) = (staging.path().join("git"), staging.path().join("tree"));
         let git_dir = format!("--git-dir={}", repository.display());
         let format = if target.len() == 64 { "--object-format=sha256" } else { "--quiet" };
-        self.git(pass, &[&git_dir, "init", "--quiet", "--bare", format], LISTING_TIMEOUT)?;
+        self.git(agent, &[&git_dir, "init", "--quiet", "--bare", format], LISTING_TIMEOUT)?;
         self.git(
-            pass,
+            agent,
             &[
                 &git_dir,
                 "fetch",
@@ -154,7 +156,7 @@ impl GitSource {
             FETCH_TIMEOUT,
         )?;
         let id = self.git(
-            pass,
+            agent,
             &[&git_dir, "rev-parse", &format!("{target}^{{commit}}")],
             LISTING_TIMEOUT,
         )?;
@@ -185,9 +187,9 @@ impl GitSource {
                 .into());
         }
         let manifest = name.join(&self.manifest);
-        self.fetch_locked(pass, &tree.join(&manifest))?;
+        self.fetch_locked(agent, &tree.join(&manifest))?;
         let revision = Revision::Commit { id, source, target, manifest };
-        let path = pass.directory.path_of(&revision);
+        let path = agent.directory.path_of(&revision);
         let synced = fs::File::open(&tree).and_then(|it| Ok(rustix::fs::syncfs(it)?));
         let _ = fs::rename(&path, staging.path().join("old"));
         synced.and_then(|()| fs::rename(&tree, &path)).map_err(write_failed)?;
@@ -195,7 +197,7 @@ impl GitSource {
     }
 
     /// Runs `runtime fetch` in a process of its own, so that it has a time limit.
-    fn fetch_locked(&self, pass: &Pass<'_>, manifest: &Path) -> Result<(), CommandError> {
+    fn fetch_locked(&self, agent: &AgentRun<'_>, manifest: &Path) -> Result<(), CommandError> {
         let path = manifest_directory(manifest).join(LOCK_FILE);
         if !path.exists() {
             return Ok(());
@@ -210,13 +212,14 @@ impl GitSource {
                 .map_err(|source| CommandError::Write { path: settings, source })?;
         }
         let mut command =
-            Command::new(pass.environment.program.as_deref().unwrap_or("runtime".as_ref()));
+            Command::new(agent.environment.program.as_deref().unwrap_or("runtime".as_ref()));
         command
             .arg("fetch")
             .arg(manifest)
-            .args(pass.settings.allow_urls.iter().map(|it| format!("--set=allow_urls={it}")));
-        command
-            .args(pass.settings.ca_file.iter().map(|it| format!("--set=ca_file={}", it.display())));
+            .args(agent.settings.allow_urls.iter().map(|it| format!("--set=allow_urls={it}")));
+        command.args(
+            agent.settings.ca_file.iter().map(|it| format!("--set=ca_file={}", it.display())),
+        );
         self.output(command, FETCH_TIMEOUT)?;
         let fetched = read();
         for (kind, pins) in fetched.as_object().into_iter().flatten() {

@@ -13,11 +13,11 @@ mod git;
 #[cfg(target_os = "linux")]
 mod metrics;
 #[cfg(target_os = "linux")]
-mod pass;
-#[cfg(target_os = "linux")]
 mod pause;
 #[cfg(target_os = "linux")]
 mod rollback;
+#[cfg(target_os = "linux")]
+mod run;
 #[cfg(target_os = "linux")]
 mod settings;
 #[cfg(target_os = "linux")]
@@ -34,8 +34,8 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(target_os = "linux")]
 pub use self::{
-    pass::{PassRequest, run as run_pass},
-    pause::{note_hotfix, pause, will_revert},
+    pause::{is_paused, note_hotfix, pause, repaired_manifests},
+    run::{AgentRunRequest, run},
     settings::{SETTINGS_PATH, Source},
     state::fleet_directory,
     status::status,

@@ -62,21 +62,21 @@ fn render(state: &AgentState, unsent_reports: usize) -> String {
         "Version of the program.",
         [(label("version", env!("CARGO_PKG_VERSION")), 1)],
     );
-    let pass = state.last_pass.as_ref();
+    let last = state.last_agent_run.as_ref();
     all.gauge(
         "agent_run_timestamp_seconds",
         "End of the last run of the agent.",
-        pass.map(|it| (none(), it.ended)),
+        last.map(|it| (none(), it.ended)),
     );
     all.gauge(
         "agent_run_exit_code",
         "Exit code of the last run of the agent.",
-        pass.map(|it| (none(), it.exit)),
+        last.map(|it| (none(), it.exit)),
     );
     all.gauge(
         "source_ok",
         "1 if the last run of the agent has read and accepted its source.",
-        pass.map(|it| (none(), u8::from(it.is_source_ok))),
+        last.map(|it| (none(), u8::from(it.is_source_ok))),
     );
     all.gauge(
         "paused",

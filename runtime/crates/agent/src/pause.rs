@@ -1,5 +1,6 @@
 //! A person stops the agent for a time, so that it does not revert a change by hand.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -38,28 +39,26 @@ pub fn pause(
     Ok(CommandResult::remark(remark, json!({ "pause": pause })))
 }
 
-/// Returns true if an agent that has run within two days keeps this manifest at its release.
-pub fn will_revert(state_dir: &Path, owner: &OwnerName) -> bool {
+/// Returns the manifests that the agent keeps at their release, if it has run within two days.
+pub fn repaired_manifests(state_dir: &Path) -> BTreeSet<OwnerName> {
     let state = AgentDirectory::of(state_dir).read_state().unwrap_or_default();
-    let repaired = state.manifests.iter().filter(|it| it.is_assigned && it.current.is_some());
-    state.pause.as_ref().is_none_or(Pause::is_over)
-        && state.last_pass.as_ref().is_some_and(|it| it.ended > unix_time() - 2 * 86_400)
-        && repaired.filter_map(|it| it.last_run.as_ref()).any(|run| run.owner == *owner)
+    let is_active =
+        state.last_agent_run.as_ref().is_some_and(|it| it.ended > unix_time() - 2 * 86_400);
+    let repaired =
+        state.manifests.iter().filter(|it| is_active && it.is_assigned && it.current.is_some());
+    repaired.filter_map(|manifest| Some(manifest.last_run.as_ref()?.owner.clone())).collect()
 }
 
-/// Leaves a warning if a person has applied another manifest during a pause, since no release reverts that manifest.
+pub fn is_paused(state_dir: &Path) -> bool {
+    let state = AgentDirectory::of(state_dir).read_state().unwrap_or_default();
+    state.pause.is_some_and(|pause| !pause.is_over())
+}
+
+/// Makes the agent warn about a manifest that no release reverts, for as long as the manifest has objects.
 pub fn note_hotfix(state_dir: &Path, owner: &OwnerName) -> Result<(), CommandError> {
     let directory = AgentDirectory::of(state_dir);
-    let state = directory.read_state().unwrap_or_default();
-    let is_of_agent =
-        state.manifests.iter().filter_map(|it| it.last_run.as_ref()).any(|run| run.owner == *owner);
-    if is_of_agent || state.pause.as_ref().is_none_or(Pause::is_over) {
-        return Ok(());
-    }
     let _lock = directory.lock()?;
     let mut state = directory.read_state()?;
-    state.leftovers.insert(format!(
-        "during a pause, somebody has applied the manifest `{owner}`; undo it if it must go, and run `runtime agent run --again`"
-    ));
+    state.hotfixes.insert(owner.clone());
     directory.write_state(&state)
 }

@@ -4,14 +4,14 @@ use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::{Outcome, Report};
 use runtime_node::NodeError;
 
-use crate::pass::Pass;
+use crate::run::AgentRun;
 use crate::state::{ReleaseRun, Revision};
 
 /// Numbers of runs that the state lists: of one release, and of all. The node has dropped older logs anyway.
 const MAX_RUNS_OF_RELEASE: usize = 10;
 const MAX_RUNS: usize = 200;
 
-impl Pass<'_> {
+impl AgentRun<'_> {
     /// Notes a run that a rollback must undo. The undo of a repair would only bring the drift back.
     pub(crate) fn note_run(&mut self, index: usize, revision: &Revision, report: &Report) {
         let (Revision::Bundle { release, signer, .. }, Some(run)) = (revision, &report.run) else {

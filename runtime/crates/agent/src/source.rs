@@ -2,14 +2,14 @@
 
 use runtime_bundle::{Bundle, PartSource};
 use runtime_command::error::CommandError;
-use runtime_distribution::{AssignedBundle, Assignment, Carrier, DistributionError, NodeIdentity};
+use runtime_distribution::{AssignedBundle, Assignment, DistributionError, NodeIdentity, Registry};
 use runtime_fleet::Gate;
 use runtime_model::ids::OwnerName;
 use runtime_policy::{Policy, Refusal};
 use runtime_signing::PublicKey;
 use serde_json::Value as Json;
 
-use crate::pass::Pass;
+use crate::run::AgentRun;
 use crate::settings::Source;
 use crate::state::{AssignmentPosition, Revision, TakenRelease};
 
@@ -29,13 +29,13 @@ pub(crate) fn authorize(revision: &Revision, policy: &Policy) -> Result<(), Comm
     allowed.map_err(|refusal| refused(&revision.title(), &refusal))
 }
 
-impl Pass<'_> {
+impl AgentRun<'_> {
     /// Returns the revision of each manifest that the source has for this node. `None` if a rollout has not
     /// reached the node, so that it keeps to what it has.
     pub(crate) fn fetch(&mut self) -> Result<Option<Vec<(String, Revision)>>, CommandError> {
         match self.source {
             Source::Releases { address, channel } => {
-                self.fetch_release(&self.carrier(address), channel)
+                self.fetch_release(&self.registry(address), channel)
             }
             Source::Git(git) => {
                 self.policy
@@ -51,23 +51,23 @@ impl Pass<'_> {
     pub(crate) fn reaches_source(&self) -> bool {
         match self.source {
             Source::Releases { address, .. } => self
-                .carrier(address)
+                .registry(address)
                 .assignment(self.state.accepted.as_ref().map(|(digest, _)| *digest))
                 .is_ok(),
             Source::Git(git) => git.resolve(self).is_ok(),
         }
     }
 
-    fn carrier(&self, address: &runtime_distribution::Address) -> Carrier {
-        Carrier::new(address.clone(), &self.environment.client(self.settings.ca_file.as_deref()))
+    fn registry(&self, address: &runtime_distribution::Address) -> Registry {
+        Registry::new(address.clone(), &self.environment.client(self.settings.ca_file.as_deref()))
     }
 
     fn fetch_release(
         &mut self,
-        carrier: &Carrier,
+        registry: &Registry,
         channel: &str,
     ) -> Result<Option<Vec<(String, Revision)>>, CommandError> {
-        let newer = carrier.assignment(self.state.accepted.as_ref().map(|(digest, _)| *digest))?;
+        let newer = registry.assignment(self.state.accepted.as_ref().map(|(digest, _)| *digest))?;
         let is_new = newer.is_some();
         let (digest, assignment) =
             newer.or_else(|| self.state.accepted.clone()).expect("only a known one is left out");
@@ -137,7 +137,7 @@ impl Pass<'_> {
         for (bundle, revision) in bundles.iter().zip(&revisions).filter(|_| due.is_some()) {
             let path = self.directory.path_of(revision);
             if !path.exists() {
-                carrier.pull_bundle(release, bundle, &path, self.request.builtins, &earlier)?;
+                registry.pull_bundle(release, bundle, &path, self.request.builtins, &earlier)?;
             }
         }
         let is_known = |new: &Revision| {

@@ -17,7 +17,7 @@ use runtime_signing::PublicKey;
 use runtime_state::StoreError;
 use serde::{Deserialize, Serialize};
 
-use crate::pass::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT};
+use crate::run::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT};
 
 /// Returns the directory with the keys and the membership of a node in its fleet.
 pub fn fleet_directory(state_dir: &Path) -> PathBuf {
@@ -40,10 +40,13 @@ pub(crate) struct AgentState {
     #[serde(default)]
     pub(crate) runs: Vec<ReleaseRun>,
     pub(crate) pause: Option<Pause>,
-    /// Warnings about objects that a run by hand has added, and that no release declares. A person dismisses them.
+    /// Further manifests that a person has applied during a pause, and that still have objects.
+    #[serde(default)]
+    pub(crate) hotfixes: BTreeSet<OwnerName>,
+    /// Warnings about what a run by hand has added, and the agent cannot delete, such as data. A person dismisses them.
     #[serde(default)]
     pub(crate) leftovers: BTreeSet<String>,
-    pub(crate) last_pass: Option<PassRecord>,
+    pub(crate) last_agent_run: Option<AgentRunRecord>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -88,7 +91,7 @@ pub(crate) struct AssignmentPosition {
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct PassRecord {
+pub(crate) struct AgentRunRecord {
     /// Seconds since 1970.
     pub(crate) ended: i64,
     pub(crate) exit: u8,
@@ -119,7 +122,7 @@ pub(crate) struct ManifestState {
     /// True if another revision has run since the last run of `current`.
     #[serde(default)]
     pub(crate) has_tried_other: bool,
-    /// Runs of a new revision whose passes were killed, the newest last.
+    /// Runs of a new revision whose agents were killed, the newest last.
     pub(crate) unfinished: Vec<RunId>,
     pub(crate) last_run: Option<RunRecord>,
     /// Reason why the last run of `wanted` has not converged.
@@ -228,6 +231,15 @@ impl Revision {
 }
 
 impl AgentState {
+    pub(crate) fn warnings_about_hotfixes(&self) -> impl Iterator<Item = String> {
+        let of_manifest = |owner| {
+            format!(
+                "during a pause, somebody has applied the manifest `{owner}`; undo that run of `runtime history`, or keep its objects with `runtime disown {owner}`"
+            )
+        };
+        self.hotfixes.iter().map(of_manifest).chain(self.leftovers.iter().cloned())
+    }
+
     /// Replaces what the source wants.
     pub(crate) fn want(&mut self, wanted: Vec<(String, Revision)>) {
         let mut earlier =
@@ -327,7 +339,7 @@ impl AgentDirectory {
                 Err(fs::TryLockError::WouldBlock) if Instant::now() < deadline => {
                     std::thread::sleep(LOCK_RETRY_INTERVAL)
                 }
-                Err(fs::TryLockError::WouldBlock) => return Err(CommandError::OtherPass),
+                Err(fs::TryLockError::WouldBlock) => return Err(CommandError::OtherAgentRun),
                 Err(fs::TryLockError::Error(error)) => return Err(failed(error)),
             }
         }

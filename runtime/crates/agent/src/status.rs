@@ -19,18 +19,18 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
     };
     let mut lines =
         Vec::from_iter(state.pause.iter().map(|it| format!("the agent {}", it.message())));
-    match &state.last_pass {
+    match &state.last_agent_run {
         None => lines.push("the agent has not finished a run".to_owned()),
-        Some(pass) => {
-            let exit = Exit::of_code(Some(pass.exit.into()));
+        Some(last) => {
+            let exit = Exit::of_code(Some(last.exit.into()));
             lines.push(format!(
                 "last run of the agent: {}, exit code {} ({})",
-                time(pass.ended),
-                pass.exit,
+                time(last.ended),
+                last.exit,
                 exit.as_str()
             ));
             lines.extend(
-                pass.errors.iter().flat_map(|it| host_access::terminal::paragraph(" ", it, "    ")),
+                last.errors.iter().flat_map(|it| host_access::terminal::paragraph(" ", it, "    ")),
             );
         }
     }
@@ -41,7 +41,9 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
             .map(|(_, it)| format!("accepted: {}, valid until {}", it.title(), it.expiry())),
     );
     lines.extend(
-        state.leftovers.iter().map(|it| format!("warning: {}", host_access::terminal::line(it))),
+        state
+            .warnings_about_hotfixes()
+            .map(|it| format!("warning: {}", host_access::terminal::line(&it))),
     );
     let accepted = state.accepted.as_ref().map(|(_, it)| it.release());
     if accepted.is_some() && accepted != state.taken_release() {

@@ -88,7 +88,7 @@ pub enum CommandError {
     #[error("{0}")]
     Refused(String),
     #[error("another run of the agent has not ended")]
-    OtherPass,
+    OtherAgentRun,
     #[error("cannot ask for a password")]
     Password(#[source] io::Error),
     #[error("nothing was changed, because the answer was not yes")]
@@ -164,7 +164,7 @@ impl CommandError {
             | Self::Output(_)
             | Self::Password(_)
             | Self::Remote(RemoteError::Read { .. }) => Exit::Io,
-            Self::OtherPass | Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
+            Self::OtherAgentRun | Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
             Self::Remote(RemoteError::Interrupted) => Exit::Interrupted,
             Self::Remote(_) => Exit::Failed,
             Self::Distribution(error) => error.kind().into(),
@@ -200,7 +200,7 @@ impl CommandError {
             | Self::Output(_)
             | Self::TooLarge { .. }
             | Self::InvalidPlan { .. }
-            | Self::OtherPass
+            | Self::OtherAgentRun
             | Self::Key { .. }
             | Self::InvalidFile { .. }
             | Self::Refused(_)

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use private_directory::Durability;
 use runtime_distribution::{
-    Address, Carrier, ClientSettings, DistributionError, Reference, SignedModule,
+    Address, ClientSettings, DistributionError, Reference, Registry, SignedModule,
 };
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
@@ -202,8 +202,10 @@ fn fetch_module(
     request: &CompileRequest,
     options: &ModuleFetchOptions<'_>,
 ) -> Result<(FetchedModule, Vec<u8>), ControllerError> {
-    let (carrier, source) =
-        (Carrier::new(Address::Registry(reference.clone()), options.client), reference.to_string());
+    let (registry, source) = (
+        Registry::new(Address::Registry(reference.clone()), options.client),
+        reference.to_string(),
+    );
     let result = |locked, is_new| FetchedModule {
         name: name.clone(),
         locked,
@@ -222,7 +224,7 @@ fn fetch_module(
         if has_copy(locked) {
             return Ok((result(locked.clone(), false), Vec::new()));
         }
-        let SignedModule { bytes, .. } = carrier.pull_locked_module(locked.digest, locked.size)?;
+        let SignedModule { bytes, .. } = registry.pull_locked_module(locked.digest, locked.size)?;
         if !locked.describes(&bytes) {
             let message = format!(
                 "`{LOCK_FILE}` has another version, signer or request for `{name}` than the module with its digest"
@@ -231,7 +233,7 @@ fn fetch_module(
         }
         return Ok((result(locked.clone(), true), bytes));
     }
-    let SignedModule { bytes, metadata } = carrier.pull_module()?;
+    let SignedModule { bytes, metadata } = registry.pull_module()?;
     if metadata.name != *name {
         return Err(DistributionError::refused(format!(
             "`{source}` is the module `{}`, not `{name}`",

@@ -7,7 +7,7 @@ use runtime_model::error_kind::ErrorKind;
 pub enum DistributionError {
     /// The registry cannot be reached, or answers with an error.
     #[error("{message}")]
-    Carrier { message: String, hint: Option<String> },
+    Transfer { message: String, hint: Option<String> },
     /// The registry wants a login, or does not accept this one.
     #[error("{message}")]
     Login { message: String, hint: Option<String> },
@@ -26,8 +26,8 @@ pub enum DistributionError {
 }
 
 impl DistributionError {
-    pub fn carrier(message: impl Into<String>) -> Self {
-        Self::Carrier { message: message.into(), hint: None }
+    pub fn transfer(message: impl Into<String>) -> Self {
+        Self::Transfer { message: message.into(), hint: None }
     }
 
     pub fn refused(message: impl Into<String>) -> Self {
@@ -40,7 +40,7 @@ impl DistributionError {
 
     #[must_use]
     pub fn with_hint(mut self, text: impl Into<String>) -> Self {
-        if let Self::Carrier { hint, .. } | Self::Login { hint, .. } | Self::Refused { hint, .. } =
+        if let Self::Transfer { hint, .. } | Self::Login { hint, .. } | Self::Refused { hint, .. } =
             &mut self
         {
             *hint = Some(text.into());
@@ -50,7 +50,7 @@ impl DistributionError {
 
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Carrier { .. } | Self::Login { .. } | Self::Io { .. } => ErrorKind::Io,
+            Self::Transfer { .. } | Self::Login { .. } | Self::Io { .. } => ErrorKind::Io,
             Self::Refused { .. } => ErrorKind::Refused,
             Self::Usage { .. } => ErrorKind::Usage,
             Self::Bundle { source, .. } | Self::ReleasedBundle(source) if source.is_io() => {
@@ -63,7 +63,7 @@ impl DistributionError {
 
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Carrier { hint, .. } | Self::Login { hint, .. } | Self::Refused { hint, .. } => {
+            Self::Transfer { hint, .. } | Self::Login { hint, .. } | Self::Refused { hint, .. } => {
                 hint.clone()
             }
             Self::Usage { hint, .. } => Some(hint.clone()),

@@ -5,9 +5,9 @@ use std::io::Write;
 use runtime_bundle::PartDigest;
 use serde_json::Value as Json;
 
-use crate::carrier::Carrier;
 use crate::error::DistributionError;
 use crate::oci::{Blob, OciManifest};
+use crate::registry::Registry;
 
 /// Maximum size of all layers of an image, in bytes.
 const MAX_IMAGE_BYTES: u64 = 16 << 30;
@@ -22,14 +22,14 @@ impl ImageLayer {
     }
 }
 
-impl Carrier {
+impl Registry {
     /// Returns the layers of the image for Linux on this processor, the lowest first.
     ///
     /// # Errors
     /// If the registry has no such image.
     pub fn image_layers(&self) -> Result<Vec<ImageLayer>, DistributionError> {
         let missing =
-            |what: &str| DistributionError::carrier(format!("`{}` has no {what}", self.address));
+            |what: &str| DistributionError::transfer(format!("`{}` has no {what}", self.address));
         let mut document: Json = self.document(self.tag())?.ok_or_else(|| missing("image"))?;
         if let Some(variants) = document["manifests"].as_array() {
             let processor = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };

@@ -11,7 +11,6 @@
 
 mod address;
 mod assignment;
-mod carrier;
 mod error;
 pub mod http;
 mod images;
@@ -19,14 +18,15 @@ mod modules;
 mod oci;
 mod pack;
 mod registry;
+mod registry_api;
 mod releases;
 
 pub use address::{Address, Reference};
 pub use assignment::{
     AssignedBundle, Assignment, NodeIdentity, OpenRollout, ReleaseId, time_after, unix_time,
 };
-pub use carrier::{Carrier, ClientSettings};
 pub use error::DistributionError;
 pub use images::ImageLayer;
 pub use modules::{ModuleInterfaces, SignedModule};
+pub use registry::{ClientSettings, Registry};
 pub use releases::{AssignmentDigest, BundleToPush, BundleUpload, PushOptions};

@@ -11,7 +11,7 @@ use semver::Version;
 use serde::Serialize;
 
 use crate::oci::{Blob, OciManifest};
-use crate::{Carrier, DistributionError};
+use crate::{DistributionError, Registry};
 
 const CONFIG_TYPE: &str = "application/vnd.wasm.config.v0+json";
 const COMPONENT_TYPE: &str = "application/wasm";
@@ -43,10 +43,10 @@ fn series_tags(version: &Version) -> Vec<String> {
     tags.into_iter().filter(|_| version.pre.is_empty()).collect()
 }
 
-impl Carrier {
+impl Registry {
     /// Returns the module that the tag of the address names now.
     pub fn pull_module(&self) -> Result<SignedModule, DistributionError> {
-        let missing = || DistributionError::carrier(format!("`{}` does not exist", self.address));
+        let missing = || DistributionError::transfer(format!("`{}` does not exist", self.address));
         let module = self.module_with_tag(self.tag())?.ok_or_else(missing)?;
         let version = &module.metadata.version;
         if !tag_allows(self.tag(), version) {

@@ -18,12 +18,12 @@ use runtime_model::builtins::Builtins;
 use runtime_model::digest::ComponentDigest;
 
 use crate::oci::Blob;
-use crate::{AssignedBundle, Assignment, BundleUpload, Carrier, DistributionError};
+use crate::{AssignedBundle, Assignment, BundleUpload, DistributionError, Registry};
 
 /// Size from which an asset is a blob of its own, in bytes.
 const MIN_BLOB_BYTES: u64 = 1 << 20;
 
-impl Carrier {
+impl Registry {
     /// Stores the parts of a bundle, and returns its pack. Adds its other blobs to those that are `stored`.
     pub(crate) fn put_bundle(
         &self,

@@ -1,248 +1,266 @@
-//! Requests to an OCI registry, with the login from Docker's configuration.
+//! Reads and writes manifests and blobs, in a registry, on a web server or in a directory.
+#![allow(clippy::disallowed_methods, reason = "uses the directory that the user has named")]
 
-use std::cell::RefCell;
-use std::fs::File;
-use std::io::{Read as _, Seek as _};
-use std::net::IpAddr;
-use std::time::Instant;
+use std::fs::{self, File};
+use std::io::{self, Read, Seek as _, Write};
+use std::path::{Path, PathBuf};
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use docker_credential::{CredentialRetrievalError, DockerCredential};
-use serde_json::Value as Json;
-use ureq::http::{Method, Request, header};
+use private_directory::Durability;
+use runtime_bundle::PartDigest;
+use sha2::{Digest as _, Sha256};
+use ureq::http::{Request, header};
 use url::Url;
 
-use crate::http::{Answer, HttpClient, deadline, follow_redirects};
-use crate::oci::{Blob, MANIFEST_TYPE};
-use crate::{DistributionError, Reference};
+use crate::http::{Answer, HttpClient, ProxySettings, deadline, follow_redirects};
+use crate::oci::{Blob, OciManifest};
+use crate::registry_api::RegistryApi;
+use crate::{Address, DistributionError};
 
-/// Further types in which registries have container images.
-const IMAGE_TYPES: &str = "application/vnd.oci.image.index.v1+json, \
-    application/vnd.docker.distribution.manifest.v2+json, \
-    application/vnd.docker.distribution.manifest.list.v2+json";
+/// The OCI manifest in a directory.
+const MANIFEST_FILE: &str = "release.json";
 
-const MAX_TOKEN_BYTES: u64 = 64 << 10;
+/// The limit of most registries, in bytes.
+const MAX_MANIFEST_BYTES: u64 = 4 << 20;
 
-/// Content of a request. It can be sent again.
-#[derive(Clone, Copy)]
-enum Payload<'a> {
-    None,
-    Manifest(&'a [u8]),
-    Blob(&'a File),
+/// Settings of connections, from the command line and the environment.
+#[derive(Debug, Clone, Default)]
+pub struct ClientSettings {
+    /// Certificates besides those of the system.
+    pub ca_file: Option<PathBuf>,
+    pub proxy: ProxySettings,
+    /// Docker's `config.json`.
+    pub docker_config: Option<PathBuf>,
+    /// Directory for temporary files.
+    pub scratch: PathBuf,
 }
 
-pub(crate) struct Registry {
-    client: HttpClient,
-    reference: Reference,
-    /// Address of the repository.
-    base: RefCell<Url>,
-    /// Value of the header, which only the registry itself gets.
-    authorization: RefCell<Option<String>>,
+/// The place of a module or a release: an OCI registry, or its files on a web server or in a directory.
+pub struct Registry {
+    pub(crate) address: Address,
+    pub(crate) scratch: PathBuf,
+    transport: Transport,
+}
+
+enum Transport {
+    Api(Box<RegistryApi>),
+    Web(Box<HttpClient>, Url),
+    Directory(PathBuf),
+}
+
+fn body(answer: Answer) -> Box<dyn Read> {
+    Box::new(answer.response.into_body().into_reader())
 }
 
 impl Registry {
-    pub(crate) fn new(reference: Reference, client: HttpClient) -> Self {
-        let host = match reference.registry.as_str() {
-            "docker.io" => "registry-1.docker.io",
-            host => host,
-        };
-        let url = |scheme| {
-            let text = format!("{scheme}://{host}/v2/{}/", reference.repository);
-            Url::parse(&text).expect("the reference is valid")
-        };
-        let name = url("http").host_str().unwrap_or_default().replace(['[', ']'], "");
-        let is_local = name == "localhost" || name.parse().is_ok_and(|it: IpAddr| it.is_loopback());
-        let base = RefCell::new(url(if reference.is_plain || is_local { "http" } else { "https" }));
-        Self { client, reference, base, authorization: RefCell::default() }
-    }
-
-    /// Sends a request for a path in the repository, or for an address that the registry has named.
-    fn request(
-        &self,
-        method: &Method,
-        target: &str,
-        payload: Payload<'_>,
-        deadline: Instant,
-    ) -> Result<Answer, DistributionError> {
-        let send = || {
-            let url = self.base.borrow().join(target).expect("the target is an address or a path");
-            follow_redirects(&url, |url| self.send(method, url, payload, deadline))
-        };
-        let mut answer = send()?;
-        // A registry on this computer may have TLS too.
-        if answer.status() == 400
-            && answer.url.scheme() == "http"
-            && !self.reference.is_plain
-            && method.is_safe()
-        {
-            let _ = self.base.borrow_mut().set_scheme("https");
-            answer = send()?;
-        }
-        // A server behind a redirect must not choose who gets the password.
-        if answer.status() == 401 && self.is_own(&answer.url) {
-            self.authorization.replace(Some(self.log_in(&answer, deadline)?));
-            answer = send()?;
-        }
-        match answer.status() {
-            401 | 403 => answer.success().map_err(|error| error.with_hint(self.login_hint())),
-            _ => Ok(answer),
-        }
-    }
-
-    fn is_own(&self, url: &Url) -> bool {
-        url.origin() == self.base.borrow().origin()
-    }
-
-    fn send(
-        &self,
-        method: &Method,
-        url: &Url,
-        payload: Payload<'_>,
-        deadline: Instant,
-    ) -> Result<Answer, DistributionError> {
-        let mut request = Request::builder()
-            .method(method)
-            .header(header::ACCEPT, format!("{MANIFEST_TYPE}, {IMAGE_TYPES}"));
-        if let Some(value) = self.authorization.borrow().as_ref().filter(|_| self.is_own(url)) {
-            request = request.header(header::AUTHORIZATION, value);
-        }
-        match payload {
-            Payload::None if method.is_safe() => self.client.send(url, request, (), deadline),
-            Payload::None => self.client.send(url, request, "", deadline),
-            Payload::Manifest(bytes) => self.client.send(
-                url,
-                request.header(header::CONTENT_TYPE, MANIFEST_TYPE),
-                bytes,
-                deadline,
-            ),
-            Payload::Blob(mut file) => {
-                file.rewind().map_err(DistributionError::io("read a temporary file"))?;
-                let request = request.header(header::CONTENT_TYPE, "application/octet-stream");
-                self.client.send(url, request, file, deadline)
+    /// Connects to nothing yet.
+    pub fn new(address: Address, settings: &ClientSettings) -> Self {
+        let client = || HttpClient::new(settings.clone());
+        let transport = match &address {
+            Address::Registry(it) => {
+                Transport::Api(Box::new(RegistryApi::new(it.clone(), client())))
             }
-        }
+            Address::Web(url) => Transport::Web(Box::new(client()), url.clone()),
+            Address::Directory(path) => Transport::Directory(path.clone()),
+        };
+        Self { address, scratch: settings.scratch.clone(), transport }
     }
 
-    fn login_hint(&self) -> String {
-        let path = self.client.settings.docker_config.as_ref();
-        let path =
-            path.map_or("Docker's configuration".to_owned(), |it| format!("`{}`", it.display()));
-        format!(
-            "check the name, and the login in {path}: `docker login {}` writes it",
-            self.reference.registry
-        )
+    /// Returns the tag of the address. A directory has only one manifest, and no tags.
+    pub(crate) fn tag(&self) -> &str {
+        if let Address::Registry(reference) = &self.address { &reference.tag } else { "" }
     }
 
-    #[expect(clippy::disallowed_methods, reason = "reads the user's configuration of Docker")]
-    fn credential(&self) -> Result<Option<DockerCredential>, DistributionError> {
-        let path = self.client.settings.docker_config.as_ref();
-        let Some(file) = path.and_then(|path| File::open(path).ok()) else { return Ok(None) };
-        let server = match self.reference.registry.as_str() {
-            "docker.io" => "https://index.docker.io/v1/",
-            server => server,
-        };
-        match docker_credential::get_credential_from_reader(file, server) {
-            Ok(credential) => Ok(Some(credential)),
-            // A helper fails for each registry that it does not know.
-            Err(
-                CredentialRetrievalError::NoCredentialConfigured
-                | CredentialRetrievalError::HelperFailure { .. },
-            ) => Ok(None),
-            Err(error) => {
-                Err(DistributionError::carrier(format!("cannot read the login: {error}"))
-                    .with_hint(self.login_hint()))
-            }
-        }
-    }
-
-    /// Returns the value of `Authorization` that answers a challenge.
-    fn log_in(&self, challenge: &Answer, deadline: Instant) -> Result<String, DistributionError> {
-        let credential = self.credential()?;
-        let basic = match &credential {
-            Some(DockerCredential::UsernamePassword(user, password)) => {
-                Some(format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{password}"))))
-            }
-            _ => None,
-        };
-        let denied = |what: &str| {
-            let message = format!("the registry {} {what}", self.reference.registry);
-            DistributionError::Login { message, hint: Some(self.login_hint()) }
-        };
-        let challenges = challenge.header(header::WWW_AUTHENTICATE).unwrap_or_default();
-        let challenges = http_auth::parse_challenges(challenges).unwrap_or_default();
-        let Some(bearer) = challenges.iter().find(|it| it.scheme.eq_ignore_ascii_case("bearer"))
-        else {
-            return basic.ok_or_else(|| denied("demands a login"));
-        };
-        let parameter = |name: &'static str| {
-            let (_, value) =
-                bearer.params.iter().find(|(key, _)| key.eq_ignore_ascii_case(name))?;
-            Some((name, value.to_unescaped()))
-        };
-        let mut url = challenge.resolve(&parameter("realm").unwrap_or_default().1)?;
-        let scope = parameter("scope")
-            .unwrap_or(("scope", format!("repository:{}:pull", self.reference.repository)));
-        let query = parameter("service").into_iter().chain([scope]);
-        let answer = if let Some(DockerCredential::IdentityToken(token)) = credential {
-            let grant = [
-                ("grant_type", "refresh_token"),
-                ("client_id", "runtime"),
-                ("refresh_token", &token),
-            ];
-            let form = url::form_urlencoded::Serializer::new(String::new())
-                .extend_pairs(query)
-                .extend_pairs(grant)
-                .finish();
-            let request = Request::builder()
-                .method(Method::POST)
-                .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-            self.client.send(&url, request, form, deadline)?
-        } else {
-            url.query_pairs_mut().extend_pairs(query);
-            let request = basic
-                .iter()
-                .fold(Request::builder(), |it, value| it.header(header::AUTHORIZATION, value));
-            self.client.send(&url, request, (), deadline)?
-        };
-        let answer = answer.success().map_err(|error| error.with_hint(self.login_hint()))?;
-        let body = answer.response.into_body().into_reader().take(MAX_TOKEN_BYTES);
-        let body: Json = serde_json::from_reader(body).unwrap_or_default();
-        let token = body["token"].as_str().or(body["access_token"].as_str());
-        Ok(format!("Bearer {}", token.ok_or_else(|| denied("gives no token"))?))
-    }
-
-    /// Requests `manifests/TAG` or `blobs/DIGEST`. `None` if it does not exist.
-    pub(crate) fn get(
+    fn open(
         &self,
-        path: &str,
-        deadline: Instant,
-    ) -> Result<Option<Answer>, DistributionError> {
-        self.request(&Method::GET, path, Payload::None, deadline)?.found()
+        in_registry: &str,
+        file: &str,
+        size: u64,
+    ) -> Result<Option<Box<dyn Read>>, DistributionError> {
+        let deadline = deadline(size);
+        match &self.transport {
+            Transport::Api(registry) => Ok(registry.get(in_registry, deadline)?.map(body)),
+            Transport::Web(client, base) => {
+                let cache = if file == MANIFEST_FILE { "no-cache" } else { "max-stale" };
+                let request = || Request::builder().header(header::CACHE_CONTROL, cache);
+                let url = base.join(file).expect("the name is a relative address");
+                let answer =
+                    follow_redirects(&url, |url| client.send(url, request(), (), deadline))?;
+                Ok(answer.found()?.map(body))
+            }
+            Transport::Directory(directory) => match open_regular(&directory.join(file)) {
+                Ok(file) => Ok(Some(Box::new(file))),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+                Err(error) => Err(DistributionError::io(format!("read `{}`", self.address))(error)),
+            },
+        }
     }
 
-    pub(crate) fn put_blob(&self, blob: &Blob, content: &File) -> Result<(), DistributionError> {
-        let path = format!("blobs/{}", blob.digest);
-        if self.request(&Method::HEAD, &path, Payload::None, deadline(0))?.found()?.is_some() {
-            return Ok(());
+    /// Returns the manifest with this tag. `None` if there is none.
+    pub(crate) fn manifest(&self, tag: &str) -> Result<Option<OciManifest>, DistributionError> {
+        self.document(tag)
+    }
+
+    /// Returns the manifest or the index with this tag or digest.
+    pub(crate) fn document<T: serde::de::DeserializeOwned>(
+        &self,
+        tag: &str,
+    ) -> Result<Option<T>, DistributionError> {
+        let Some(reader) = self.open(&format!("manifests/{tag}"), MANIFEST_FILE, 0)? else {
+            return Ok(None);
+        };
+        let mut bytes = Vec::new();
+        let read = reader.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes);
+        read.map_err(DistributionError::io(format!("read `{}`", self.address)))?;
+        serde_json::from_slice(&bytes).map(Some).map_err(|_| {
+            DistributionError::refused(format!(
+                "`{}` answers with no valid OCI manifest",
+                self.address
+            ))
+        })
+    }
+
+    /// Writes a blob to `output`, which the caller must discard after an error. `subject` names it in
+    /// messages.
+    pub(crate) fn copy_blob(
+        &self,
+        blob: &Blob,
+        subject: &str,
+        output: &mut dyn Write,
+    ) -> Result<(), DistributionError> {
+        let subject = format!("{subject} ({}) from `{}`", blob.digest.short(), self.address);
+        let reader = self.open(
+            &format!("blobs/{}", blob.digest),
+            &format!("blobs/{}", blob.digest.hex()),
+            blob.size,
+        )?;
+        let missing = || DistributionError::transfer(format!("{subject} is missing"));
+        let mut reader = reader.ok_or_else(missing)?.take(blob.size);
+        let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 64 << 10]);
+        while reader.limit() > 0 {
+            let count = match reader.read(&mut buffer) {
+                Ok(count @ 1..) => count,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                end => {
+                    let (received, size) = (blob.size - reader.limit(), blob.size);
+                    let reason = end.err().map(|error| format!(": {error}")).unwrap_or_default();
+                    return Err(DistributionError::refused(format!(
+                        "{subject} ends in the middle, after {received} of {size} bytes{reason}"
+                    )));
+                }
+            };
+            hasher.update(&buffer[..count]);
+            output
+                .write_all(&buffer[..count])
+                .map_err(DistributionError::io(format!("store {subject}")))?;
         }
-        let upload =
-            self.request(&Method::POST, "blobs/uploads/", Payload::None, deadline(0))?.success()?;
-        let mut url = upload.location()?;
-        url.query_pairs_mut().append_pair("digest", &blob.digest.to_string());
-        self.request(&Method::PUT, url.as_str(), Payload::Blob(content), deadline(blob.size))?
-            .success()
-            .map(drop)
+        if PartDigest::from_bytes(hasher.finalize().into()) != blob.digest {
+            return Err(DistributionError::refused(format!(
+                "{subject} does not match its digest: a byte was changed"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns a blob of at most `limit` bytes.
+    pub(crate) fn read_blob(
+        &self,
+        blob: &Blob,
+        subject: &str,
+        limit: u64,
+    ) -> Result<Vec<u8>, DistributionError> {
+        if blob.size > limit {
+            let message =
+                format!("{subject} from `{}` exceeds the limit of {limit} bytes", self.address);
+            return Err(DistributionError::refused(message));
+        }
+        let mut bytes = Vec::new();
+        self.copy_blob(blob, subject, &mut bytes).map(|()| bytes)
+    }
+
+    /// Stores what `write` writes as a blob, unless the registry has it.
+    pub(crate) fn put_blob(
+        &self,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> Result<Blob, DistributionError> {
+        let stage = || {
+            let (mut file, mut hasher) =
+                (tempfile::tempfile_in(&self.scratch)?, HashingSink(Sha256::new()));
+            write(&mut file)?;
+            file.rewind()?;
+            let size = io::copy(&mut file, &mut hasher)?;
+            file.rewind()?;
+            Ok((file, Blob { digest: PartDigest::from_bytes(hasher.0.finalize().into()), size }))
+        };
+        let (file, blob) = stage().map_err(DistributionError::io("write a temporary file"))?;
+        match &self.transport {
+            Transport::Api(registry) => registry.put_blob(&blob, &file)?,
+            _ => self.put_file(&format!("blobs/{}", blob.digest.hex()), &file)?,
+        }
+        Ok(blob)
     }
 
     pub(crate) fn put_manifest(&self, tag: &str, manifest: &[u8]) -> Result<(), DistributionError> {
-        self.request(
-            &Method::PUT,
-            &format!("manifests/{tag}"),
-            Payload::Manifest(manifest),
-            deadline(0),
-        )?
-        .success()
-        .map(drop)
+        match &self.transport {
+            Transport::Api(registry) => registry.put_manifest(tag, manifest),
+            _ => self.put_file(MANIFEST_FILE, manifest),
+        }
+    }
+
+    pub(crate) fn require_writable(&self) -> Result<(), DistributionError> {
+        match self.transport {
+            Transport::Web(..) => Err(DistributionError::Usage {
+                message: "nothing can be pushed to a web server".to_owned(),
+                hint: format!(
+                    "push to `./{}`, and copy that directory to the server",
+                    self.address.channel()
+                ),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    fn put_file(&self, name: &str, content: impl Read) -> Result<(), DistributionError> {
+        let Transport::Directory(directory) = &self.transport else {
+            return self.require_writable();
+        };
+        let path = directory.join(name);
+        write_public(&path, content)
+            .map_err(DistributionError::io(format!("write `{}`", path.display())))
+    }
+}
+
+/// Opening a pipe would wait for ever.
+fn open_regular(path: &Path) -> io::Result<File> {
+    if path.metadata()?.is_file() {
+        File::open(path)
+    } else {
+        Err(io::Error::other("it has something that is no file"))
+    }
+}
+
+/// Replaces a file with one rename. A web server can read it.
+fn write_public(path: &Path, content: impl Read) -> io::Result<()> {
+    let directory = path.parent().unwrap_or(path);
+    #[cfg(unix)]
+    let missing = Vec::from_iter(directory.ancestors().take_while(|it| !it.exists()));
+    fs::create_dir_all(directory)?;
+    // The user of a web server must get in, whatever the umask.
+    #[cfg(unix)]
+    for created in missing.iter().filter(|it| it.exists()) {
+        fs::set_permissions(created, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+    }
+    private_directory::replace(path, content, 0o644, Durability::Synced)
+}
+
+struct HashingSink(Sha256);
+
+impl Write for HashingSink {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

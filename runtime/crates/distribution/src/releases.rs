@@ -14,7 +14,7 @@ use runtime_signing::{PublicKey, SecretKey, SignedDocument as _};
 
 use crate::oci::{Blob, OciManifest};
 use crate::{
-    Address, AssignedBundle, Assignment, Carrier, DistributionError, OpenRollout, ReleaseId,
+    Address, AssignedBundle, Assignment, DistributionError, OpenRollout, Registry, ReleaseId,
     time_after, unix_time,
 };
 
@@ -62,7 +62,7 @@ pub struct PushOptions<'k> {
     pub builtins: Builtins,
 }
 
-impl Carrier {
+impl Registry {
     /// Returns the newest assignment, signed by the key that it names. Returns `None` after one request if it
     /// is the `known` one.
     pub fn assignment(
@@ -275,7 +275,7 @@ impl Carrier {
     }
 
     fn no_release(&self) -> DistributionError {
-        DistributionError::carrier(format!("`{}` has no release", self.address))
+        DistributionError::transfer(format!("`{}` has no release", self.address))
     }
 
     fn last_release(&self, options: &PushOptions<'_>) -> Result<Assignment, DistributionError> {

@@ -94,7 +94,7 @@ pub struct Login {
 
 fn failed(reason: impl std::fmt::Display) -> DistributionError {
     let reason = host_access::text::truncate(reason.to_string(), 300);
-    DistributionError::carrier(format!("NATS: {}", host_access::terminal::line(&reason)))
+    DistributionError::transfer(format!("NATS: {}", host_access::terminal::line(&reason)))
 }
 
 impl Login {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use runtime_distribution::{
-    Address, Carrier, ClientSettings, DistributionError, time_after, unix_time,
+    Address, ClientSettings, DistributionError, Registry, time_after, unix_time,
 };
 use runtime_model::ids::SecretName;
 use runtime_signing::{PublicKey, SecretKey, SignedDocument as _};
@@ -182,10 +182,10 @@ impl FleetDirectory {
         Ok(Self { path: path.to_owned(), settings, keys, signed_keys, labels, client, login_file })
     }
 
-    pub fn carrier(&self) -> Result<Carrier> {
+    pub fn registry(&self) -> Result<Registry> {
         let invalid =
             |reason| usage(format!("`from` in `{SETTINGS_FILE}`: {reason}"), "correct it");
-        Ok(Carrier::new(self.settings.from.parse::<Address>().map_err(invalid)?, &self.client))
+        Ok(Registry::new(self.settings.from.parse::<Address>().map_err(invalid)?, &self.client))
     }
 
     fn root_keys(&self) -> Result<RootKeys> {

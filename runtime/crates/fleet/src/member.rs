@@ -29,10 +29,10 @@ const LAST_REPORT_FILE: &str = "last-report.json";
 const OUTBOX: &str = "outbox";
 
 /// Time for which a run repeats a request. It must repair drift soon, also without a broker.
-const PASS_RETRY_TIME: Duration = Duration::from_secs(2);
+const RUN_RETRY_TIME: Duration = Duration::from_secs(2);
 
 /// Least time between two runs of the listener, whatever the broker sends.
-const MIN_PASS_INTERVAL: Duration = Duration::from_secs(2);
+const MIN_RUN_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The listener repeats what has had no effect after this time, and then ever more rarely.
 const FIRST_RETRY: Duration = Duration::from_secs(10);
@@ -185,7 +185,7 @@ impl Member {
 
     /// Connects for a run.
     pub async fn connect(&self) -> Result<Broker> {
-        Ok(Broker { retry_time: PASS_RETRY_TIME, ..self.login.connect().await? })
+        Ok(Broker { retry_time: RUN_RETRY_TIME, ..self.login.connect().await? })
     }
 
     /// Returns the gate, if it lets this node pass now. The caller checks its signer and its release.
@@ -257,7 +257,7 @@ impl Member {
     /// the broker is back. Messages are only hints: the run checks everything.
     pub async fn listen<F: FnOnce() + Send + 'static>(
         &self,
-        next_pass: impl Fn() -> F,
+        next_run: impl Fn() -> F,
     ) -> Result<Infallible> {
         let connected = Arc::new(Notify::new());
         let notify = Arc::clone(&connected);
@@ -270,7 +270,7 @@ impl Member {
         };
         let options = self.login.options().subscription_capacity(4).retry_on_initial_connect();
         let broker = self.login.connect_with(options.event_callback(on_event)).await?;
-        let ended = || DistributionError::carrier("the connection to NATS has ended");
+        let ended = || DistributionError::transfer("the connection to NATS has ended");
         let mut gates =
             broker.client.subscribe(ROLLOUT.subject(GATE_KEY)).await.map_err(|_| ended())?;
         let mut secrets = broker
@@ -281,7 +281,7 @@ impl Member {
         let mut hints = Hints {
             gate: None,
             secrets: None,
-            is_pass_due: false,
+            is_run_due: false,
             is_current: false,
             retry: FIRST_RETRY,
         };
@@ -311,9 +311,9 @@ impl Member {
                     if let Err(error) = self.catch_up(&broker, &mut hints).await {
                         tracing::info!(%error, "cannot catch up");
                     }
-                    if std::mem::take(&mut hints.is_pass_due) || self.is_behind(&hints) {
-                        let _ = tokio::task::spawn_blocking(next_pass()).await;
-                        sleep(MIN_PASS_INTERVAL).await;
+                    if std::mem::take(&mut hints.is_run_due) || self.is_behind(&hints) {
+                        let _ = tokio::task::spawn_blocking(next_run()).await;
+                        sleep(MIN_RUN_INTERVAL).await;
                     }
                     is_settled = hints.is_current && !self.is_behind(&hints) && self.unsent_reports() == 0;
                     hints.retry = if is_settled { FIRST_RETRY } else { (hints.retry * 3 / 2).min(LAST_RETRY) };
@@ -329,7 +329,7 @@ impl Member {
             hints.gate =
                 Gate::verified(&broker.get(&format!("{GET_ROLLOUT}.{GATE_KEY}")).await?.value).ok();
             let secrets = self.fetch_secrets(broker).await?;
-            hints.is_pass_due |=
+            hints.is_run_due |=
                 hints.secrets.as_ref() != Some(&secrets) && self.has_other_secrets(&secrets);
             (hints.secrets, hints.is_current) = (Some(secrets), true);
         }
@@ -360,7 +360,7 @@ impl Member {
 struct Hints {
     gate: Option<Gate>,
     secrets: Option<Vec<u8>>,
-    is_pass_due: bool,
+    is_run_due: bool,
     /// False if it may have missed a message.
     is_current: bool,
     retry: Duration,

@@ -134,7 +134,7 @@ impl Broker {
                 return Ok(secret.number);
             }
         }
-        Err(DistributionError::carrier(format!(
+        Err(DistributionError::transfer(format!(
             "others keep changing the secrets of `{}`",
             node.name
         )))

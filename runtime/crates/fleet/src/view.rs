@@ -311,8 +311,8 @@ impl FleetView {
     }
 
     async fn read_registry(&mut self) -> Result<()> {
-        let carrier = self.fleet.carrier()?;
-        let newest = tokio::task::spawn_blocking(move || carrier.newest_assignment())
+        let registry = self.fleet.registry()?;
+        let newest = tokio::task::spawn_blocking(move || registry.newest_assignment())
             .await
             .expect("the read does not panic");
         (self.registry_read, self.registry_problem) = (Some(Instant::now()), None);

@@ -162,7 +162,7 @@ pub enum NoteKind {
     /// An object is no longer declared, and is left in place.
     Undeclared,
     /// The bundle does not use this rule of the policy.
-    UnusedRow { row: String },
+    UnusedRule { rule: String },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -218,7 +218,7 @@ impl Work for Convergence<'_> {
                 };
                 let earlier = self.take_claims(store, &context.node, &admission, &kept, records)?;
                 context.foreign_modules.add(&self.admitted)?;
-                stored_modules::store(&self.admitted, request.builtins, &request.state_dir)?;
+                stored_modules::store(&self.admitted, self.is_hotfix(), request)?;
                 if let ConfirmMode::Within(time) = request.confirm {
                     self.confirmation.request(time)?;
                 }
@@ -324,6 +324,10 @@ fn undo_note(message: &str, undo: &Report) -> Note {
 }
 
 impl<'r> Convergence<'r> {
+    fn is_hotfix(&self) -> bool {
+        self.request.manifests_of_agent.contains(self.owner())
+    }
+
     /// Checks the bundle against the policy and its modules.
     pub(crate) fn admit(
         session: &Session<'r>,
@@ -600,7 +604,8 @@ impl<'r> Convergence<'r> {
             outputs: resolved.outputs.clone(),
             preview: PlannedFiles::default(),
             subscriptions: Subscriptions::new(&catalog.edges, &earlier.obligations),
-            requirements: requirements(catalog),
+            requirements: requirements(catalog, self.is_hotfix()),
+            is_hotfix: self.is_hotfix(),
             rebooting: catalog
                 .resources
                 .iter()
@@ -725,8 +730,11 @@ fn leave_out(
 
 /// Returns the resources that each resource requires, for those whose object is deleted once they
 /// are no longer declared.
-fn requirements(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeSet<ResourceId>> {
-    let deletes = catalog.resources.iter().filter(|resource| resource.removed == Removed::Delete);
+fn requirements(catalog: &Catalog, is_hotfix: bool) -> BTreeMap<ResourceId, BTreeSet<ResourceId>> {
+    let deletes = catalog
+        .resources
+        .iter()
+        .filter(|resource| is_hotfix || resource.removed == Removed::Delete);
     let mut requirements: BTreeMap<_, BTreeSet<_>> =
         deletes.map(|resource| (resource.id.clone(), BTreeSet::new())).collect();
     for edge in &catalog.edges {

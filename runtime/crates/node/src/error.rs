@@ -169,11 +169,11 @@ pub enum NodeError {
         /// Owners on record.
         known: Vec<OwnerName>,
     },
-    /// The owner does not hold the object, and has not released it before.
+    /// The owner does not hold the object, and has not disowned it before.
     #[error("`{owner}` has no claim on the {} `{}`{}", escape(&object.domain), object.key, holders_clause(held_by))]
     UnknownObject {
         owner: OwnerName,
-        /// Object that was to be released.
+        /// Object that was to be disowned.
         object: ClaimedObject,
         /// Claims of the owner.
         holds: Vec<Claim>,

@@ -44,7 +44,7 @@ pub(crate) fn store(
 }
 
 /// Runs the checks of all manifests but `own`, and returns a report for each resource that is not healthy. Leaves out
-/// released resources, and commands that the policy no longer allows.
+/// disowned resources, and commands that the policy no longer allows.
 pub(crate) fn failures_of_others(
     request: &NodeRequest,
     context: &RunContext,

@@ -44,7 +44,7 @@ use host_functions::facts::Facts;
 pub use queries::accept::{ObservedResource, observe};
 pub use queries::export::{ExportRequest, ExportedObject, export};
 pub use queries::on_record::{
-    ReleaseRequest, ReleaseSummary, RunHistory, RunOnRecord, StateRequest, history, release, show,
+    DisownRequest, DisownSummary, RunHistory, RunOnRecord, StateRequest, disown, history, show,
 };
 pub use queries::policy_needs::PolicyNeeds;
 pub use queries::why::{ManagedObject, why};

@@ -84,6 +84,8 @@ pub struct NodeRequest {
     pub again: bool,
     /// True to keep all undo logs, beyond the limits of the policy. The caller may roll several runs back.
     pub keeps_undo_logs: bool,
+    /// Manifests that an agent applies. What this run adds to one of them is deleted by the first run that lacks it.
+    pub manifests_of_agent: std::collections::BTreeSet<OwnerName>,
     /// True to roll the run back if a resource or a health check fails.
     pub undo_on_failure: bool,
     pub confirm: ConfirmMode,

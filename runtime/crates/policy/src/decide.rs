@@ -13,8 +13,8 @@ use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_signing::PublicKey;
 
-use super::row::row_that_would_allow;
-use super::{Line, ModuleRow, Policy, executable};
+use super::rule::rule_that_would_allow;
+use super::{Line, ModuleRule, Policy, executable};
 
 /// Version of a built-in module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -228,22 +228,22 @@ pub enum Decision {
 pub struct Refusal {
     pub reason: String,
     /// Rule that would allow it, if one can. It can be copied into the policy.
-    pub row: Option<String>,
+    pub rule: Option<String>,
 }
 
 impl Refusal {
     /// Returns advice with the rule that would allow it.
     pub fn hint(&self) -> Option<String> {
-        self.row.as_ref().map(|row| format!("to allow this, add to the policy file:\n{row}"))
+        self.rule.as_ref().map(|rule| format!("to allow this, add to the policy file:\n{rule}"))
     }
 }
 
 /// A rule of the policy that a bundle does not use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnusedRow {
+pub struct UnusedRule {
     pub line: Line,
     /// Description of the rule, for people.
-    pub row: String,
+    pub rule: String,
 }
 
 impl Policy {
@@ -273,64 +273,64 @@ impl Policy {
 
     /// Returns the rules that none of `modules` uses. Rules of `deny` are never listed, because they
     /// are meant for modules that may come later.
-    pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<UnusedRow> {
-        let is_used = |row: &ModuleRow| {
+    pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<UnusedRule> {
+        let is_used = |rule: &ModuleRule| {
             modules.iter().any(|(name, digest)| {
                 let builtin = self.builtin_version(name, *digest);
-                row.is_for(name, *digest, builtin) || (row.signer.is_some() && row.name == *name)
+                rule.is_for(name, *digest, builtin) || (rule.signer.is_some() && rule.name == *name)
             })
         };
-        let rows = self.modules.iter().filter(|row| !is_used(row));
-        let rows =
-            rows.map(|row| UnusedRow { line: row.line, row: format!("module \"{}\"", row.name) });
+        let rules = self.modules.iter().filter(|rule| !is_used(rule));
+        let rules = rules
+            .map(|rule| UnusedRule { line: rule.line, rule: format!("module \"{}\"", rule.name) });
         let is_in_bundle =
             |digest: &ComponentDigest| modules.iter().any(|(_, other)| other == digest);
         let digests = self.other_versions.iter().filter(|(digest, _)| !is_in_bundle(digest));
         let digests = digests
-            .map(|(digest, line)| UnusedRow { line: *line, row: format!("builtins: {digest}") });
-        let mut unused: Vec<_> = rows.chain(digests).collect();
+            .map(|(digest, line)| UnusedRule { line: *line, rule: format!("builtins: {digest}") });
+        let mut unused: Vec<_> = rules.chain(digests).collect();
         unused.sort_by_key(|unused| unused.line);
         unused
     }
 
     pub(super) fn grant(&self, module: &ModuleIdentity<'_>) -> Result<(Grant, String), Refusal> {
         self.check_denied(module)?;
-        let (rows, is_open) = (self.rows(module), self.is_open(module));
+        let (rules, is_open) = (self.rules(module), self.is_open(module));
         let mut by = match module.builtin {
             Some(BuiltinVersion::Same) => "built in".to_owned(),
             Some(BuiltinVersion::Other(line)) => format!("`builtins`, line {line}"),
-            None if rows.is_empty() => return Err(self.missing_row_refusal(module)),
+            None if rules.is_empty() => return Err(self.missing_rule_refusal(module)),
             None => String::new(),
         };
         let mut grant = Grant::requested(module.builtin.is_some());
         grant.signer = module.signer.map(ToString::to_string);
-        grant.files = self.file_grant(grant.files, is_open, &rows);
-        grant.objects = self.object_grant(is_open, &rows);
-        grant.accounts &= rows.iter().all(|row| row.accounts != Some(false));
-        grant.facts &= rows.iter().all(|row| row.facts != Some(false));
-        grant.limits = lowest_limits(&rows);
-        for row in rows {
+        grant.files = self.file_grant(grant.files, is_open, &rules);
+        grant.objects = self.object_grant(is_open, &rules);
+        grant.accounts &= rules.iter().all(|rule| rule.accounts != Some(false));
+        grant.facts &= rules.iter().all(|rule| rule.facts != Some(false));
+        grant.limits = lowest_limits(&rules);
+        for rule in rules {
             let comma = if by.is_empty() { "" } else { ", " };
-            by += &format!("{comma}`module`, line {}", row.line);
+            by += &format!("{comma}`module`, line {}", rule.line);
         }
         Ok((grant, by))
     }
 
-    pub(super) fn rows(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRow> {
+    pub(super) fn rules(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRule> {
         let served = self.served_type(module);
         self.modules
             .iter()
-            .filter(|row| {
-                row.is_for(module.name, module.digest, module.builtin)
-                    || (served == Some(row.name.as_str()) && row.signer.is_none())
-                    || self.is_signed_for(row, module)
+            .filter(|rule| {
+                rule.is_for(module.name, module.digest, module.builtin)
+                    || (served == Some(rule.name.as_str()) && rule.signer.is_none())
+                    || self.is_signed_for(rule, module)
             })
             .collect()
     }
 
-    fn is_signed_for(&self, row: &ModuleRow, module: &ModuleIdentity<'_>) -> bool {
-        let key = row.signer.as_ref().and_then(|name| self.module_key(name));
-        row.name == *module.name
+    fn is_signed_for(&self, rule: &ModuleRule, module: &ModuleIdentity<'_>) -> bool {
+        let key = rule.signer.as_ref().and_then(|name| self.module_key(name));
+        rule.name == *module.name
             && module.builtin.is_none()
             && key.is_some()
             && key == module.signer
@@ -357,77 +357,77 @@ impl Policy {
             "the policy denies the module `{}` ({}) in line {line}",
             module.name, module.digest
         );
-        Err(Refusal { reason, row: None })
+        Err(Refusal { reason, rule: None })
     }
 
     /// Combines the file permissions of several rules. A path is granted if any rule lists it. A
     /// flag is granted if a rule sets it to `true` and none to `false`. An open module has all
     /// permissions, unless a rule lists paths.
-    fn file_grant(&self, requested: FileGrant, is_open: bool, rows: &[&ModuleRow]) -> FileGrant {
+    fn file_grant(&self, requested: FileGrant, is_open: bool, rules: &[&ModuleRule]) -> FileGrant {
         let lists_paths =
-            rows.iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
+            rules.iter().any(|rule| rule.files.read.is_some() || rule.files.write.is_some());
         let everything = is_open && !lists_paths;
-        let paths = |of: fn(&ModuleRow) -> &Option<Vec<PathPattern>>| {
-            rows.iter().filter_map(|row| of(row).as_ref()).flatten().cloned().collect()
+        let paths = |of: fn(&ModuleRule) -> &Option<Vec<PathPattern>>| {
+            rules.iter().filter_map(|rule| of(rule).as_ref()).flatten().cloned().collect()
         };
-        let word = |of: fn(&ModuleRow) -> Option<bool>| {
-            let any_row_sets = |value| rows.iter().any(|row| of(row) == Some(value));
-            !any_row_sets(false) && (everything || any_row_sets(true))
+        let word = |of: fn(&ModuleRule) -> Option<bool>| {
+            let any_rule_sets = |value| rules.iter().any(|rule| of(rule) == Some(value));
+            !any_rule_sets(false) && (everything || any_rule_sets(true))
         };
-        let denied = rows.iter().flat_map(|row| &row.files.deny).chain(&self.deny.files);
+        let denied = rules.iter().flat_map(|rule| &rule.files.deny).chain(&self.deny.files);
         FileGrant {
-            read: if everything { requested.read } else { paths(|row| &row.files.read) },
-            write: if everything { requested.write } else { paths(|row| &row.files.write) },
+            read: if everything { requested.read } else { paths(|rule| &rule.files.read) },
+            write: if everything { requested.write } else { paths(|rule| &rule.files.write) },
             deny: denied.cloned().collect(),
-            secrets: rows.iter().flat_map(|row| &row.files.secrets).cloned().collect(),
-            setuid: word(|row| row.files.setuid),
-            chown: word(|row| row.files.chown),
-            links: word(|row| row.files.links),
-            code: word(|row| row.files.code),
+            secrets: rules.iter().flat_map(|rule| &rule.files.secrets).cloned().collect(),
+            setuid: word(|rule| rule.files.setuid),
+            chown: word(|rule| rule.files.chown),
+            links: word(|rule| rule.files.links),
+            code: word(|rule| rule.files.code),
         }
     }
 
     /// Combines the object permissions of several rules. An open module gets full access to each
     /// interface that no rule mentions.
-    fn object_grant(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
+    fn object_grant(&self, is_open: bool, rules: &[&ModuleRule]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
             let is_unmentioned = |interface: &HostInterface| {
-                !rows.iter().any(|row| row.objects.mentioned_interfaces.contains(interface))
+                !rules.iter().any(|rule| rule.objects.mentioned_interfaces.contains(interface))
             };
             grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
         }
-        for row in rows.iter().map(|row| &row.objects) {
-            grant.rows.extend(row.rows.iter().cloned());
-            grant.maintenance.extend(&row.maintenance);
-            for (verb, commands) in &row.commands {
+        for rule in rules.iter().map(|rule| &rule.objects) {
+            grant.rules.extend(rule.rules.iter().cloned());
+            grant.maintenance.extend(&rule.maintenance);
+            for (verb, commands) in &rule.commands {
                 grant.commands.entry(verb).or_default().extend(commands.iter().cloned());
             }
-            for (verb, requests) in &row.requests {
+            for (verb, requests) in &rule.requests {
                 grant.requests.entry(verb).or_default().extend(requests.iter().cloned());
             }
         }
-        let any_row_sets =
-            |value| rows.iter().any(|row| row.objects.unconfined_queries == Some(value));
-        grant.unconfined_queries = any_row_sets(true) && !any_row_sets(false);
+        let any_rule_sets =
+            |value| rules.iter().any(|rule| rule.objects.unconfined_queries == Some(value));
+        grant.unconfined_queries = any_rule_sets(true) && !any_rule_sets(false);
         grant
     }
 
-    fn missing_row_refusal(&self, module: &ModuleIdentity<'_>) -> Refusal {
+    fn missing_rule_refusal(&self, module: &ModuleIdentity<'_>) -> Refusal {
         if let Some(refusal) = refuse_ungrantable(module.name, module.required) {
             return refusal;
         }
         let by_signer =
-            self.modules.iter().find(|row| row.name == *module.name && row.signer.is_some());
-        if let Some(row) = by_signer {
+            self.modules.iter().find(|rule| rule.name == *module.name && rule.signer.is_some());
+        if let Some(rule) = by_signer {
             let found = module.signer.map_or("has no signature".to_owned(), |key| {
                 format!("is signed by another key, {key}")
             });
             let reason = format!(
                 "line {} of the policy names the signer of the module `{}`, but this one {found}",
-                row.line, module.name
+                rule.line, module.name
             );
-            return Refusal { reason, row: None };
+            return Refusal { reason, rule: None };
         }
         if let Some(ours) = self.builtins.named(module.name.as_str()) {
             return builtin_name_refusal(module, ours.digest);
@@ -435,20 +435,20 @@ impl Policy {
         if let Some(refusal) = refuse_write_and_run(module.name, &Grant::none(), module.required) {
             return refusal;
         }
-        let same_name = self.modules.iter().find(|row| row.name == *module.name);
-        let same_digest = self.modules.iter().find(|row| row.digest == Some(module.digest));
+        let same_name = self.modules.iter().find(|rule| rule.name == *module.name);
+        let same_digest = self.modules.iter().find(|rule| rule.digest == Some(module.digest));
         let more = match (same_name, same_digest) {
             // A second rule would have none of the rights of the first.
-            (Some(row), _) => {
+            (Some(rule), _) => {
                 let reason = format!(
                     "no policy rule allows the module `{}` ({}); line {} allows another version: put this digest \
                      there, and compare its rights with those that `runtime module inspect FILE` prints",
-                    module.name, module.digest, row.line
+                    module.name, module.digest, rule.line
                 );
-                return Refusal { reason, row: None };
+                return Refusal { reason, rule: None };
             }
-            (None, Some(row)) => {
-                format!("; line {} allows its digest under the name `{}`", row.line, row.name)
+            (None, Some(rule)) => {
+                format!("; line {} allows its digest under the name `{}`", rule.line, rule.name)
             }
             (None, None) => String::new(),
         };
@@ -458,16 +458,16 @@ impl Policy {
         let names_server = |access: &RequiredAccess| matches!(access, RequiredAccess::Object { domain, verb, .. } if *domain == Domain::Http || *verb == CONNECT);
         if module.required.iter().any(names_server) {
             let reason = format!("{reason}; `runtime module inspect FILE` prints its rule");
-            return Refusal { reason, row: None };
+            return Refusal { reason, rule: None };
         }
         Refusal {
             reason,
-            row: Some(row_that_would_allow(module.name, Some(module.digest), module.required)),
+            rule: Some(rule_that_would_allow(module.name, Some(module.digest), module.required)),
         }
     }
 }
 
-impl ModuleRow {
+impl ModuleRule {
     fn is_for(
         &self,
         name: &TypeName,
@@ -499,7 +499,7 @@ pub fn refuse_outside_grant(
             access.describe(),
             escape(&pattern)
         );
-        return Some(Refusal { reason, row: None });
+        return Some(Refusal { reason, rule: None });
     }
     let missing: BTreeSet<RequiredAccess> =
         required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
@@ -517,7 +517,7 @@ pub fn refuse_outside_grant(
     );
     Some(Refusal {
         reason,
-        row: Some(row_that_would_allow(name, (!grant.builtin).then_some(digest), &missing)),
+        rule: Some(rule_that_would_allow(name, (!grant.builtin).then_some(digest), &missing)),
     })
 }
 
@@ -526,7 +526,7 @@ fn refuse_ungrantable(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> O
     let access = required.iter().find(|access| is_ungrantable(access))?;
     let reason =
         format!("`{name}` requires permission {}, which no policy can grant", access.describe());
-    Some(Refusal { reason, row: None })
+    Some(Refusal { reason, rule: None })
 }
 
 /// Returns a refusal if `required` has access that no rule can grant in addition to `grant`.
@@ -537,7 +537,7 @@ fn refuse_write_and_run(
 ) -> Option<Refusal> {
     let both = executable::write_run_conflict(grant, required)?;
     let reason = format!("`{name}` requires permission {both}, which no policy can grant together");
-    Some(Refusal { reason, row: None })
+    Some(Refusal { reason, rule: None })
 }
 
 fn is_ungrantable(access: &RequiredAccess) -> bool {
@@ -581,27 +581,27 @@ fn builtin_name_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> R
         "the module `{}` ({}) differs from the built-in module of the same name ({ours})",
         module.name, module.digest
     );
-    let own_row = match refuse_write_and_run(module.name, &Grant::none(), module.required) {
+    let own_rule = match refuse_write_and_run(module.name, &Grant::none(), module.required) {
         Some(refusal) => format!("# {refusal}."),
         None => format!(
             "# `secret` rules that list `{}` apply to this module too.\n{}",
             module.name,
-            row_that_would_allow(module.name, Some(module.digest), module.required)
+            rule_that_would_allow(module.name, Some(module.digest), module.required)
         ),
     };
-    let row = format!(
-        "{own_row}\n# If it is built into another version of this program, add this instead:\n\
+    let rule = format!(
+        "{own_rule}\n# If it is built into another version of this program, add this instead:\n\
          # builtins {{ digests = [\"{}\"] }}",
         module.digest
     );
-    Refusal { reason, row: Some(row) }
+    Refusal { reason, rule: Some(rule) }
 }
 
 /// Returns the lowest limits of all rules.
-fn lowest_limits(rows: &[&ModuleRow]) -> GrantedLimits {
+fn lowest_limits(rules: &[&ModuleRule]) -> GrantedLimits {
     GrantedLimits {
-        memory: rows.iter().filter_map(|row| row.limits.memory).min(),
-        deadline: rows.iter().filter_map(|row| row.limits.deadline).min(),
+        memory: rules.iter().filter_map(|rule| rule.limits.memory).min(),
+        deadline: rules.iter().filter_map(|rule| rule.limits.deadline).min(),
     }
 }
 

@@ -10,8 +10,8 @@ use host_access::text::escape;
 use host_access::{Access, Domain, Grant, NamePattern, PathPattern, files_run};
 use runtime_language::diagnostic::PolicyProblem;
 
-use super::row::pattern;
-use super::{ModuleRow, Policy, RequiredAccess};
+use super::rule::pattern;
+use super::{ModuleRule, Policy, RequiredAccess};
 
 /// Advice on how to fix such a rule.
 const WRITE_RUN_HINT: &str =
@@ -39,38 +39,38 @@ impl WriteRunConflict<'_> {
 /// Returns an error for each rule that lets a module run what it may write. If several rules cause
 /// this together, the error points to the last of them.
 pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
-    let rows = policy.modules.iter().enumerate().filter(|(_, row)| policy.is_foreign(row));
-    let problem = |(index, row): (usize, &ModuleRow)| {
-        let is_same = |other: &&ModuleRow| {
+    let rules = policy.modules.iter().enumerate().filter(|(_, rule)| policy.is_foreign(rule));
+    let problem = |(index, rule): (usize, &ModuleRule)| {
+        let is_same = |other: &&ModuleRule| {
             // A signed module has the rules of its digest too.
-            other.name == row.name
+            other.name == rule.name
                 && policy.is_foreign(other)
-                && (other.digest == row.digest || other.signer.is_some() || row.signer.is_some())
+                && (other.digest == rule.digest || other.signer.is_some() || rule.signer.is_some())
         };
-        let denied = policy.modules.iter().filter(is_same).flat_map(|row| &row.files.deny);
+        let denied = policy.modules.iter().filter(is_same).flat_map(|rule| &rule.files.deny);
         let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
-        let before: Vec<&ModuleRow> = policy.modules[..index].iter().filter(is_same).collect();
+        let before: Vec<&ModuleRule> = policy.modules[..index].iter().filter(is_same).collect();
         let programs_so_far: Vec<NamePattern> =
-            before.iter().chain([&row]).flat_map(|row| program_patterns(row)).collect();
+            before.iter().chain([&rule]).flat_map(|rule| program_patterns(rule)).collect();
         let writes_before: Vec<&PathPattern> =
-            before.iter().flat_map(|row| write_patterns(row)).collect();
+            before.iter().flat_map(|rule| write_patterns(rule)).collect();
         let (own_writes, own_programs): (Vec<_>, Vec<_>) =
-            (write_patterns(row).collect(), program_patterns(row).collect());
+            (write_patterns(rule).collect(), program_patterns(rule).collect());
         let conflict = first_conflict(&own_writes, &programs_so_far, &deny)
             .or_else(|| first_conflict(&writes_before, &own_programs, &deny))?;
         let message = format!(
             "`{}` cannot be allowed {}: both may be the same file",
-            row.name,
+            rule.name,
             conflict.describe()
         );
         Some(PolicyProblem {
-            line: row.line,
+            line: rule.line,
             column: 1,
             message,
             hint: Some(WRITE_RUN_HINT.to_owned()),
         })
     };
-    rows.filter_map(problem).collect()
+    rules.filter_map(problem).collect()
 }
 
 /// Describes the conflict if a module with `grant` could run what it may write once `missing` is
@@ -107,12 +107,12 @@ pub(super) fn write_run_conflict(
     first_conflict(&writes, &programs, &deny).map(|conflict| conflict.describe())
 }
 
-fn write_patterns(row: &ModuleRow) -> impl Iterator<Item = &PathPattern> {
-    row.files.write.iter().flatten()
+fn write_patterns(rule: &ModuleRule) -> impl Iterator<Item = &PathPattern> {
+    rule.files.write.iter().flatten()
 }
 
-fn program_patterns(row: &ModuleRow) -> impl Iterator<Item = NamePattern> {
-    files_run(&row.objects.commands)
+fn program_patterns(rule: &ModuleRule) -> impl Iterator<Item = NamePattern> {
+    files_run(&rule.objects.commands)
 }
 
 fn first_conflict<'p>(
@@ -163,12 +163,12 @@ mod tests {
         ComponentDigest::of(b"thing")
     }
 
-    fn row(inner: &str) -> String {
+    fn rule(inner: &str) -> String {
         format!("module \"thing\" {{\n digest = \"{}\"\n {inner}\n}}\n", digest())
     }
 
     fn granting(write: &str, run: &str) -> String {
-        row(&format!(
+        rule(&format!(
             "files {{ write = [\"{write}\"] }}\n processes {{ run = [[\"{run}\", \"**\"]] }}"
         ))
     }
@@ -205,9 +205,9 @@ mod tests {
         }
         let script =
             "files { write = [\"/srv/**\"] }\n processes { run = [[\"/bin/sh\", \"/srv/x.sh\"]] }";
-        assert_eq!(messages(&row(script)).len(), 1, "a shell runs its argument");
+        assert_eq!(messages(&rule(script)).len(), 1, "a shell runs its argument");
         assert_eq!(
-            messages(&row(&script.replace("run =", "query ="))),
+            messages(&rule(&script.replace("run =", "query ="))),
             [""; 0],
             "a query tests it"
         );
@@ -217,7 +217,7 @@ mod tests {
             "run = [[\"/bin/sh\", \"x\"]]\n directories = [\"/srv\"]",
         ] {
             assert_eq!(
-                messages(&row(&format!(
+                messages(&rule(&format!(
                     "files {{ write = [\"/srv/**\"] }}\n processes {{\n{run}\n}}"
                 )))
                 .len(),
@@ -226,7 +226,7 @@ mod tests {
             );
         }
         let queried = "files { write = [\"/srv/x\"] }\n processes { query = [[\"/srv/x\"]] }";
-        assert_eq!(messages(&row(queried)).len(), 1, "a query runs it too");
+        assert_eq!(messages(&rule(queried)).len(), 1, "a query runs it too");
         let named_as_builtin = granting("/srv/**", "/srv/x").replace("thing", "file");
         assert_eq!(messages(&named_as_builtin).len(), 1, "the digest is not that of the built-in");
         assert_eq!(
@@ -237,9 +237,9 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_one_module_are_combined() {
+    fn rules_of_one_module_are_combined() {
         let apart =
-            [row("files { write = [\"/srv/**\"] }"), row("processes { run = [[\"/srv/x\"]] }")];
+            [rule("files { write = [\"/srv/**\"] }"), rule("processes { run = [[\"/srv/x\"]] }")];
         assert!(
             messages(&apart.concat())[0].starts_with("5:1: "),
             "{:?}",
@@ -253,14 +253,14 @@ mod tests {
             "another component is another module"
         );
         for deny in
-            [row("files { deny = [\"/srv/x\"] }"), "deny { files = [\"/srv/*\"] }\n".to_owned()]
+            [rule("files { deny = [\"/srv/x\"] }"), "deny { files = [\"/srv/*\"] }\n".to_owned()]
         {
             assert_eq!(messages(&format!("{}{deny}", apart.concat())), [""; 0], "{deny}");
         }
     }
 
     #[test]
-    fn refusal_suggests_no_conflicting_row() {
+    fn refusal_suggests_no_conflicting_rule() {
         let name: TypeName = "thing".parse().unwrap();
         let write = RequiredAccess::Path { access: Access::Write, path: Key::from("/srv/x") };
         let run = |program: &str| RequiredAccess::Object {
@@ -279,12 +279,12 @@ mod tests {
                 required: &required,
             }) {
                 Decision::Granted { .. } => panic!("it is not granted"),
-                Decision::Refused(refusal) => (refusal.reason, refusal.row),
+                Decision::Refused(refusal) => (refusal.reason, refusal.rule),
             }
         };
         let never = "`thing` requires permission to write `/srv/x` and to run `/srv/x`, which no policy can grant together";
         assert_eq!(decide("", &[write.clone(), run("/srv/x")]), (never.into(), None));
-        let granted = row("files { write = [\"/srv/x\"] }");
+        let granted = rule("files { write = [\"/srv/x\"] }");
         assert_eq!(decide(&granted, &[write.clone(), run("/srv/x")]), (never.into(), None));
         assert!(decide(&granted, &[write, run("/bin/true")]).1.is_some());
     }

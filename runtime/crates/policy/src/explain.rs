@@ -9,7 +9,7 @@ use host_access::{
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
-use super::{ModuleIdentity, Policy, Reach, SecretRow};
+use super::{ModuleIdentity, Policy, Reach, SecretRule};
 
 impl Policy {
     /// Returns what the policy allows, as text for the owner of the node.
@@ -25,15 +25,18 @@ impl Policy {
             }
         };
         let mut parts = vec![format!("{head} may do only what is listed.\n")];
-        let modules: BTreeSet<_> =
-            self.modules.iter().map(|row| (&row.name, row.digest, row.signer.as_deref())).collect();
+        let modules: BTreeSet<_> = self
+            .modules
+            .iter()
+            .map(|rule| (&rule.name, rule.digest, rule.signer.as_deref()))
+            .collect();
         parts.extend(
             modules
                 .into_iter()
                 .map(|(name, digest, signer)| self.explain_module(name, digest, signer)),
         );
         parts.extend(self.explain_signers());
-        parts.extend(self.secrets.iter().map(|row| explain_secret(row, self)));
+        parts.extend(self.secrets.iter().map(|rule| explain_secret(rule, self)));
         parts.extend(self.explain_other_versions());
         parts.extend(self.explain_health());
         parts.extend(self.explain_queries());
@@ -66,9 +69,9 @@ impl Policy {
         let signer = signer.and_then(|it| self.module_key(it));
         let identity = ModuleIdentity { name, digest, builtin, signer, required: &BTreeSet::new() };
         let lists_paths = self
-            .rows(&identity)
+            .rules(&identity)
             .iter()
-            .any(|row| row.files.read.is_some() || row.files.write.is_some());
+            .any(|rule| rule.files.read.is_some() || rule.files.write.is_some());
         let mut sentences = match self.grant(&identity) {
             Ok((grant, _)) => self.describe_grant(&grant, self.is_open(&identity) && !lists_paths),
             Err(_) => vec!["must not run".to_owned()],
@@ -166,12 +169,12 @@ impl Policy {
 fn describe_objects(grant: &Grant) -> Vec<String> {
     let mut sentences = Vec::new();
     let objects = &grant.objects;
-    for row in &objects.rows {
-        let verbs = row.verbs.iter().copied().collect::<Vec<_>>().join(", ");
+    for rule in &objects.rules {
+        let verbs = rule.verbs.iter().copied().collect::<Vec<_>>().join(", ");
         sentences.push(format!(
             "may {verbs} the {} {}",
-            row.domain.as_str(),
-            format_names(&row.names)
+            rule.domain.as_str(),
+            format_names(&rule.names)
         ));
     }
     for (verb, commands) in &objects.commands {
@@ -236,46 +239,46 @@ fn describe_files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
     sentences
 }
 
-fn explain_secret(row: &SecretRow, policy: &Policy) -> String {
-    let owners = quoted_list(row.owners.iter().map(ToString::to_string));
+fn explain_secret(rule: &SecretRule, policy: &Policy) -> String {
+    let owners = quoted_list(rule.owners.iter().map(ToString::to_string));
     let mut sentences = vec![format!(
         "may be used by the manifest {owners} in {} resources",
-        quoted_list(row.modules.iter().map(ToString::to_string))
+        quoted_list(rule.modules.iter().map(ToString::to_string))
     )];
-    if !row.bundles.is_empty() {
+    if !rule.bundles.is_empty() {
         sentences.push(format!(
             "only in the bundle {}",
-            quoted_list(row.bundles.iter().map(ToString::to_string))
+            quoted_list(rule.bundles.iter().map(ToString::to_string))
         ));
     }
-    if let Some(patterns) = &row.paths {
+    if let Some(patterns) = &rule.paths {
         sentences.push(format!("only in the file {}", format_paths(patterns)));
     }
-    if let Some(mode) = row.mode {
+    if let Some(mode) = rule.mode {
         sentences.push(format!("only in files with at most mode {mode:04o}"));
     }
-    if !row.accounts.is_empty() {
+    if !rule.accounts.is_empty() {
         sentences.push(format!(
             "only in files of root or {}",
-            quoted_list(row.accounts.iter().cloned())
+            quoted_list(rule.accounts.iter().cloned())
         ));
     }
     let may_be_foreign = |name: &TypeName| {
         policy.builtins.named(name.as_str()).is_none()
-            || policy.modules.iter().any(|row| row.name == *name && policy.is_foreign(row))
+            || policy.modules.iter().any(|rule| rule.name == *name && policy.is_foreign(rule))
     };
-    if row.modules.iter().any(may_be_foreign) && row.forms.is_none() {
+    if rule.modules.iter().any(may_be_foreign) && rule.forms.is_none() {
         sentences
             .push("not by modules that are not built in, because the rule has no `as`".to_owned());
     }
-    sentences.extend(row.forms.iter().flatten().map(|form| match form {
+    sentences.extend(rule.forms.iter().flatten().map(|form| match form {
         SecretForm::Plain => "as it is: the module can learn this secret".to_owned(),
         SecretForm::Hash(_) => {
             format!("as a hash (`{form}`), with which the module can test guesses")
         }
         SecretForm::Header { origin, name } => format!("in the header `{name}` to `{origin}`"),
     }));
-    format!("The secret `{}`\n{}", row.name, format_sentences(&sentences))
+    format!("The secret `{}`\n{}", rule.name, format_sentences(&sentences))
 }
 
 fn describe_inputs(inputs: &InputGrant) -> String {

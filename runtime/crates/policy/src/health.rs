@@ -5,7 +5,7 @@ use runtime_model::catalog::Catalog;
 use runtime_model::health::Health;
 use runtime_model::ids::ResourceId;
 
-use super::row::command_line;
+use super::rule::command_line;
 use super::{Policy, Refusal};
 
 impl Policy {
@@ -32,7 +32,7 @@ impl Policy {
                 "the health check of `{id}` runs a program that the policy denies (`{}`)",
                 pattern.as_str()
             );
-            return Some(Refusal { reason, row: None });
+            return Some(Refusal { reason, rule: None });
         }
         let line: Vec<Option<&str>> =
             health.command.iter().map(|word| Some(word.as_str())).collect();
@@ -44,10 +44,10 @@ impl Policy {
             return None;
         }
         let words: Vec<Option<String>> = health.command.iter().cloned().map(Some).collect();
-        let row = Some(format!("health {{\n  run = [{}]\n}}", command_line(&words)));
+        let rule = Some(format!("health {{\n  run = [{}]\n}}", command_line(&words)));
         Some(Refusal {
             reason: format!("the policy does not allow the command of the health check of `{id}`"),
-            row,
+            rule,
         })
     }
 }

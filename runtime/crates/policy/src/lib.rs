@@ -23,7 +23,7 @@ mod providers;
 mod queries;
 mod reach;
 mod requested;
-mod row;
+mod rule;
 mod secrets;
 mod signers;
 mod suggest;
@@ -36,28 +36,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use decide::{
-    BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRow, is_denied,
+    BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRule, is_denied,
     refuse_outside_grant,
 };
 #[cfg(unix)]
 pub use error::PolicyError;
 use host_access::{
-    ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRow, PathPattern, RequestPattern,
+    ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRule, PathPattern, RequestPattern,
     SecretForm,
 };
 #[cfg(unix)]
 pub use load::MAX_POLICY_BYTES;
 pub use parse::parse;
 pub use reach::{Reach, can_change_server_in_plan};
-pub use requested::{refuse_ungranted, requested_row, requested_secret_row};
-pub use row::row_that_would_allow;
+pub use requested::{refuse_ungranted, requested_rule, requested_secret_rule};
+pub use rule::rule_that_would_allow;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::ids::{OwnerName, ProviderName, SecretName, TypeName};
 use runtime_model::undo_limits::UndoLimits;
 use runtime_signing::PublicKey;
 pub use secrets::{FileAttributes, SecretReaders, SecretUses, secret_paths};
-pub use signers::{SignerUse, signer_advice, signer_row};
+pub use signers::{SignerUse, signer_advice, signer_rule};
 pub use suggest::{ModuleNeeds, suggest};
 
 /// Policy of a node.
@@ -65,25 +65,25 @@ pub use suggest::{ModuleNeeds, suggest};
 pub struct Policy {
     /// Components of this program.
     builtins: Builtins,
-    modules: Vec<ModuleRow>,
+    modules: Vec<ModuleRule>,
     /// `builtins { digests }`: other versions of built-in modules that may run.
     other_versions: BTreeMap<ComponentDigest, Line>,
     /// The built-in modules of the program that has made a signed release.
     released_builtins: BTreeSet<ComponentDigest>,
     /// `builtins { allow }`: the built-in types that may do whatever no rule limits. `None` is all.
     unrestricted_builtins: Option<BTreeSet<TypeName>>,
-    secrets: Vec<SecretRow>,
-    signers: BTreeMap<String, signers::SignerRow>,
+    secrets: Vec<SecretRule>,
+    signers: BTreeMap<String, signers::SignerRule>,
     /// `agent { unsigned_sources }`.
     unsigned_sources: BTreeSet<String>,
-    providers: BTreeMap<TypeName, ProviderRow>,
+    providers: BTreeMap<TypeName, ProviderRule>,
     /// Command lines that health checks may run. `None` without a policy file: all may run.
     health: Option<Vec<ArgumentsPattern>>,
     /// Paths that manifests may ask about. `None` without a policy file: all.
     queries: Option<Vec<PathPattern>>,
     /// `checks { full }`.
     full: Option<bool>,
-    deny: DenyRow,
+    deny: DenyRule,
     /// The rule `undo`.
     undo: Option<UndoLimits>,
 }
@@ -112,10 +112,10 @@ impl Policy {
     #[must_use]
     pub fn with_released_builtins(mut self, digests: &BTreeSet<ComponentDigest>) -> Self {
         let denies_only_keys =
-            DenyRow { signers: BTreeMap::new(), ..self.deny.clone() } == DenyRow::default();
+            DenyRule { signers: BTreeMap::new(), ..self.deny.clone() } == DenyRule::default();
         if self.unrestricted_builtins.is_none()
             && denies_only_keys
-            && self.modules.iter().all(|row| self.is_foreign(row))
+            && self.modules.iter().all(|rule| self.is_foreign(rule))
         {
             self.released_builtins.clone_from(digests);
         }
@@ -123,21 +123,21 @@ impl Policy {
     }
 
     /// Returns true if `rule` is for a module that is not built in.
-    fn is_foreign(&self, row: &ModuleRow) -> bool {
-        row.signer.is_some()
-            || row.digest.is_some_and(|digest| self.builtin_version(&row.name, digest).is_none())
+    fn is_foreign(&self, rule: &ModuleRule) -> bool {
+        rule.signer.is_some()
+            || rule.digest.is_some_and(|digest| self.builtin_version(&rule.name, digest).is_none())
     }
 
     /// Lets the rules of the module `name` apply to this component, in place of the one that they name.
     #[must_use]
     pub fn with_rebuilt_module(mut self, name: &TypeName, digest: ComponentDigest) -> Self {
         let is_foreign = Vec::from_iter(
-            self.modules.iter().map(|row| row.name == *name && self.is_foreign(row)),
+            self.modules.iter().map(|rule| rule.name == *name && self.is_foreign(rule)),
         );
-        for (row, _) in
+        for (rule, _) in
             self.modules.iter_mut().zip(is_foreign).filter(|(_, is_foreign)| *is_foreign)
         {
-            (row.digest, row.signer) = (Some(digest), None);
+            (rule.digest, rule.signer) = (Some(digest), None);
         }
         self
     }
@@ -165,7 +165,7 @@ impl Policy {
 
 /// All `provider "TYPE" { … }` rules of one type.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct ProviderRow {
+struct ProviderRule {
     /// Provider to use.
     use_: Option<(ProviderName, Line)>,
     /// Providers that must not be used.
@@ -174,7 +174,7 @@ struct ProviderRow {
 
 /// `secret "NAME" { … }`: the manifests and resource types that may use a secret of the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct SecretRow {
+struct SecretRule {
     name: SecretName,
     /// Names of manifests.
     owners: BTreeSet<OwnerName>,
@@ -198,24 +198,24 @@ type Line = usize;
 
 /// `module "NAME" { … }`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct ModuleRow {
+struct ModuleRule {
     name: TypeName,
     digest: Option<ComponentDigest>,
     /// Name of a `signer` rule, in place of the digest.
     signer: Option<String>,
-    files: FileRow,
-    objects: ObjectRows,
+    files: FileRule,
+    objects: ObjectRules,
     /// Permission to look up names of users and groups. `None` allows it.
     accounts: Option<bool>,
     /// Permission to read facts. `None` allows it.
     facts: Option<bool>,
-    limits: LimitRow,
+    limits: LimitRule,
     line: Line,
 }
 
 /// All `files { … }` blocks of a module.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct FileRow {
+struct FileRule {
     read: Option<Vec<PathPattern>>,
     write: Option<Vec<PathPattern>>,
     deny: Vec<PathPattern>,
@@ -228,8 +228,8 @@ struct FileRow {
 
 /// All `packages`, `systemd`, `accounts` and `processes` blocks of a module.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct ObjectRows {
-    rows: Vec<ObjectRow>,
+struct ObjectRules {
+    rules: Vec<ObjectRule>,
     maintenance: BTreeSet<(HostInterface, &'static str)>,
     /// Command lines by verb.
     commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
@@ -243,14 +243,14 @@ struct ObjectRows {
 
 /// `limits { … }`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct LimitRow {
+struct LimitRule {
     memory: Option<u64>,
     deadline: Option<Duration>,
 }
 
 /// `deny { … }`: applies to every module, including built-in ones.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct DenyRow {
+struct DenyRule {
     files: Vec<PathPattern>,
     objects: BTreeMap<Domain, Vec<NamePattern>>,
     modules: BTreeMap<TypeName, Line>,

@@ -17,7 +17,7 @@ impl Policy {
     /// gives the default policy.
     pub fn with_unrestricted_builtins(text: &str, builtins: Builtins) -> Self {
         let mut policy = parse(text, builtins).unwrap_or_else(|_| Self::without_file(builtins));
-        policy.modules.retain(|row| row.digest.is_some());
+        policy.modules.retain(|rule| rule.digest.is_some());
         Self { unrestricted_builtins: None, ..policy }
     }
 

@@ -22,8 +22,8 @@ use runtime_model::ids::TypeName;
 
 use super::decide::lies_in;
 use super::{
-    DenyRow, FileRow, LimitRow, ModuleRow, ObjectRows, Policy, ProviderRow, SecretRow, executable,
-    units,
+    DenyRule, FileRule, LimitRule, ModuleRule, ObjectRules, Policy, ProviderRule, SecretRule,
+    executable, units,
 };
 
 const POLICY_NAMES: AllowedNames = AllowedNames {
@@ -85,7 +85,7 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
     };
     for structure in &body {
         match structure {
-            Structure::Block(block) => parser.row(block, &mut policy),
+            Structure::Block(block) => parser.rule(block, &mut policy),
             Structure::Attribute(attribute) => parser.report_unknown(
                 attribute.key.span(),
                 &attribute.key,
@@ -115,7 +115,7 @@ struct PolicyParser<'a> {
 }
 
 impl PolicyParser<'_> {
-    fn row(&mut self, block: &Block, policy: &mut Policy) {
+    fn rule(&mut self, block: &Block, policy: &mut Policy) {
         match block.ident.as_str() {
             "module" => self.module(block, &mut policy.modules),
             "secret" => policy.secrets.extend(self.secret(block)),
@@ -151,13 +151,13 @@ impl PolicyParser<'_> {
         }
     }
 
-    fn module(&mut self, block: &Block, modules: &mut Vec<ModuleRow>) {
+    fn module(&mut self, block: &Block, modules: &mut Vec<ModuleRule>) {
         let Some([label]) = self.reader.labels(block) else { return };
         let Some(name) = self.parse_or_report(label.as_str(), label.span()) else { return };
         let line = self.line(block.ident.span());
-        let (files, limits) = (FileRow::default(), LimitRow::default());
-        let objects = ObjectRows::default();
-        let mut row = ModuleRow {
+        let (files, limits) = (FileRule::default(), LimitRule::default());
+        let objects = ObjectRules::default();
+        let mut rule = ModuleRule {
             name,
             digest: None,
             signer: None,
@@ -171,12 +171,12 @@ impl PolicyParser<'_> {
         for structure in &block.body {
             match structure {
                 Structure::Attribute(attribute) if attribute.has_key("digest") => {
-                    row.digest = self
+                    rule.digest = self
                         .text(attribute)
                         .and_then(|(text, span)| self.parse_or_report(&text, span));
                 }
                 Structure::Attribute(attribute) if attribute.has_key("signer") => {
-                    row.signer = self.text(attribute).map(|(name, _)| name);
+                    rule.signer = self.text(attribute).map(|(name, _)| name);
                 }
                 Structure::Attribute(attribute) => self.report_unknown(
                     attribute.key.span(),
@@ -184,29 +184,29 @@ impl PolicyParser<'_> {
                     "attribute",
                     &MODULE_NAMES,
                 ),
-                Structure::Block(inner) => self.interface(inner, &mut row),
+                Structure::Block(inner) => self.interface(inner, &mut rule),
             }
         }
-        self.check_digest(block, &row);
-        modules.push(row);
+        self.check_digest(block, &rule);
+        modules.push(rule);
     }
 
-    fn interface(&mut self, block: &Block, row: &mut ModuleRow) {
+    fn interface(&mut self, block: &Block, rule: &mut ModuleRule) {
         match block.ident.as_str() {
-            "files" => self.files(block, &mut row.files),
-            "packages" => self.packages(block, &mut row.objects),
-            "systemd" => self.systemd(block, &mut row.objects),
-            "kernel" => self.kernel(block, &mut row.objects),
-            "accounts" => self.accounts(block, &mut row.accounts, &mut row.objects),
-            "processes" => self.processes(block, &mut row.objects),
-            "http" => self.http(block, &mut row.objects),
-            "facts" => self.everything_or_nothing(block, &["read"], &mut row.facts),
-            "limits" => self.limits(block, &mut row.limits),
+            "files" => self.files(block, &mut rule.files),
+            "packages" => self.packages(block, &mut rule.objects),
+            "systemd" => self.systemd(block, &mut rule.objects),
+            "kernel" => self.kernel(block, &mut rule.objects),
+            "accounts" => self.accounts(block, &mut rule.accounts, &mut rule.objects),
+            "processes" => self.processes(block, &mut rule.objects),
+            "http" => self.http(block, &mut rule.objects),
+            "facts" => self.everything_or_nothing(block, &["read"], &mut rule.facts),
+            "limits" => self.limits(block, &mut rule.limits),
             other => self.report_unknown(block.ident.span(), other, "block", &MODULE_NAMES),
         }
     }
 
-    fn check_digest(&mut self, block: &Block, row: &ModuleRow) {
+    fn check_digest(&mut self, block: &Block, rule: &ModuleRule) {
         let [has_digest, has_signer] = ["digest", "signer"].map(|it| block.body.has_attribute(it));
         if has_digest && has_signer {
             self.report_problem(
@@ -214,8 +214,8 @@ impl PolicyParser<'_> {
                 "a rule has `digest` or `signer`, not both",
                 None,
             );
-        } else if !has_digest && !has_signer && !self.reserved.contains(&row.name) {
-            let message = format!("`{}` is not built in, so its rule needs a `digest`", row.name);
+        } else if !has_digest && !has_signer && !self.reserved.contains(&rule.name) {
+            let message = format!("`{}` is not built in, so its rule needs a `digest`", rule.name);
             self.report_problem(
                 block.ident.span(),
                 &message,
@@ -224,7 +224,7 @@ impl PolicyParser<'_> {
         }
     }
 
-    fn files(&mut self, block: &Block, files: &mut FileRow) {
+    fn files(&mut self, block: &Block, files: &mut FileRule) {
         self.reader.labels::<0>(block);
         for attribute in self.attributes(
             block,
@@ -290,7 +290,7 @@ impl PolicyParser<'_> {
         }
     }
 
-    fn limits(&mut self, block: &Block, limits: &mut LimitRow) {
+    fn limits(&mut self, block: &Block, limits: &mut LimitRule) {
         self.reader.labels::<0>(block);
         for attribute in self.attributes(block, &["memory", "deadline"]) {
             let Some((text, span)) = self.text(attribute) else { continue };
@@ -338,7 +338,7 @@ impl PolicyParser<'_> {
         }
     }
 
-    fn secret(&mut self, block: &Block) -> Option<SecretRow> {
+    fn secret(&mut self, block: &Block) -> Option<SecretRule> {
         let [label] = self.reader.labels(block)?;
         let name = self.parse_or_report(label.as_str(), label.span());
         let (mut owners, mut modules, mut bundles) =
@@ -369,7 +369,7 @@ impl PolicyParser<'_> {
                 );
             }
         }
-        Some(SecretRow {
+        Some(SecretRule {
             name: name?,
             owners,
             modules,
@@ -396,7 +396,7 @@ impl PolicyParser<'_> {
         mode
     }
 
-    fn provider(&mut self, block: &Block, providers: &mut BTreeMap<TypeName, ProviderRow>) {
+    fn provider(&mut self, block: &Block, providers: &mut BTreeMap<TypeName, ProviderRule>) {
         let span = block.ident.span();
         let Some([label]) = self.reader.labels(block) else { return };
         let attributes = self.attributes(block, &["use", "forbid"]);
@@ -410,29 +410,30 @@ impl PolicyParser<'_> {
         let Some(type_name) = self.parse_or_report::<TypeName>(label.as_str(), label.span()) else {
             return;
         };
-        let mut row = providers.remove(&type_name).unwrap_or_default();
+        let mut rule = providers.remove(&type_name).unwrap_or_default();
         for attribute in attributes {
             if attribute.has_key("forbid") {
-                self.collect_with_lines(attribute, &mut row.forbid);
+                self.collect_with_lines(attribute, &mut rule.forbid);
             } else if let Some((text, span)) = self.text(attribute) {
                 let line = self.line(span.clone());
                 let Some(name) = self.parse_or_report(&text, span.clone()) else { continue };
-                match &row.use_ {
+                match &rule.use_ {
                     Some((_, first)) => {
                         let message = format!(
                             "duplicate `use`: line {first} already selects a provider for this type"
                         );
                         self.report_problem(span, &message, None);
                     }
-                    None => row.use_ = Some((name, line)),
+                    None => rule.use_ = Some((name, line)),
                 }
             }
         }
-        if let Some((name, _)) = row.use_.as_ref().filter(|(name, _)| row.forbid.contains_key(name))
+        if let Some((name, _)) =
+            rule.use_.as_ref().filter(|(name, _)| rule.forbid.contains_key(name))
         {
             self.report_problem(span, &format!("`{name}` is in both `use` and `forbid`"), None);
         }
-        providers.insert(type_name, row);
+        providers.insert(type_name, rule);
     }
 
     fn names<T: FromStr>(&mut self, attribute: &Attribute) -> Vec<T>
@@ -443,7 +444,7 @@ impl PolicyParser<'_> {
         texts.into_iter().filter_map(|(text, span)| self.parse_or_report(&text, span)).collect()
     }
 
-    fn deny(&mut self, block: &Block, deny: &mut DenyRow) {
+    fn deny(&mut self, block: &Block, deny: &mut DenyRule) {
         self.reader.labels::<0>(block);
         let known: Vec<&str> = ["files", "modules", "digests", "signers"]
             .into_iter()

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use runtime_model::ids::{ProviderName, TypeName};
 
-use super::{Line, Policy, UnusedRow};
+use super::{Line, Policy, UnusedRule};
 
 impl Policy {
     /// Returns the provider that the policy selects for a type.
@@ -16,17 +16,18 @@ impl Policy {
     pub fn forbidden_providers(&self, type_name: &TypeName) -> BTreeSet<ProviderName> {
         self.providers
             .get(type_name)
-            .map(|row| row.forbid.keys().cloned().collect())
+            .map(|rule| rule.forbid.keys().cloned().collect())
             .unwrap_or_default()
     }
 
     /// Returns the `provider` rules whose type is not in `types`.
-    pub fn unused_providers(&self, types: &BTreeSet<TypeName>) -> Vec<UnusedRow> {
-        let rows = self.providers.iter().filter(|(name, _)| !types.contains(*name));
-        let unused = rows.filter_map(|(name, row)| {
-            let lines = row.use_.iter().map(|(_, line)| *line).chain(row.forbid.values().copied());
+    pub fn unused_providers(&self, types: &BTreeSet<TypeName>) -> Vec<UnusedRule> {
+        let rules = self.providers.iter().filter(|(name, _)| !types.contains(*name));
+        let unused = rules.filter_map(|(name, rule)| {
+            let lines =
+                rule.use_.iter().map(|(_, line)| *line).chain(rule.forbid.values().copied());
             let line: Line = lines.min()?;
-            Some(UnusedRow { line, row: format!("provider \"{name}\"") })
+            Some(UnusedRule { line, rule: format!("provider \"{name}\"") })
         });
         unused.collect()
     }
@@ -42,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn provider_rows_of_one_type_combine() {
+    fn provider_rules_of_one_type_combine() {
         let policy = parse(
             "provider \"package\" {\n  use = \"apt\"\n}\nprovider \"package\" {\n  forbid = [\"snap\", \"dnf\"]\n}\n",
             Default::default(),
@@ -54,11 +55,11 @@ mod tests {
         assert_eq!(policy.used_provider(&name("service")), None);
         assert_eq!(policy.unused_providers(&BTreeSet::from([name("package")])), []);
         let unused = policy.unused_providers(&BTreeSet::new());
-        assert_eq!(unused, [UnusedRow { line: 2, row: "provider \"package\"".into() }]);
+        assert_eq!(unused, [UnusedRule { line: 2, rule: "provider \"package\"".into() }]);
     }
 
     #[test]
-    fn parse_rejects_invalid_provider_rows() {
+    fn parse_rejects_invalid_provider_rules() {
         let problems = |text: &str| {
             parse(text, Default::default())
                 .unwrap_err()

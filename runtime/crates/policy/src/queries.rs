@@ -6,7 +6,7 @@ use runtime_model::catalog::Catalog;
 use runtime_model::node_query::{NodeQueries, NodeQuery, node_queries};
 
 use super::decide::covers;
-use super::row::{patterns, quoted_list};
+use super::rule::{patterns, quoted_list};
 use super::{Policy, Refusal};
 
 impl Policy {
@@ -23,23 +23,23 @@ impl Policy {
             }
             let reason =
                 format!("the policy does not allow the manifest to ask whether `{path}` exists");
-            Some(Refusal { reason, row: (!is_denied).then(|| queries_row([path].into_iter())) })
+            Some(Refusal { reason, rule: (!is_denied).then(|| queries_rule([path].into_iter())) })
         };
         queried_paths(&queries).filter_map(refuse).collect()
     }
 }
 
 /// Returns the rule that allows the questions. `None` if they need no permission.
-pub(super) fn row_of_queries(queries: &NodeQueries<'_>) -> Option<String> {
+pub(super) fn rule_of_queries(queries: &NodeQueries<'_>) -> Option<String> {
     let mut paths = queried_paths(queries).peekable();
-    paths.peek().is_some().then(|| queries_row(paths))
+    paths.peek().is_some().then(|| queries_rule(paths))
 }
 
 fn queried_paths<'q>(queries: &'q NodeQueries<'_>) -> impl Iterator<Item = &'q str> {
     queries.keys().filter(|(query, _)| *query == NodeQuery::PathExists).map(|(_, path)| *path)
 }
 
-fn queries_row<'p>(paths: impl Iterator<Item = &'p str>) -> String {
+fn queries_rule<'p>(paths: impl Iterator<Item = &'p str>) -> String {
     let patterns = patterns(paths.map(str::as_bytes));
     format!("manifest {{\n  read = [{}]\n}}", quoted_list(patterns.iter().map(String::as_str)))
 }

@@ -10,7 +10,7 @@ use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
-use super::{ModuleIdentity, parse, requested_row};
+use super::{ModuleIdentity, parse, requested_rule};
 
 /// The most that the rights of a module allow.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl Reach {
     pub fn of_requests(capabilities: &[Capability]) -> Result<Self, String> {
         let name: TypeName = "module".parse().expect("a valid name");
         let digest = ComponentDigest::of(b"");
-        let policy = parse(&requested_row(&name, digest, capabilities), Default::default())
+        let policy = parse(&requested_rule(&name, digest, capabilities), Default::default())
             .map_err(|problems| problems[0].message.clone())?;
         let module = ModuleIdentity {
             name: &name,
@@ -65,9 +65,9 @@ impl Reach {
             let has_group = !command.inputs().groups.is_empty();
             users.extend((patterns.is_empty() || has_group).then(|| "root".to_owned()));
         }
-        let changes_system = objects.rows.iter().any(|row| {
-            !matches!(row.domain, Domain::Process | Domain::Http)
-                && !row.verbs.iter().all(|verb| is_read_only(verb))
+        let changes_system = objects.rules.iter().any(|rule| {
+            !matches!(rule.domain, Domain::Process | Domain::Http)
+                && !rule.verbs.iter().all(|verb| is_read_only(verb))
         });
         // The host connects to a local socket as root.
         let has_http_socket = objects.requests.values().flatten().any(|request| {

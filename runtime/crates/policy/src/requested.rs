@@ -9,10 +9,10 @@ use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
 use super::decide::{Refusal, changes_code};
-use super::row::{aligned_block, quoted_list};
+use super::rule::{aligned_block, quoted_list};
 
 /// Returns the rule that grants all `capabilities` to a module that is not built in.
-pub fn requested_row(
+pub fn requested_rule(
     name: &TypeName,
     digest: ComponentDigest,
     capabilities: &[Capability],
@@ -56,12 +56,12 @@ pub fn refuse_ungranted(
         reason: format!(
             "the change needs `{interface}.{action}` for `{scope}`, which the policy does not grant"
         ),
-        row: Some(requested_row(name, digest, &missing)),
+        rule: Some(requested_rule(name, digest, &missing)),
     })
 }
 
 /// Returns the model of a `secret` rule with the forms that a module requests, if there are any.
-pub fn requested_secret_row(name: &TypeName, capabilities: &[Capability]) -> Option<String> {
+pub fn requested_secret_rule(name: &TypeName, capabilities: &[Capability]) -> Option<String> {
     let forms = capabilities.iter().filter(|capability| capability.interface == "secrets");
     let forms = quoted_list(forms.map(|capability| capability.action.as_str()));
     (!forms.is_empty()).then(|| {
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn every_request_has_a_valid_row() {
+    fn every_request_has_a_valid_rule() {
         for interface in HostInterface::ALL {
             for verb in interface.verbs().iter().chain(interface.maintenance()) {
                 let request = capability(&format!("{} {verb} *", interface.as_str()));

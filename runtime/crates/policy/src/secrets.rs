@@ -13,8 +13,8 @@ use runtime_model::secret::SecretReads;
 use serde_json::Value as Json;
 
 use super::decide::covers;
-use super::row::{patterns, quoted_list};
-use super::{Policy, Refusal, SecretRow, UnusedRow};
+use super::rule::{patterns, quoted_list};
+use super::{Policy, Refusal, SecretRule, UnusedRule};
 
 /// Resources that may use each secret, with the limit for the files that hold it.
 pub type SecretReaders = BTreeMap<SecretName, BTreeMap<ResourceId, SecretLimit>>;
@@ -48,8 +48,8 @@ impl Policy {
         bundle: BundleDigest,
         resource: &Resource,
     ) -> Option<SecretLimit> {
-        self.secret_rows(name, owner, bundle, resource)
-            .map(SecretRow::limit)
+        self.secret_rules(name, owner, bundle, resource)
+            .map(SecretRule::limit)
             .reduce(SecretLimit::union)
     }
 
@@ -62,17 +62,17 @@ impl Policy {
         uses: &SecretUses<'_>,
     ) -> Vec<Refusal> {
         let refuse = |(name, resources): (&SecretName, &Vec<&Resource>)| {
-            let lacks_row = |resource: &&&Resource| {
-                self.secret_rows(name, owner, bundle, resource).next().is_none()
+            let lacks_rule = |resource: &&&Resource| {
+                self.secret_rules(name, owner, bundle, resource).next().is_none()
             };
-            let missing: Vec<&Resource> = resources.iter().filter(lacks_row).copied().collect();
+            let missing: Vec<&Resource> = resources.iter().filter(lacks_rule).copied().collect();
             let first = &missing.first()?.id;
             let reason = format!(
                 "no policy rule allows the manifest `{owner}` to use the secret `{name}` in `{first}`"
             );
             Some(Refusal {
                 reason,
-                row: Some(secret_row(self.builtins, owner, name, &missing, &BTreeMap::new())),
+                rule: Some(secret_rule(self.builtins, owner, name, &missing, &BTreeMap::new())),
             })
         };
         uses.iter().filter_map(refuse).collect()
@@ -81,7 +81,7 @@ impl Policy {
     /// Returns the limit for a file at `path` that holds this secret, or `None` if no rule allows such a file.
     pub fn file_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit> {
         let limits =
-            self.secrets.iter().filter(|row| row.name.as_str() == secret).map(SecretRow::limit);
+            self.secrets.iter().filter(|rule| rule.name.as_str() == secret).map(SecretRule::limit);
         limits.filter(|limit| limit.allows_path(path)).reduce(SecretLimit::union)
     }
 
@@ -89,45 +89,45 @@ impl Policy {
     pub fn allows_secret(&self, secret: &str, type_name: &TypeName) -> bool {
         self.secrets
             .iter()
-            .any(|row| row.name.as_str() == secret && row.modules.contains(type_name))
+            .any(|rule| rule.name.as_str() == secret && rule.modules.contains(type_name))
     }
 
     /// Returns the rules for the manifest `owner` whose secret it does not read.
-    pub fn unused_secrets(&self, owner: &OwnerName, read: &[SecretName]) -> Vec<UnusedRow> {
+    pub fn unused_secrets(&self, owner: &OwnerName, read: &[SecretName]) -> Vec<UnusedRule> {
         let unused = self
             .secrets
             .iter()
-            .filter(|row| row.owners.contains(owner) && !read.contains(&row.name));
+            .filter(|rule| rule.owners.contains(owner) && !read.contains(&rule.name));
         unused
-            .map(|row| UnusedRow { line: row.line, row: format!("secret \"{}\"", row.name) })
+            .map(|rule| UnusedRule { line: rule.line, rule: format!("secret \"{}\"", rule.name) })
             .collect()
     }
 
-    fn secret_rows<'p>(
+    fn secret_rules<'p>(
         &'p self,
         name: &'p SecretName,
         owner: &'p OwnerName,
         bundle: BundleDigest,
         resource: &'p Resource,
-    ) -> impl Iterator<Item = &'p SecretRow> {
-        let is_for = move |row: &&SecretRow| {
-            let is_bundle = row.bundles.is_empty() || row.bundles.contains(&bundle);
-            row.name == *name
-                && row.owners.contains(owner)
-                && row.modules.contains(&resource.id.type_name)
+    ) -> impl Iterator<Item = &'p SecretRule> {
+        let is_for = move |rule: &&SecretRule| {
+            let is_bundle = rule.bundles.is_empty() || rule.bundles.contains(&bundle);
+            rule.name == *name
+                && rule.owners.contains(owner)
+                && rule.modules.contains(&resource.id.type_name)
                 && is_bundle
         };
-        let holds = |row: &&SecretRow| {
-            row.paths
+        let holds = |rule: &&SecretRule| {
+            rule.paths
                 .as_ref()
                 .is_none_or(|patterns| secret_paths(resource).all(|path| covers(patterns, path)))
         };
         // A resource that names no forms is checked at its host calls.
         let is_builtin = self.builtins.named(resource.id.type_name.as_str()).is_some();
-        let has_forms = move |row: &&SecretRow| {
-            let allowed = row.allowed_forms();
+        let has_forms = move |rule: &&SecretRule| {
+            let allowed = rule.allowed_forms();
             declared_forms(resource, name).iter().all(|form| allowed.allows(form, is_builtin))
-                && (is_builtin || row.forms.is_some())
+                && (is_builtin || rule.forms.is_some())
         };
         self.secrets.iter().filter(is_for).filter(holds).filter(has_forms)
     }
@@ -155,11 +155,11 @@ fn declared_forms(resource: &Resource, name: &SecretName) -> BTreeSet<SecretForm
     effects.filter_map(|effect| effect.key.to_string().parse().ok()).collect()
 }
 
-impl SecretRow {
+impl SecretRule {
     fn allowed_forms(&self) -> AllowedForms {
         AllowedForms {
             listed: self.forms.clone().unwrap_or_default(),
-            has_open_row: self.forms.is_none(),
+            has_open_rule: self.forms.is_none(),
         }
     }
 
@@ -204,7 +204,7 @@ fn without_backup(path: &[u8]) -> &[u8] {
 
 /// Returns the rule that would allow exactly this use. It can be added to existing rules, because
 /// each rule allows its own uses.
-pub(super) fn secret_row(
+pub(super) fn secret_rule(
     builtins: runtime_model::builtins::Builtins,
     owner: &OwnerName,
     name: &SecretName,
@@ -228,7 +228,7 @@ pub(super) fn secret_row(
         }
         by_limit.entry(lines).or_default().push(resource);
     }
-    let row = |(limit, resources): (String, Vec<&Resource>)| {
+    let rule = |(limit, resources): (String, Vec<&Resource>)| {
         let types: BTreeSet<&str> =
             resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
         let paths = patterns(resources.iter().flat_map(|resource| secret_paths(resource)));
@@ -240,7 +240,7 @@ pub(super) fn secret_row(
             "secret \"{name}\" {{\n  owners  {pad}= [\"{owner}\"]\n  modules {pad}= [{types}]\n  paths   {pad}= [{paths}]\n{limit}}}"
         )
     };
-    by_limit.into_iter().map(row).collect::<Vec<_>>().join("\n")
+    by_limit.into_iter().map(rule).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns false for a resource that writes no path, or only the home of the account whose password
@@ -346,7 +346,7 @@ mod tests {
             refusals[0].reason,
             "no policy rule allows the manifest `site` to use the secret `db` in `file.a`"
         );
-        let allowed = policy(refusals[0].row.as_ref().unwrap());
+        let allowed = policy(refusals[0].rule.as_ref().unwrap());
         assert_eq!(secret_refusals(&allowed, "site", &used), []);
         assert_eq!(secret_refusals(&allowed, "other", &used).len(), 1, "another manifest");
         assert_eq!(
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_row_limits_types_and_bundles() {
+    fn secret_rule_limits_types_and_bundles() {
         let policy = policy(&format!(
             "secret \"db\" {{\n  owners = [\"a\"]\n  modules = [\"file\"]\n}}\n\
              secret \"db\" {{\n  owners = [\"b\"]\n  modules = [\"user\"]\n  bundles = [\"{}\"]\n}}\n",
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn parse_rejects_invalid_secret_rows() {
+    fn parse_rejects_invalid_secret_rules() {
         let problems = |text: &str| {
             parse(text, Default::default())
                 .unwrap_err()
@@ -423,21 +423,21 @@ mod tests {
         let effect = role.effects[0].clone();
         role.effects = vec![Effect { domain: SECRET.into(), key: "bcrypt".into(), ..effect }];
         let refusals = |line: &str| {
-            let row =
+            let rule =
                 format!("secret \"db\" {{\nowners = [\"a\"]\nmodules = [\"role\"]\n{line}\n}}");
-            secret_refusals(&policy(&row), "a", std::slice::from_ref(&role))
+            secret_refusals(&policy(&rule), "a", std::slice::from_ref(&role))
         };
         assert_eq!((refusals("as = [\"bcrypt\"]"), refusals("as = [\"plain\"]")), (vec![], vec![]));
         for line in ["", "as = []", "as = [\"apr1\"]"] {
             assert!(
-                refusals(line)[0].row.as_ref().unwrap().contains("as      = [\"bcrypt\"]"),
+                refusals(line)[0].rule.as_ref().unwrap().contains("as      = [\"bcrypt\"]"),
                 "{line}"
             );
         }
     }
 
     #[test]
-    fn unused_secret_rows_are_listed() {
+    fn unused_secret_rules_are_listed() {
         let policy = policy("secret \"db\" {\n  owners = [\"a\"]\n  modules = [\"file\"]\n}\n");
         let unused = |owner: &str, read: &[SecretName]| {
             policy.unused_secrets(&owner.parse().unwrap(), read).len()

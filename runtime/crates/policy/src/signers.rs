@@ -9,12 +9,12 @@ use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{OwnerName, TypeName};
 use runtime_signing::PublicKey;
 
-use super::row::{aligned_block, quoted_list};
+use super::rule::{aligned_block, quoted_list};
 use super::{Line, Policy, Reach, Refusal};
 
 /// `signer "NAME" { … }`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct SignerRow {
+pub(super) struct SignerRule {
     pub(super) key: PublicKey,
     pub(super) signs_modules: bool,
     pub(super) signs_secrets: bool,
@@ -35,7 +35,7 @@ pub enum SignerUse<'o> {
 }
 
 /// Returns the text of a `signer` rule.
-pub fn signer_row(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> String {
+pub fn signer_rule(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> String {
     let mut settings = vec![("key", format!("\"{key}\""))];
     match purpose {
         SignerUse::Modules => settings.push(("may", "[\"modules\"]".to_owned())),
@@ -57,26 +57,26 @@ pub fn signer_row(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> Strin
 /// give the same power to all that its author ever publishes.
 pub fn signer_advice(key: &PublicKey, capabilities: &[Capability]) -> Option<String> {
     Reach::of_requests(capabilities).is_ok_and(|reach| reach.is_contained()).then(|| {
-        let row = signer_row("author", key, &SignerUse::Modules);
-        format!("To allow later versions too, write `signer = \"author\"` in place of `digest`, and add:\n{row}")
+        let rule = signer_rule("author", key, &SignerUse::Modules);
+        format!("To allow later versions too, write `signer = \"author\"` in place of `digest`, and add:\n{rule}")
     })
 }
 
 impl Policy {
     /// Returns the key of a rule that may sign modules.
     pub(super) fn module_key(&self, signer: &str) -> Option<&PublicKey> {
-        self.signers.get(signer).filter(|row| row.signs_modules).map(|row| &row.key)
+        self.signers.get(signer).filter(|rule| rule.signs_modules).map(|rule| &rule.key)
     }
 
     /// Returns true if a rule allows this very component, whatever its version.
-    pub fn has_digest_row(&self, name: &TypeName, digest: ComponentDigest) -> bool {
-        self.modules.iter().any(|row| row.name == *name && row.digest == Some(digest))
+    pub fn has_digest_rule(&self, name: &TypeName, digest: ComponentDigest) -> bool {
+        self.modules.iter().any(|rule| rule.name == *name && rule.digest == Some(digest))
     }
 
     /// Returns the manifests that any key may assign. `*` is all.
     pub fn assigned_owners(&self) -> Vec<String> {
         Vec::from_iter(BTreeSet::from_iter(
-            self.signers.values().flat_map(|row| row.owners.clone()),
+            self.signers.values().flat_map(|rule| rule.owners.clone()),
         ))
     }
 
@@ -86,30 +86,32 @@ impl Policy {
 
     /// Returns the name and the key of each rule that may assign releases or set secrets.
     pub fn operator_keys(&self) -> impl Iterator<Item = (&str, &PublicKey)> {
-        let rows =
-            self.signers.iter().filter(|(_, row)| row.signs_secrets || !row.owners.is_empty());
-        rows.filter(|(_, row)| !self.denies_key(&row.key))
-            .map(|(name, row)| (name.as_str(), &row.key))
+        let rules =
+            self.signers.iter().filter(|(_, rule)| rule.signs_secrets || !rule.owners.is_empty());
+        rules
+            .filter(|(_, rule)| !self.denies_key(&rule.key))
+            .map(|(name, rule)| (name.as_str(), &rule.key))
     }
 
     pub fn may_sign_secrets(&self, key: &PublicKey) -> bool {
         !self.denies_key(key)
-            && self.signers.values().any(|row| row.key == *key && row.signs_secrets)
+            && self.signers.values().any(|rule| rule.key == *key && rule.signs_secrets)
     }
 
     pub fn may_sign_keys(&self, key: &PublicKey) -> bool {
-        !self.denies_key(key) && self.signers.values().any(|row| row.key == *key && row.signs_keys)
+        !self.denies_key(key)
+            && self.signers.values().any(|rule| rule.key == *key && rule.signs_keys)
     }
 
     /// Lets each key on a list that `root` has signed assign releases and set secrets, as far as `root` may.
     pub fn delegate<'k>(&mut self, root: &PublicKey, keys: impl Iterator<Item = &'k PublicKey>) {
-        let row = self.signers.iter().find(|(_, row)| row.key == *root && row.signs_keys);
-        let Some((name, row)) = row.filter(|_| !self.denies_key(root)) else { return };
-        let (name, row) =
-            (name.clone(), SignerRow { signs_keys: false, signs_modules: false, ..row.clone() });
+        let rule = self.signers.iter().find(|(_, rule)| rule.key == *root && rule.signs_keys);
+        let Some((name, rule)) = rule.filter(|_| !self.denies_key(root)) else { return };
+        let (name, rule) =
+            (name.clone(), SignerRule { signs_keys: false, signs_modules: false, ..rule.clone() });
         self.signers.extend(
             keys.map(|key| {
-                (format!("{name}/{key}"), SignerRow { key: key.clone(), ..row.clone() })
+                (format!("{name}/{key}"), SignerRule { key: key.clone(), ..rule.clone() })
             }),
         );
     }
@@ -127,22 +129,22 @@ impl Policy {
         key: &PublicKey,
         owner: Option<&OwnerName>,
     ) -> Result<&str, Refusal> {
-        let refusal = |reason| Err(Refusal { reason, row: None });
+        let refusal = |reason| Err(Refusal { reason, rule: None });
         if let Some(line) = self.deny.signers.get(key) {
             return refusal(format!("the policy denies its key {key} in line {line}"));
         }
-        let rows = Vec::from_iter(
-            self.signers.iter().filter(|(_, row)| row.key == *key && !row.owners.is_empty()),
+        let rules = Vec::from_iter(
+            self.signers.iter().filter(|(_, rule)| rule.key == *key && !rule.owners.is_empty()),
         );
-        let allows = |row: &SignerRow| {
-            owner.is_none_or(|it| row.owners.contains("*") || row.owners.contains(it.as_str()))
+        let allows = |rule: &SignerRule| {
+            owner.is_none_or(|it| rule.owners.contains("*") || rule.owners.contains(it.as_str()))
         };
-        match (rows.iter().find(|(_, row)| allows(row)), rows.first().zip(owner)) {
+        match (rules.iter().find(|(_, rule)| allows(rule)), rules.first().zip(owner)) {
             (Some((name, _)), _) => Ok(name),
-            (None, Some(((name, row), owner))) => refusal(format!(
+            (None, Some(((name, rule), owner))) => refusal(format!(
                 "the signer `{}` (line {} of the policy) may not assign the manifest `{owner}`",
                 escape(name),
-                row.line
+                rule.line
             )),
             (None, None) => refusal(format!(
                 "it is signed by another key, {key}, which no `signer` rule of the policy lets assign"
@@ -163,20 +165,20 @@ impl Policy {
                 "the policy has a `signer` rule, and nobody signs what `{}` has",
                 escape(source)
             ),
-            row: Some(format!("agent {{ unsigned_sources = [{}] }}", quoted(source))),
+            rule: Some(format!("agent {{ unsigned_sources = [{}] }}", quoted(source))),
         })
     }
 
     pub(super) fn explain_signers(&self) -> impl Iterator<Item = String> {
-        let signer = |(name, row): (&String, &SignerRow)| {
-            let modules = row
+        let signer = |(name, rule): (&String, &SignerRule)| {
+            let modules = rule
                 .signs_modules
                 .then(|| "  may sign the modules whose rules name it\n".to_owned());
             let secrets =
-                row.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
+                rule.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
             let keys =
-                row.signs_keys.then(|| "  may pass that on to a list of other keys\n".to_owned());
-            let owners = match Vec::from_iter(row.owners.iter().map(String::as_str))[..] {
+                rule.signs_keys.then(|| "  may pass that on to a list of other keys\n".to_owned());
+            let owners = match Vec::from_iter(rule.owners.iter().map(String::as_str))[..] {
                 [] => None,
                 ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
                 ref names => Some(format!("  may assign the manifests `{}`\n", names.join("`, `"))),
@@ -184,7 +186,7 @@ impl Policy {
             format!(
                 "The signer `{}` ({})\n{}",
                 escape(name),
-                row.key,
+                rule.key,
                 String::from_iter(modules.into_iter().chain(owners).chain(secrets).chain(keys))
             )
         };
@@ -204,31 +206,31 @@ mod tests {
         format!("RWQ{}", digit.to_string().repeat(53)).parse().unwrap()
     }
 
-    fn policy(rows: &str) -> Result<Policy, String> {
-        let text = signer_row("acme", &key('1'), &SignerUse::Modules)
-            + &signer_row("ops", &key('2'), &SignerUse::Assign(&["site".into()]))
-            + rows;
+    fn policy(rules: &str) -> Result<Policy, String> {
+        let text = signer_rule("acme", &key('1'), &SignerUse::Modules)
+            + &signer_rule("ops", &key('2'), &SignerUse::Assign(&["site".into()]))
+            + rules;
         parse(&text, Default::default()).map_err(|problems| problems[0].message.clone())
     }
 
     #[test]
-    fn signer_row_grants_only_its_key_and_name() {
-        let is_granted = |rows: &str, name: &str, signer: Option<PublicKey>| {
+    fn signer_rule_grants_only_its_key_and_name() {
+        let is_granted = |rules: &str, name: &str, signer: Option<PublicKey>| {
             let (name, digest, required) =
                 (&name.parse().unwrap(), ComponentDigest::of(b""), &BTreeSet::new());
             let module =
                 ModuleIdentity { name, digest, builtin: None, signer: signer.as_ref(), required };
-            matches!(policy(rows).unwrap().decide(&module), Decision::Granted { .. })
+            matches!(policy(rules).unwrap().decide(&module), Decision::Granted { .. })
         };
-        let row = "module \"a\" { signer = \"acme\" }\n";
-        assert!(is_granted(row, "a", Some(key('1'))));
+        let rule = "module \"a\" { signer = \"acme\" }\n";
+        assert!(is_granted(rule, "a", Some(key('1'))));
         assert!(
-            !is_granted(row, "a", Some(key('2')))
-                && !is_granted(row, "a", None)
-                && !is_granted(row, "b", Some(key('1')))
+            !is_granted(rule, "a", Some(key('2')))
+                && !is_granted(rule, "a", None)
+                && !is_granted(rule, "b", Some(key('1')))
         );
         assert!(!is_granted(
-            &format!("{row}deny {{ signers = [\"{}\"] }}", key('1')),
+            &format!("{rule}deny {{ signers = [\"{}\"] }}", key('1')),
             "a",
             Some(key('1'))
         ));
@@ -248,9 +250,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_row_with_keys_delegates() {
+    fn only_a_rule_with_keys_delegates() {
         let mut policy =
-            policy(&signer_row("fleet", &key('3'), &SignerUse::Fleet(&["site".into()]))).unwrap();
+            policy(&signer_rule("fleet", &key('3'), &SignerUse::Fleet(&["site".into()]))).unwrap();
         policy.delegate(&key('2'), [key('4')].iter());
         policy.delegate(&key('3'), [key('5')].iter());
         let assigns = |digit, owner: &str| {
@@ -264,9 +266,9 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_signer_rows_are_errors() {
+    fn mistakes_in_signer_rules_are_errors() {
         let digest = ComponentDigest::of(b"");
-        for (rows, message) in [
+        for (rules, message) in [
             (
                 "module \"a\" { signer = \"ops\" }".to_owned(),
                 "no rule `signer \"ops\"` has `modules` in `may`",
@@ -275,9 +277,9 @@ mod tests {
                 format!("module \"a\" {{\n signer = \"acme\"\n digest = \"{digest}\"\n}}"),
                 "`digest` or `signer`, not both",
             ),
-            (signer_row("ops", &key('3'), &SignerUse::Modules), "duplicate signer"),
+            (signer_rule("ops", &key('3'), &SignerUse::Modules), "duplicate signer"),
             (
-                signer_row("b", &key('3'), &SignerUse::Assign(&[])),
+                signer_rule("b", &key('3'), &SignerUse::Assign(&[])),
                 "`assign` and `owners` need each other",
             ),
             (
@@ -288,7 +290,7 @@ mod tests {
                 "both may be the same file",
             ),
         ] {
-            assert!(policy(&rows).unwrap_err().contains(message), "{rows}");
+            assert!(policy(&rules).unwrap_err().contains(message), "{rules}");
         }
     }
 }

@@ -10,9 +10,9 @@ use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::node_query::node_queries;
 
-use super::queries::row_of_queries;
-use super::row::{command_line, needs_code_flag, row_that_would_allow};
-use super::secrets::secret_row;
+use super::queries::rule_of_queries;
+use super::rule::{command_line, needs_code_flag, rule_that_would_allow};
+use super::secrets::secret_rule;
 use super::{FileAttributes, RequiredAccess, SecretUses};
 
 /// Maximum number of resources that a comment lists.
@@ -40,10 +40,10 @@ pub fn suggest(
     compiled: &FileAttributes,
     unknown: &[ResourceId],
 ) -> String {
-    let mut rows =
+    let mut rules =
         vec![format!("# Allows what the manifest `{}` needs, and little else.", catalog.owner)];
     if !unknown.is_empty() {
-        rows[0] += &format!(
+        rules[0] += &format!(
             "\n# The needs of {} depend on results of other resources. If the policy refuses one, the run prints the missing rule.",
             list_resources(unknown.iter())
         );
@@ -68,14 +68,14 @@ pub fn suggest(
             continue;
         }
         let digest = (!is_builtin).then_some(*digest);
-        let mut row = row_that_would_allow(name, digest, &others.cloned().collect());
+        let mut rule = rule_that_would_allow(name, digest, &others.cloned().collect());
         // A rule has each flag once, and a built-in type names those that it needs.
         let is_needed = |line: &&str| {
             let flag = line.strip_prefix("  files { ").and_then(|rest| rest.split(' ').next());
-            flag.is_none_or(|flag| !is_builtin && !row.contains(&format!(" {flag} ")))
+            flag.is_none_or(|flag| !is_builtin && !rule.contains(&format!(" {flag} ")))
         };
         let detailed: String = detailed.split_inclusive('\n').filter(is_needed).collect();
-        row.insert_str(row.len() - "}".len(), &detailed);
+        rule.insert_str(rule.len() - "}".len(), &detailed);
         let is_sensitive = |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
         let notes = [
             (
@@ -104,25 +104,25 @@ pub fn suggest(
         let advice = String::from_iter(
             advice.iter().flat_map(|it| it.lines()).map(|it| format!("\n# {it}")),
         );
-        rows.push(format!("{}{note}{advice}\n{row}", comment(resources.iter().copied())));
+        rules.push(format!("{}{note}{advice}\n{rule}", comment(resources.iter().copied())));
     }
     for (name, resources) in secrets {
-        rows.push(format!(
+        rules.push(format!(
             "{}\n{}",
             comment(resources.iter().map(|resource| &resource.id)),
-            secret_row(builtins, &catalog.owner, name, resources, compiled)
+            secret_rule(builtins, &catalog.owner, name, resources, compiled)
         ));
     }
-    rows.extend(health_row(&catalog.resources));
+    rules.extend(health_rule(&catalog.resources));
     let queries = node_queries(catalog);
     let asking: BTreeSet<&ResourceId> = queries.values().flatten().copied().collect();
-    rows.extend(
-        row_of_queries(&queries).map(|row| format!("{}\n{row}", comment(asking.into_iter()))),
+    rules.extend(
+        rule_of_queries(&queries).map(|rule| format!("{}\n{rule}", comment(asking.into_iter()))),
     );
-    rows.join("\n\n") + "\n"
+    rules.join("\n\n") + "\n"
 }
 
-fn health_row(resources: &[Resource]) -> Option<String> {
+fn health_rule(resources: &[Resource]) -> Option<String> {
     let checked: Vec<_> = resources
         .iter()
         .flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health)))

@@ -91,7 +91,7 @@ module "nginx_vhost" {
 "#;
 
 #[test]
-fn row_grants_only_listed_permissions() {
+fn rule_grants_only_listed_permissions() {
     let required =
         [access(Access::Read, "/etc/nginx/x"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
     let grant = expect_grant(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
@@ -106,7 +106,7 @@ fn row_grants_only_listed_permissions() {
 }
 
 #[test]
-fn refusal_suggests_missing_row() {
+fn refusal_suggests_missing_rule() {
     let required = [
         access(Access::Read, "/srv/a"),
         access(Access::Write, "/srv/a"),
@@ -114,8 +114,8 @@ fn refusal_suggests_missing_row() {
     ];
     let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &required));
     insta::assert_snapshot!(refusal.reason, @"no policy rule allows the module `thing` (sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824)");
-    let row = refusal.row.unwrap();
-    insta::assert_snapshot!(row, @r#"
+    let rule = refusal.rule.unwrap();
+    insta::assert_snapshot!(rule, @r#"
     module "thing" {
       digest = "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824"
       files {
@@ -124,11 +124,11 @@ fn refusal_suggests_missing_row() {
       }
     }
     "#);
-    expect_grant(decide(&policy(&row), "thing", DIGEST, None, &required));
+    expect_grant(decide(&policy(&rule), "thing", DIGEST, None, &required));
 }
 
 #[test]
-fn refusal_mentions_similar_rows() {
+fn refusal_mentions_similar_rules() {
     let other_version = expect_refusal(decide(&policy(VHOST), "nginx_vhost", OTHER, None, &[]));
     assert!(
         other_version.reason.contains("; line 2 allows another version: put this digest there"),
@@ -142,24 +142,24 @@ fn refusal_mentions_similar_rows() {
 }
 
 #[test]
-fn refusal_suggests_additional_row() {
+fn refusal_suggests_additional_rule() {
     let required =
         [access(Access::Write, "/etc/passwd"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
     let refusal = expect_refusal(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
     insta::assert_snapshot!(refusal.reason, @"`nginx_vhost` requires permission to write `/etc/passwd`, which the policy does not grant");
-    let both = format!("{VHOST}{}\n", refusal.row.unwrap());
+    let both = format!("{VHOST}{}\n", refusal.rule.unwrap());
     let grant = expect_grant(decide(&policy(&both), "nginx_vhost", DIGEST, None, &required));
     assert_eq!(texts(&grant.files.write), ["/etc/nginx/sites-enabled/*", "/etc/passwd"]);
 }
 
 #[test]
-fn rows_restrict_allowed_builtin() {
+fn rules_restrict_allowed_builtin() {
     let builtin = Some(BuiltinVersion::Same);
     let required = [access(Access::Write, "/etc/shadow"), access(Access::Write, "/srv/**")];
     let grant = expect_grant(decide(&Policy::default(), "file", DIGEST, builtin, &required));
     assert_eq!(grant, Grant::requested(true));
 
-    let open = |rows: &str| policy(&format!("builtins {{ allow = [\"file\"] }}\n{rows}"));
+    let open = |rules: &str| policy(&format!("builtins {{ allow = [\"file\"] }}\n{rules}"));
     let limited = open(
         "module \"file\" {\n limits { deadline = \"1s\" }\n files {\n deny = [\"/root/**\"]\n setuid = false\n }\n}",
     );
@@ -183,19 +183,19 @@ fn rows_restrict_allowed_builtin() {
 fn builtin_name_grants_nothing() {
     let of_builtin =
         "builtins { allow = [\"*\"] }\nmodule \"file\" {\n files { write = [\"/**\"] }\n}\n";
-    let decide_with = |rows: &str| {
-        let policy = policy(&format!("{of_builtin}{rows}\n"));
+    let decide_with = |rules: &str| {
+        let policy = policy(&format!("{of_builtin}{rules}\n"));
         let builtin = policy.builtin_version(&"file".parse().unwrap(), DIGEST.parse().unwrap());
         decide(&policy, "file", DIGEST, builtin, &[access(Access::Write, "/srv/a")])
     };
     let refusal = expect_refusal(decide_with(""));
     assert!(refusal.reason.contains(DIGEST), "{refusal}");
-    let row = refusal.row.unwrap();
-    let grant = expect_grant(decide_with(&row));
+    let rule = refusal.rule.unwrap();
+    let grant = expect_grant(decide_with(&rule));
     assert_eq!((grant.builtin, texts(&grant.files.write)), (false, vec!["/srv/a"]));
     assert!(grant.objects.everything.is_empty());
 
-    let (_, other_version) = row.rsplit_once("# ").unwrap();
+    let (_, other_version) = rule.rsplit_once("# ").unwrap();
     let grant = expect_grant(decide_with(other_version));
     assert_eq!((grant.builtin, texts(&grant.files.write)), (true, vec!["/**"]));
 }
@@ -223,7 +223,7 @@ fn deny_beats_allow() {
             &[access(Access::Read, path)],
         ));
         assert!(refusal.reason.ends_with("the policy denies `/etc/nginx/secret`"), "{refusal}");
-        assert_eq!(refusal.row, None);
+        assert_eq!(refusal.rule, None);
     }
     let builtin = Some(BuiltinVersion::Same);
     expect_refusal(decide(
@@ -257,7 +257,7 @@ fn kernel_directories_are_never_granted() {
             &[access(Access::Read, path)],
         ));
         assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
-        assert_eq!(refusal.row, None, "no rule would help");
+        assert_eq!(refusal.rule, None, "no rule would help");
     }
     expect_grant(decide(
         &Policy::default(),
@@ -269,38 +269,38 @@ fn kernel_directories_are_never_granted() {
 }
 
 #[test]
-fn module_rows_combine_with_lowest_limits() {
-    let row = |inner: &str| format!("module \"thing\" {{\n digest = \"{DIGEST}\"\n {inner}\n}}\n");
-    let rows = [
-        row("limits { memory = \"64MiB\" }"),
-        row("limits { memory = \"32MiB\" }"),
-        row("files {\n links = true\n chown = true\n }"),
-        row("files { links = false }"),
+fn module_rules_combine_with_lowest_limits() {
+    let rule = |inner: &str| format!("module \"thing\" {{\n digest = \"{DIGEST}\"\n {inner}\n}}\n");
+    let rules = [
+        rule("limits { memory = \"64MiB\" }"),
+        rule("limits { memory = \"32MiB\" }"),
+        rule("files {\n links = true\n chown = true\n }"),
+        rule("files { links = false }"),
     ];
-    let grant = expect_grant(decide(&policy(&rows.concat()), "thing", DIGEST, None, &[]));
+    let grant = expect_grant(decide(&policy(&rules.concat()), "thing", DIGEST, None, &[]));
     assert_eq!(grant.limits.memory, Some(32 << 20));
     assert_eq!((grant.files.links, grant.files.chown), (false, true));
 }
 
 #[test]
 fn lookups_are_allowed_by_default() {
-    let row = |inner: &str| format!("module \"thing\" {{\n digest = \"{DIGEST}\"\n {inner}\n}}\n");
-    let permissions = |rows: &[String]| {
-        let grant = expect_grant(decide(&policy(&rows.concat()), "thing", DIGEST, None, &[]));
+    let rule = |inner: &str| format!("module \"thing\" {{\n digest = \"{DIGEST}\"\n {inner}\n}}\n");
+    let permissions = |rules: &[String]| {
+        let grant = expect_grant(decide(&policy(&rules.concat()), "thing", DIGEST, None, &[]));
         (grant.accounts, grant.facts)
     };
-    assert_eq!(permissions(&[row("")]), (true, true));
-    assert_eq!(permissions(&[row("accounts { read = [\"*\"] }")]), (true, true));
-    assert_eq!(permissions(&[row("facts { read = [] }")]), (true, false));
+    assert_eq!(permissions(&[rule("")]), (true, true));
+    assert_eq!(permissions(&[rule("accounts { read = [\"*\"] }")]), (true, true));
+    assert_eq!(permissions(&[rule("facts { read = [] }")]), (true, false));
     assert_eq!(
-        permissions(&[row("accounts { read = [] }"), row("accounts { read = [\"*\"] }")]),
+        permissions(&[rule("accounts { read = [] }"), rule("accounts { read = [\"*\"] }")]),
         (false, true)
     );
-    assert!(problems(&row("facts { read = [\"os.id\"] }")).contains("for nothing"));
+    assert!(problems(&rule("facts { read = [\"os.id\"] }")).contains("for nothing"));
 }
 
 #[test]
-fn unused_rows_are_listed() {
+fn unused_rules_are_listed() {
     let text = format!(
         "{VHOST}builtins {{\n  digests = [\n    \"{DIGEST}\",\n    \"{OTHER}\",\n  ]\n}}\n"
     );
@@ -310,12 +310,12 @@ fn unused_rows_are_listed() {
             .iter()
             .map(|(name, digest)| (name.parse().unwrap(), digest.parse().unwrap()))
             .collect();
-        policy.unused(&modules).into_iter().map(|unused| (unused.line, unused.row)).collect()
+        policy.unused(&modules).into_iter().map(|unused| (unused.line, unused.rule)).collect()
     };
     assert_eq!(unused(&[("nginx_vhost", DIGEST), ("file", OTHER)]), []);
-    let rows = unused(&[("nginx_vhost", OTHER)]);
+    let rules = unused(&[("nginx_vhost", OTHER)]);
     assert_eq!(
-        rows,
+        rules,
         [(2, "module \"nginx_vhost\"".to_owned()), (17, format!("builtins: {DIGEST}"))]
     );
 }
@@ -384,7 +384,7 @@ fn objects_require_name_and_verb() {
         object(Domain::User, "create", "web"),
     ];
     let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &required));
-    insta::assert_snapshot!(refusal.row.as_deref().unwrap(), @r#"
+    insta::assert_snapshot!(refusal.rule.as_deref().unwrap(), @r#"
     module "thing" {
       digest = "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824"
       packages {
@@ -405,7 +405,7 @@ fn objects_require_name_and_verb() {
     }
     "#);
     let grant =
-        expect_grant(decide(&policy(&refusal.row.unwrap()), "thing", DIGEST, None, &required));
+        expect_grant(decide(&policy(&refusal.rule.unwrap()), "thing", DIGEST, None, &required));
     assert!(
         grant.objects.grants(Domain::Package, "remove", "nginx")
             && !grant.objects.grants(Domain::Package, "purge", "nginx")
@@ -431,7 +431,7 @@ fn objects_require_name_and_verb() {
 }
 
 #[test]
-fn row_replaces_builtin_interface_defaults() {
+fn rule_replaces_builtin_interface_defaults() {
     let builtin = Some(BuiltinVersion::Same);
     let limited = policy(concat!(
         "module \"file\" {\n systemd {\n  units = [\"web*.service\"]\n  verbs = [\"reload\", \"daemon-reload\"]\n }\n",
@@ -470,7 +470,7 @@ fn row_replaces_builtin_interface_defaults() {
 }
 
 #[test]
-fn row_grants_named_sockets() {
+fn rule_grants_named_sockets() {
     let named = policy("module \"file\" {\n processes { connect = [\"/run/postgresql\"] }\n}\n");
     let grant = expect_grant(decide(
         &Policy { modules: named.modules, ..Policy::default() },
@@ -484,7 +484,7 @@ fn row_grants_named_sockets() {
 }
 
 #[test]
-fn parse_rejects_invalid_object_rows() {
+fn parse_rejects_invalid_object_rules() {
     insta::assert_snapshot!(problems(r#"module "file" {
   packages { names = ["a"] }
   packages {
@@ -530,14 +530,14 @@ fn parse_rejects_invalid_hcl() {
 }
 
 #[test]
-fn suggested_row_lists_every_path() {
+fn suggested_rule_lists_every_path() {
     let required: BTreeSet<RequiredAccess> =
         (0..40).map(|n| access(Access::Write, &format!("/srv/one/{n}"))).collect();
-    let row =
-        row_that_would_allow(&"thing".parse().unwrap(), Some(DIGEST.parse().unwrap()), &required);
-    assert!(!row.contains('*'), "{row}");
+    let rule =
+        rule_that_would_allow(&"thing".parse().unwrap(), Some(DIGEST.parse().unwrap()), &required);
+    assert!(!rule.contains('*'), "{rule}");
     expect_grant(decide(
-        &policy(&row),
+        &policy(&rule),
         "thing",
         DIGEST,
         None,
@@ -548,7 +548,7 @@ fn suggested_row_lists_every_path() {
 proptest! {
     /// The suggested rule can be parsed and allows all paths.
     #[test]
-    fn suggested_row_allows_required_access(
+    fn suggested_rule_allows_required_access(
         paths in prop::collection::vec("(/[^/\\x00]{1,6}){1,4}(/\\*\\*)?", 0..24),
         bytes in prop::collection::vec("/[a-b]{1,3}", 0..2),
     ) {
@@ -557,12 +557,12 @@ proptest! {
         let mut required: BTreeSet<RequiredAccess> = paths.iter().filter(|path| plain(path)).map(|path| access(Access::Write, path)).collect();
         required.extend(bytes.iter().map(|path| RequiredAccess::Path { access: Access::Read, path: Key([path.as_bytes(), b"/\xff"].concat()) }));
         let (name, digest) = ("thing".parse().unwrap(), DIGEST.parse().unwrap());
-        let row = row_that_would_allow(&name, Some(digest), &required);
-        let parsed = parse(&row, ONLY_FILE);
-        prop_assert!(parsed.is_ok(), "{}\n{:?}", row, parsed);
+        let rule = rule_that_would_allow(&name, Some(digest), &required);
+        let parsed = parse(&rule, ONLY_FILE);
+        prop_assert!(parsed.is_ok(), "{}\n{:?}", rule, parsed);
         let decision = parsed.unwrap().decide(&ModuleIdentity { name: &name, digest, builtin: None, signer: None, required: &required });
         let is_granted = matches!(decision, Decision::Granted { .. });
-        prop_assert!(is_granted, "{}\n{:?}", row, decision);
+        prop_assert!(is_granted, "{}\n{:?}", rule, decision);
     }
 
     #[test]

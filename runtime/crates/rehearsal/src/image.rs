@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
-use runtime_distribution::{Address, Carrier};
+use runtime_distribution::{Address, Registry};
 use sha2::{Digest as _, Sha256};
 
 use crate::copy::CopyRequest;
@@ -23,17 +23,17 @@ pub fn directory(image: &Path, environment: &Environment) -> Result<PathBuf, Com
     if let Some(address) = image.to_str().filter(|it| it.contains("://")) {
         let invalid =
             |hint| CommandError::Usage { message: "invalid address of an image".to_owned(), hint };
-        let carrier = Carrier::new(
+        let registry = Registry::new(
             Address::Registry(address.parse().map_err(invalid)?),
             &environment.client(None),
         );
-        let layers = carrier.image_layers()?;
+        let layers = registry.image_layers()?;
         let digest =
             Sha256::digest(String::from_iter(layers.iter().map(|it| it.digest().to_string())));
         return unpacked(&digest, environment, |root, reserve| {
             layers.iter().try_for_each(|layer| {
                 let mut file = tempfile::tempfile_in(root).map_err(unreadable)?;
-                carrier.copy_layer(layer, &mut file)?;
+                registry.copy_layer(layer, &mut file)?;
                 unpack(file, root, reserve, image)
             })
         });

@@ -229,7 +229,7 @@ fn open_rejects_other_format() {
     ] {
         let text = error.to_string().replace(&*location.directory.to_string_lossy(), "STATE");
         insta::allow_duplicates! {
-            insta::assert_snapshot!(text, @"the state in `STATE` has format 9, but this program supports only format 6; it has 1 open changes and 0 pending refreshes");
+            insta::assert_snapshot!(text, @"the state in `STATE` has format 9, but this program supports only format 7; it has 1 open changes and 0 pending refreshes");
             insta::assert_snapshot!(error.hint().unwrap(), @"run `runtime recover` with the version of `runtime` that wrote the state");
         }
     }

@@ -23,6 +23,8 @@ mod claims;
 /// Opens, checks and creates the database file.
 #[allow(clippy::disallowed_methods, reason = "opens and copies the database file")]
 mod database;
+/// Queries about claims, and the record of `runtime disown`.
+mod disown;
 mod error;
 /// Fingerprints of sensitive values.
 mod fingerprint_key;
@@ -39,8 +41,6 @@ mod marks;
 mod origin;
 /// Queries about recorded state.
 mod recorded;
-/// Queries about claims, and their manual release.
-mod release;
 /// Conversion of column values.
 mod rows;
 /// Runs, receipts and reports.
@@ -64,11 +64,11 @@ pub use admission::{Admission, OldObjects, ResourceClaims};
 pub(crate) use batch::Batch;
 pub use claims::{ClaimConflict, ClaimConflicts, MAX_CONFLICTS};
 pub use database::CheckedPages;
+pub use disown::{ClaimHolding, DisownResult, Disowning, HeldClaim};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};
 pub use origin::{StateOrigin, machine};
 pub use recorded::DroppedPart;
-pub use release::{ClaimHolding, HeldClaim, Release, ReleaseResult};
 pub use runs::{MAX_STORED_RUNS, Receipt, RunEnding, RunKind, RunRecord, RunStart};
 pub use schema::FORMAT_VERSION;
 pub use store::{StateLocation, StateSnapshot, StateView, Store};

@@ -223,7 +223,7 @@ impl Store {
         resources: &[ResourceId],
     ) -> Result<(), StoreError> {
         let batch = self.batch()?;
-        super::release::forget(&batch, owner, resources)?;
+        super::disown::forget(&batch, owner, resources)?;
         let failed = batch.failed("release claims");
         for resource in resources {
             for table in ["claims", "declared"] {
@@ -313,7 +313,7 @@ impl Store {
         resources: &[ResourceId],
     ) -> Result<(), StoreError> {
         let batch = self.batch()?;
-        super::release::forget(&batch, owner, resources)?;
+        super::disown::forget(&batch, owner, resources)?;
         batch.commit()
     }
 }

@@ -26,7 +26,7 @@ words! {
         /// Settles the changes that earlier runs left open.
         Recover = "recover",
         /// Releases claims.
-        Release = "disown",
+        Disown = "disown",
         /// Rolls back the changes of another run.
         Undo = "undo",
     }
@@ -45,8 +45,8 @@ words! {
         Refused = "refused",
         /// A change of an earlier run is unresolved.
         Unresolved = "unresolved",
-        /// Claims were released.
-        Released = "released",
+        /// Claims were disowned.
+        Disowned = "disowned",
     }
 }
 
@@ -56,7 +56,7 @@ pub struct RunStart {
     /// New id of the run.
     pub run: RunId,
     pub kind: RunKind,
-    /// Owner of the bundle, or of the released claims. `None` for a recovery of all owners.
+    /// Owner of the bundle, or of the disowned claims. `None` for a recovery of all owners.
     pub owner: Option<OwnerName>,
     pub author: Option<RunAuthor>,
     /// Unix time in milliseconds, for display only.
@@ -83,7 +83,7 @@ pub struct Receipt {
 pub struct RunRecord {
     pub run: RunId,
     pub kind: RunKind,
-    /// Owner of the bundle, or of the released claims.
+    /// Owner of the bundle, or of the disowned claims.
     pub owner: Option<OwnerName>,
     /// Digest of the bundle, if it was admitted.
     pub bundle: Option<BundleDigest>,

@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use super::error::{StoreError, database};
 
 /// State format that this program reads and writes.
-pub const FORMAT_VERSION: u32 = 6;
+pub const FORMAT_VERSION: u32 = 7;
 
 /// SQLite's `application_id` of a state database: `rnst`.
 const APPLICATION_ID: i64 = 0x726e_7374;

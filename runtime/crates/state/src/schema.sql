@@ -1,4 +1,4 @@
--- State format 6. docs/formats/state.md describes it; a change here is another format.
+-- State format 7. docs/formats/state.md describes it; a change here is another format.
 
 -- Which root this state describes: one row.
 CREATE TABLE binding (
@@ -37,7 +37,7 @@ CREATE TABLE runs (
     receipt INTEGER REFERENCES receipts (receipt),
     began_at INTEGER NOT NULL,
     ended_at INTEGER,
-    ending TEXT CHECK (ending IN ('converged', 'incomplete', 'failed', 'refused', 'unresolved', 'released')),
+    ending TEXT CHECK (ending IN ('converged', 'incomplete', 'failed', 'refused', 'unresolved', 'disowned')),
     CHECK ((ended_at IS NULL) = (ending IS NULL))
 ) STRICT;
 CREATE INDEX runs_of_owner ON runs (owner, sequence);
@@ -73,10 +73,10 @@ CREATE TABLE events (
     run TEXT NOT NULL,
     intent INTEGER REFERENCES intents (intent) ON DELETE CASCADE,
     event TEXT NOT NULL CHECK (event IN (
-        'run_began', 'admitted', 'released', 'reported', 'run_ended',
+        'run_began', 'admitted', 'disowned', 'reported', 'run_ended',
         'intended', 'partial', 'unknown', 'partial_unknown', 'done', 'not_started', 'recovered', 'abandoned')),
     detail TEXT,
-    CHECK ((intent IS NULL) = (event IN ('run_began', 'admitted', 'released', 'reported', 'run_ended')))
+    CHECK ((intent IS NULL) = (event IN ('run_began', 'admitted', 'disowned', 'reported', 'run_ended')))
 ) STRICT;
 CREATE INDEX events_of_run ON events (run, sequence);
 CREATE INDEX events_of_intent ON events (intent, sequence);

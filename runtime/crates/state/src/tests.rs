@@ -82,10 +82,10 @@ pub(super) fn admit(
     })
 }
 
-/// Returns the release of everything that `owner` holds, or of one path.
-pub(super) fn release(owner: &str, path: Option<&str>) -> Release {
+/// Returns the disowning of everything that `owner` holds, or of one path.
+pub(super) fn disown(owner: &str, path: Option<&str>) -> Disowning {
     let object = path.map(|path| ClaimedObject { domain: "path".into(), key: Key::from(path) });
-    Release { run: random_run_id(), owner: name(owner), object, undeleted: Vec::new(), at: 7 }
+    Disowning { run: random_run_id(), owner: name(owner), object, undeleted: Vec::new(), at: 7 }
 }
 
 fn conflicts(result: Result<(), StoreError>) -> String {
@@ -124,7 +124,7 @@ fn owners_share_equal_declarations() {
     admit(&mut store, "one", vec![claimed("file.a", &["/x"], "same")], &[]).unwrap();
     admit(&mut store, "two", vec![claimed("file.b", &["/x"], "same")], &[]).unwrap();
     conflicts(admit(&mut store, "one", vec![claimed("file.a", &["/x"], "new")], &[]));
-    assert_eq!(store.release(&release("two", None)).unwrap().claims.len(), 1);
+    assert_eq!(store.disown(&disown("two", None)).unwrap().claims.len(), 1);
     admit(&mut store, "one", vec![claimed("file.a", &["/x"], "new")], &[]).unwrap();
 }
 
@@ -164,7 +164,7 @@ fn unsettled_change_keeps_claims() {
     admit(&mut store, "site", Vec::new(), &[]).unwrap();
     let other = vec![claimed("file.x", &["/a"], "2")];
     conflicts(admit(&mut store, "other", other.clone(), &[]));
-    assert!(matches!(store.release(&release("site", None)), Err(StoreError::Blocked { .. })));
+    assert!(matches!(store.disown(&disown("site", None)), Err(StoreError::Blocked { .. })));
     let recovery = begin(&mut store, "site");
     store.resolve(&recovery, intent, IntentResolution::Abandoned, None).unwrap();
     admit(&mut store, "site", Vec::new(), &[]).unwrap();

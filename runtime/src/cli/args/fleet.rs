@@ -9,7 +9,7 @@ use runtime_distribution::Address;
 use runtime_fleet::ServerAddress;
 use runtime_model::ids::SecretName;
 
-use super::publish::{CarrierOptions, KeyOption};
+use super::publish::{KeyOption, RegistryOptions};
 use super::{ConnectionOptions, InputOptions, parse};
 
 #[derive(Debug, Args)]
@@ -143,7 +143,7 @@ pub struct FleetInitArgs {
     #[arg(long, value_name = "NAME.pub")]
     pub operator: PathBuf,
     #[command(flatten)]
-    pub carrier: CarrierOptions,
+    pub registry: RegistryOptions,
     /// Time without a report after which a node is silent
     #[arg(long, value_name = "TIME", default_value = "75m", value_parser = parse::validity)]
     pub silent_after: Duration,

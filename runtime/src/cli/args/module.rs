@@ -77,7 +77,7 @@ pub struct ModuleInspectArgs {
     #[arg(long)]
     pub markdown: bool,
     #[command(flatten)]
-    pub carrier: super::publish::CarrierOptions,
+    pub registry: super::publish::RegistryOptions,
 }
 
 /// Check a component against the contract, rule by rule

@@ -49,7 +49,7 @@ pub struct KeyOption {
 }
 
 #[derive(Debug, Args)]
-pub struct CarrierOptions {
+pub struct RegistryOptions {
     /// Trust the certificates in this file, in addition to those of the system
     #[arg(long, value_name = "FILE.pem")]
     pub ca_file: Option<PathBuf>,
@@ -97,7 +97,7 @@ pub struct ModulePushArgs {
     #[arg(short, long = "declaration", value_name = "FILE.hcl")]
     pub declarations: Vec<PathBuf>,
     #[command(flatten)]
-    pub carrier: CarrierOptions,
+    pub registry: RegistryOptions,
 }
 
 #[derive(Debug, Subcommand)]
@@ -124,7 +124,7 @@ pub struct SigningOptions {
     #[arg(long = "signer", value_name = "KEY")]
     pub signers: Vec<PublicKey>,
     #[command(flatten)]
-    pub carrier: CarrierOptions,
+    pub registry: RegistryOptions,
 }
 
 /// Sign bundles as the next release, and publish it
@@ -189,5 +189,5 @@ pub struct BundlePullArgs {
     #[arg(long, value_name = "HEX")]
     pub digest: Option<String>,
     #[command(flatten)]
-    pub carrier: CarrierOptions,
+    pub registry: RegistryOptions,
 }

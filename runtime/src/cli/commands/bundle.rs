@@ -4,7 +4,7 @@ use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
 use runtime_distribution::{
-    AssignedBundle, Assignment, BundleUpload, Carrier, DistributionError, PushOptions,
+    AssignedBundle, Assignment, BundleUpload, DistributionError, PushOptions, Registry,
 };
 use runtime_signing::SecretKey;
 use serde_json::json;
@@ -30,15 +30,15 @@ pub(super) fn push(
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.signing.key.key, environment)?;
-    let carrier = Carrier::new(
+    let registry = Registry::new(
         args.address.clone(),
-        &environment.client(args.signing.carrier.ca_file.as_deref()),
+        &environment.client(args.signing.registry.ca_file.as_deref()),
     );
     let bundles = args.bundles.iter().map(BundleUpload::open).collect::<Result<Vec<_>, _>>()?;
     let description =
         format!("by {}", crate::cli::context::author(&args.bundles[0].path, environment));
     let (assignment, dropped) =
-        carrier.push_release(&bundles, description, &push_options(&args.signing, &key), |it| {
+        registry.push_release(&bundles, description, &push_options(&args.signing, &key), |it| {
             (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
         })?;
     Ok(CommandResult { remark: dropped_warnings(&dropped), ..answer("pushed", &assignment) })
@@ -60,11 +60,11 @@ pub(super) fn renew(
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.signing.key.key, environment)?;
-    let carrier = Carrier::new(
+    let registry = Registry::new(
         args.address.clone(),
-        &environment.client(args.signing.carrier.ca_file.as_deref()),
+        &environment.client(args.signing.registry.ca_file.as_deref()),
     );
-    let assignment = carrier.renew_release(&push_options(&args.signing, &key))?;
+    let assignment = registry.renew_release(&push_options(&args.signing, &key))?;
     Ok(answer("renewed", &assignment))
 }
 
@@ -72,9 +72,9 @@ pub(super) fn pull(
     args: &BundlePullArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
-    let carrier =
-        Carrier::new(args.address.clone(), &environment.client(args.carrier.ca_file.as_deref()));
-    let (_, assignment) = carrier.assignment(None)?.expect("no assignment is known");
+    let registry =
+        Registry::new(args.address.clone(), &environment.client(args.registry.ca_file.as_deref()));
+    let (_, assignment) = registry.assignment(None)?.expect("no assignment is known");
     if assignment.signer != args.signer {
         let message =
             format!("{} is signed by another key, {}", assignment.title(), assignment.signer);
@@ -108,7 +108,7 @@ pub(super) fn pull(
     let selected = Vec::from_iter(assignment.bundles.iter().filter(is_selected));
     match selected.first().filter(|first| selected.iter().all(|it| it.digest == first.digest)) {
         Some(bundle) => {
-            carrier.pull_bundle(&assignment, bundle, path, crate::builtins::ALL, &[])?
+            registry.pull_bundle(&assignment, bundle, path, crate::builtins::ALL, &[])?
         }
         None => {
             let message = format!(

@@ -121,6 +121,7 @@ pub(super) fn request(
     output: &CommandOutput,
 ) -> Result<NodeRequest, CommandError> {
     let mut request = context::run_request(args, mode, environment)?;
+    request.manifests_of_agent = runtime_agent::repaired_manifests(&request.state_dir);
     if is_manifest(&args.subject) {
         let mut manifest = context::compile_here_request(args, environment)?;
         for directory in &args.dev {
@@ -141,6 +142,26 @@ pub(super) fn request(
         return Err(unused_inputs(&args.subject));
     }
     Ok(request)
+}
+
+/// Returns a warning if the node's agent will revert this run, or cannot be told about it.
+fn tell_agent(request: &NodeRequest, owner: &runtime_model::ids::OwnerName) -> Option<Note> {
+    let is_paused = runtime_agent::is_paused(&request.state_dir);
+    let (message, hint) = match (request.manifests_of_agent.contains(owner), is_paused) {
+        (true, false) => (
+            "the agent of this node reverts what differs from its release".to_owned(),
+            "to keep these changes, run `runtime agent pause REASON --for 2h` on the node",
+        ),
+        (false, true) => (
+            format!(
+                "the agent will not remind you of this hotfix: {}",
+                runtime_agent::note_hotfix(&request.state_dir, owner).err()?
+            ),
+            "run `runtime undo` when you no longer need these changes",
+        ),
+        _ => return None,
+    };
+    Some(Note { kind: None, severity: Severity::Warning, message, hint: Some(hint.to_owned()) })
 }
 
 /// Runs `request` and returns its report as the answer.
@@ -175,20 +196,9 @@ pub(super) fn report(
             result => break result.map_err(CommandError::with_bundle(&args.subject))?,
         }
     };
-    if report.summary().changed > 0 && runtime_agent::will_revert(&request.state_dir, &report.owner)
-    {
-        report.notes.push(Note {
-            kind: None,
-            severity: Severity::Warning,
-            message: "the agent of this node reverts what differs from its release".to_owned(),
-            hint: Some(
-                "to keep these changes, run `runtime agent pause REASON --for 2h` on the node"
-                    .to_owned(),
-            ),
-        });
-    }
     if report.summary().changed > 0 {
-        runtime_agent::note_hotfix(&request.state_dir, &report.owner)?;
+        let warning = tell_agent(request, &report.owner);
+        report.notes.extend(warning);
     }
     // The process ends soon, and freeing a large catalog takes longer than that.
     std::mem::forget(request.manifest.clone());

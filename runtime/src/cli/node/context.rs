@@ -100,6 +100,7 @@ pub fn node_request(
         approved: None,
         again: false,
         keeps_undo_logs: false,
+        manifests_of_agent: Default::default(),
         undo_on_failure: false,
         confirm: runtime_model::confirm::ConfirmMode::Off,
         selection: Default::default(),

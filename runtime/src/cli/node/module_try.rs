@@ -34,7 +34,7 @@ use serde_json::Value as Json;
 use crate::cli::args::{ModuleTryArgs, RunArgs};
 use crate::cli::commands::module::trial::{TrialInput, TrialReport, TrialRule, Verdict};
 use crate::cli::context;
-use crate::cli::render::description::policy_row;
+use crate::cli::render::description::policy_rule;
 
 const POLICY_PATH: &str = "/run/machine/policy.hcl";
 
@@ -71,7 +71,7 @@ struct Deletions {
 struct Trial<'a> {
     file: TryFile,
     description: Description,
-    row: String,
+    rule: String,
     request: CopyRequest,
     output: &'a CommandOutput,
     /// The value of `var.secret`.
@@ -106,7 +106,7 @@ pub(in crate::cli) fn run(
     let image = args.image.as_ref().map(|it| image::directory(it, environment)).transpose()?;
     let mut trial = Trial {
         file,
-        row: policy_row(&digest, &description),
+        rule: policy_rule(&digest, &description),
         description,
         request: CopyRequest {
             image,
@@ -123,7 +123,7 @@ pub(in crate::cli) fn run(
     let deletions;
     (trial.steps, deletions) = trial.compile(input, copy.facts()?, environment)?;
     trial.prepare(&copy)?;
-    let mut report = TrialReport::with_row(trial.row.clone());
+    let mut report = TrialReport::with_rule(trial.rule.clone());
     let is_complete = trial.try_steps(&copy, &mut report)?;
     if is_complete {
         report.add("", TrialRule::Deletes, trial.try_deletion(&copy, &deletions)?);
@@ -251,7 +251,7 @@ impl Trial<'_> {
         repositories::open(copy)?;
         imitate::prepare(copy, catalog, Default::default())?;
         copy.configure(|settings| settings.logs_requests = true)?;
-        copy.write(POLICY_PATH, &self.row)?;
+        copy.write(POLICY_PATH, &self.rule)?;
         let hint = Some("`setup` prepares each machine, so mend it in `try.hcl`".to_owned());
         let failure = copy.first_failure(&self.file.setup)?;
         failure.map_or(Ok(()), |message| {

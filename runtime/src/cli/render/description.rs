@@ -51,23 +51,25 @@ pub(super) fn permission_lines(
     } else {
         let indented = |text: &str| format!("  {}", line(text));
         lines.push("policy rule that grants them".to_owned());
-        lines.extend(policy_row(digest, description).lines().map(indented));
-        let secret_row =
-            runtime_policy::requested_secret_row(&description.type_name, &description.capabilities);
-        if let Some(row) = secret_row {
+        lines.extend(policy_rule(digest, description).lines().map(indented));
+        let secret_rule = runtime_policy::requested_secret_rule(
+            &description.type_name,
+            &description.capabilities,
+        );
+        if let Some(rule) = secret_rule {
             lines.extend([
                 String::new(),
                 "policy rule for each secret of the node that it uses".to_owned(),
             ]);
-            lines.extend(row.lines().map(indented));
+            lines.extend(rule.lines().map(indented));
         }
     }
     lines
 }
 
 /// Returns the policy rule that grants all requested permissions.
-pub(in crate::cli) fn policy_row(digest: &ComponentDigest, description: &Description) -> String {
-    runtime_policy::requested_row(&description.type_name, *digest, &description.capabilities)
+pub(in crate::cli) fn policy_rule(digest: &ComponentDigest, description: &Description) -> String {
+    runtime_policy::requested_rule(&description.type_name, *digest, &description.capabilities)
 }
 
 /// Returns the reach of a module that is not built in, if it gets what it requests.
@@ -342,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn policy_row_is_valid_policy() {
+    fn policy_rule_is_valid_policy() {
         let mut asking = description();
         let files = asking.capabilities[0].clone();
         asking.capabilities.push(Capability {
@@ -350,12 +352,12 @@ mod tests {
             scope: "*".to_owned(),
             ..files
         });
-        let row = policy_row(&ComponentDigest::from_bytes([0x1c; 32]), &asking);
-        assert_eq!(runtime_policy::parse(&row, Default::default()).err(), None, "{row}");
+        let rule = policy_rule(&ComponentDigest::from_bytes([0x1c; 32]), &asking);
+        assert_eq!(runtime_policy::parse(&rule, Default::default()).err(), None, "{rule}");
     }
 
     #[test]
-    fn builtin_module_has_no_row() {
+    fn builtin_module_has_no_rule() {
         let modest = Description {
             capabilities: Vec::new(),
             ensure: None,

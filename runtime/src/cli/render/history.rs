@@ -126,14 +126,14 @@ pub(super) mod tests {
             applied(),
             record(RunKind::Apply, None),
             recovered,
-            record(RunKind::Release, Some(RunEnding::Released)),
+            record(RunKind::Disown, Some(RunEnding::Disowned)),
         ];
         insta::assert_snapshot!(render(&runs, &Palette::plain()), @"
         run           began                     took   mode     owner  outcome    by  commit  resources
         001122334455  2025-01-01T00:00:00.000Z  1.2 s  apply    site   converged  -   -       2 changed, 1 skipped
         001122334455  2025-01-01T00:00:00.000Z  -      apply    site   lost       -   -       -
         001122334455  2025-01-01T00:00:00.000Z  1.2 s  recover  -      converged  -   -       -
-        001122334455  2025-01-01T00:00:00.000Z  1.2 s  disown   site   released   -   -       -
+        001122334455  2025-01-01T00:00:00.000Z  1.2 s  disown   site   disowned   -   -       -
         ");
         assert!(render(&runs, &Palette::coloured()).starts_with("\u{1b}[1mrun "));
     }

@@ -51,7 +51,7 @@ fn heading(run: &RunOnRecord, palette: &Palette) -> String {
     let name = format!("{}run {}{:#}", palette.strong, record.run, palette.strong);
     let owner = record.owner.as_ref().map(|owner| format!(" of `{owner}`")).unwrap_or_default();
     let style = match record.ending {
-        Some(RunEnding::Converged | RunEnding::Released) => palette.strong,
+        Some(RunEnding::Converged | RunEnding::Disowned) => palette.strong,
         Some(RunEnding::Incomplete) => palette.warning,
         Some(RunEnding::Failed | RunEnding::Refused | RunEnding::Unresolved) | None => {
             palette.error
@@ -76,7 +76,7 @@ fn times(run: &RunOnRecord) -> String {
 
 fn cause(run: &RunOnRecord) -> Option<Cause> {
     let Some(ending) = run.record.ending else { return Some(interruption_cause(run)) };
-    if matches!(ending, RunEnding::Converged | RunEnding::Released) {
+    if matches!(ending, RunEnding::Converged | RunEnding::Disowned) {
         return None;
     }
     let reported = run.report.as_ref().and_then(runtime_report::cause);
@@ -125,12 +125,12 @@ fn interruption_cause(run: &RunOnRecord) -> Cause {
 /// Returns the journal as text, for a run without a report.
 fn journal(entries: &[JournalEntry]) -> String {
     let entry_lines: Vec<String> = entries.iter().filter_map(entry).collect();
-    let released = entries.iter().filter(|entry| entry.event == JournalEvent::Released).count();
+    let disowned = entries.iter().filter(|entry| entry.event == JournalEvent::Disowned).count();
     let mut lines = vec![String::new()];
     lines.extend(entry_lines);
-    if released > 0 {
+    if disowned > 0 {
         lines.push(String::new());
-        lines.push(format!("release: {} released", count(released, "claim")));
+        lines.push(format!("disown: {} given up", count(disowned, "claim")));
     }
     if lines.len() == 1 { String::new() } else { lines.join("\n") + "\n" }
 }
@@ -138,8 +138,8 @@ fn journal(entries: &[JournalEntry]) -> String {
 /// Returns an entry as text. `None` if the heading already contains its information.
 fn entry(entry: &JournalEntry) -> Option<String> {
     match (&entry.event, &entry.resource) {
-        (JournalEvent::Released, _) => {
-            Some(format!("  {}", released_claim_text(entry.detail.as_deref().unwrap_or_default())))
+        (JournalEvent::Disowned, _) => {
+            Some(format!("  {}", disowned_claim_text(entry.detail.as_deref().unwrap_or_default())))
         }
         (JournalEvent::Intent(event), Some(resource)) => {
             let why = entry
@@ -153,8 +153,8 @@ fn entry(entry: &JournalEntry) -> Option<String> {
     }
 }
 
-/// Returns a released claim as text. `detail` is the claim as JSON, from the journal.
-fn released_claim_text(detail: &str) -> String {
+/// Returns a disowned claim as text. `detail` is the claim as JSON, from the journal.
+fn disowned_claim_text(detail: &str) -> String {
     serde_json::from_str(detail).map_or_else(|_| line(detail), |held| claim(&held))
 }
 
@@ -175,7 +175,7 @@ pub(in crate::cli) fn fields(run: &RunOnRecord) -> Json {
     let cause = cause(run).map(|cause| json!({ "message": cause.message, "hint": cause.hint }));
     let entry = |entry: &JournalEntry| {
         let detail = match entry.event {
-            JournalEvent::Released => {
+            JournalEvent::Disowned => {
                 entry.detail.as_deref().and_then(|detail| serde_json::from_str::<Json>(detail).ok())
             }
             _ => entry.detail.as_deref().map(Json::from),

@@ -66,7 +66,7 @@ pub(super) fn agents(context: &BenchContext) -> BenchResults {
         started.elapsed().as_secs_f64()
     };
     let (first, second, bad) = (publish("one", false), publish("two", false), publish("bad", true));
-    fleet.pass_all();
+    fleet.run_agents();
     assert_eq!(fleet.count_with("/etc/motd", "two"), AGENTS);
     let touched = fleet
         .run("fleet status status=failed")

@@ -133,8 +133,11 @@ fn decide(
             assert!(!never, "`{path}` was granted to `{name}`");
         }
         Decision::Refused(refusal) => {
-            if let Some(row) = refusal.row {
-                assert!(parse(&row, BUILTINS).is_ok(), "the suggested row does not parse:\n{row}");
+            if let Some(rule) = refusal.rule {
+                assert!(
+                    parse(&rule, BUILTINS).is_ok(),
+                    "the suggested rule does not parse:\n{rule}"
+                );
             }
         }
     }

@@ -85,7 +85,7 @@ impl HttpClient {
     ) -> Result<Answer, DistributionError> {
         let failed = |reason: &dyn std::fmt::Display| {
             let origin = url.origin().ascii_serialization();
-            let error = DistributionError::carrier(format!("cannot reach {origin}: {reason}"));
+            let error = DistributionError::transfer(format!("cannot reach {origin}: {reason}"));
             match reason.to_string() {
                 it if it.contains("UnknownIssuer") => {
                     error.with_hint("name its authority with `--ca-file`")
@@ -134,7 +134,7 @@ pub(crate) fn follow_redirects(
         }
         answer = send(&answer.location()?)?;
     }
-    Err(DistributionError::carrier(format!(
+    Err(DistributionError::transfer(format!(
         "{} redirects too often",
         url.origin().ascii_serialization()
     )))
@@ -155,7 +155,9 @@ impl Answer {
         let url = url.filter(|it| it.scheme() == "https" || it.scheme() == self.url.scheme());
         url.ok_or_else(|| {
             let origin = self.url.origin().ascii_serialization();
-            DistributionError::carrier(format!("{origin} refers to an address that is not `https`"))
+            DistributionError::transfer(format!(
+                "{origin} refers to an address that is not `https`"
+            ))
         })
     }
 
@@ -184,6 +186,6 @@ impl Answer {
         message.extend(
             body["errors"][0]["code"].as_str().filter(is_code).map(|code| format!(" ({code})")),
         );
-        Err(DistributionError::carrier(message))
+        Err(DistributionError::transfer(message))
     }
 }

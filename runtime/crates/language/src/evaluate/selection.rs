@@ -267,9 +267,10 @@ pub(super) fn check_jinja(
     let taint =
         jinja::inspected_variables(request).into_iter().map(taint_at).max().unwrap_or_default();
     let note = "the template gets both, and does more with the fact than print it";
+    let hint = "give the template only the fact, and add the other value outside: `\"${jinjafile(…)}${file(…)}\"`";
     check_selection(variables.clone(), taint, span)
         .map(|_| taint)
-        .map_err(|failure| failure.map(|message| message.note(note)))
+        .map_err(|failure| failure.map(|message| message.note(note).hint(hint.to_owned())))
 }
 
 impl Evaluator<'_> {

@@ -114,10 +114,11 @@ impl AdmissionError {
         match self {
             Self::Bundle(error) => error.hint(),
             Self::Policy(refusals) => {
-                let rows: Vec<&str> =
-                    refusals.iter().filter_map(|refusal| refusal.row.as_deref()).collect();
-                (!rows.is_empty())
-                    .then(|| format!("to allow this, add to the policy file:\n{}", rows.join("\n")))
+                let rules: Vec<&str> =
+                    refusals.iter().filter_map(|refusal| refusal.rule.as_deref()).collect();
+                (!rules.is_empty()).then(|| {
+                    format!("to allow this, add to the policy file:\n{}", rules.join("\n"))
+                })
             }
             Self::TargetFacts(_) => {
                 Some("compile the manifest with `--target` and the facts of this node".to_owned())

@@ -139,7 +139,7 @@ pub fn admit(
     recompute::check(&catalog, &modules, &providers, is_compiled_here, cache.as_ref())?;
     target::check(&catalog.target_facts, facts)?;
     let mut notes = of_providers.notes;
-    notes.extend(unused_rows(&catalog, policy));
+    notes.extend(unused_rules(&catalog, policy));
     let provider_preferences = providers::provider_preferences(&catalog, policy);
     Ok(AdmittedBundle {
         bundle,
@@ -155,15 +155,15 @@ pub fn admit(
     })
 }
 
-fn unused_rows(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
+fn unused_rules(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
     let components: Vec<_> =
         catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
-    let note = |unused: runtime_policy::UnusedRow| Note {
-        kind: Some(NoteKind::UnusedRow { row: unused.row.clone() }),
+    let note = |unused: runtime_policy::UnusedRule| Note {
+        kind: Some(NoteKind::UnusedRule { rule: unused.rule.clone() }),
         severity: Severity::Info,
         message: format!(
             "the policy rule `{}` (line {}) does not apply to this bundle",
-            unused.row, unused.line
+            unused.rule, unused.line
         ),
         hint: None,
     };

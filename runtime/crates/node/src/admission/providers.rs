@@ -58,7 +58,7 @@ pub(super) fn decide(
                 let reason = format!(
                     "the built-in provider `{name}` serves only the built-in type `{type_name}`"
                 );
-                refusals.push(Refusal { reason, row: None });
+                refusals.push(Refusal { reason, rule: None });
                 continue;
             }
             let identity = ModuleIdentity {

@@ -16,7 +16,7 @@
 use std::collections::BTreeMap;
 
 use host_access::{
-    ArgumentsPattern, FileGrant, Grant, GrantedLimits, NamePattern, ObjectGrant, ObjectRow,
+    ArgumentsPattern, FileGrant, Grant, GrantedLimits, NamePattern, ObjectGrant, ObjectRule,
     PathPattern,
 };
 use runtime_model::catalog::Catalog;
@@ -89,18 +89,25 @@ fn module_record(
 }
 
 fn object_grant_json(grant: &ObjectGrant) -> Json {
-    let ObjectGrant { everything, rows, maintenance, commands, requests, unconfined_queries, deny } =
-        grant;
+    let ObjectGrant {
+        everything,
+        rules,
+        maintenance,
+        commands,
+        requests,
+        unconfined_queries,
+        deny,
+    } = grant;
     let names = |names: &[NamePattern]| {
         names.iter().map(|name| name.as_str().to_owned()).collect::<Vec<_>>()
     };
-    let row = |row: &ObjectRow| json!({ "domain": row.domain.as_str(), "names": names(&row.names), "verbs": row.verbs });
+    let rule = |rule: &ObjectRule| json!({ "domain": rule.domain.as_str(), "names": names(&rule.names), "verbs": rule.verbs });
     let lines = |patterns: &Vec<ArgumentsPattern>| {
         patterns.iter().map(ArgumentsPattern::texts).map(Json::from).collect::<Vec<_>>()
     };
     json!({
         "everything": everything.iter().map(|interface| interface.as_str()).collect::<Vec<_>>(),
-        "rules": rows.iter().map(row).collect::<Vec<_>>(),
+        "rules": rules.iter().map(rule).collect::<Vec<_>>(),
         "maintenance": maintenance.iter().map(|(interface, verb)| format!("{}.{verb}", interface.as_str())).collect::<Vec<_>>(),
         "commands": commands.iter().map(|(verb, patterns)| ((*verb).to_owned(), lines(patterns).into())).collect::<serde_json::Map<_, _>>(),
         "requests": requests.iter().flat_map(|(verb, patterns)| patterns.iter().map(move |pattern| format!("{verb} {pattern}"))).collect::<Vec<_>>(),

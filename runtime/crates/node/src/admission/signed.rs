@@ -47,7 +47,7 @@ impl SignedModules {
                 ModuleMetadata::verified(&bundle.component(digest)?).map_err(|error| {
                     AdmissionError::Policy(vec![Refusal {
                         reason: format!("the module {digest}: {error}"),
-                        row: None,
+                        rule: None,
                     }])
                 })?;
             signed.extend(metadata.map(|it| (digest, it)));
@@ -75,7 +75,7 @@ impl SignedModules {
         policy: &Policy,
     ) -> Result<(), NodeError> {
         let by_signer =
-            self.0.iter().filter(|(digest, it)| !policy.has_digest_row(&it.name, **digest));
+            self.0.iter().filter(|(digest, it)| !policy.has_digest_rule(&it.name, **digest));
         for (_, module) in by_signer.filter(|_| !request.allow_older) {
             if let Some(highest) = highest_versions(request)?
                 .remove(&identity(module))

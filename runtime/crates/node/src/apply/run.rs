@@ -74,6 +74,8 @@ pub struct WalkState {
     /// Resources that each resource requires, for those whose object is deleted once they are no
     /// longer declared.
     pub requirements: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+    /// True if a person applies a manifest that an agent will revert.
+    pub is_hotfix: bool,
     /// Resources whose change needs a reboot.
     pub rebooting: BTreeSet<ResourceId>,
     /// Shared actions that the run has performed.
@@ -213,6 +215,6 @@ impl WalkState {
         Ok(conflicts
             .list
             .first()
-            .map(|conflict| Refusal { reason: conflict.to_string(), row: None }))
+            .map(|conflict| Refusal { reason: conflict.to_string(), rule: None }))
     }
 }

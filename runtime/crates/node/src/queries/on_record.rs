@@ -1,7 +1,7 @@
-//! Reads the recorded runs of a node, and releases the claims of an owner.
+//! Reads the recorded runs of a node, and disowns the claims of an owner.
 //!
 //! These functions open no bundle, run no module and do not touch the managed node. They read the
-//! state, and only `release` writes to it.
+//! state, and only `disown` writes to it.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Outcome, Report};
 use runtime_state::journal::{JournalEntry, random_run_id};
 use runtime_state::{
-    ClaimHolding, OpenIntent, Release, ReleaseResult, RunRecord, StateLocation, StateSnapshot,
+    ClaimHolding, DisownResult, Disowning, OpenIntent, RunRecord, StateLocation, StateSnapshot,
     StateView, Store,
 };
 
@@ -60,24 +60,24 @@ pub struct RunOnRecord {
     pub open: Vec<ResourceId>,
 }
 
-/// Request to release claims.
+/// Request to disown claims.
 #[derive(Debug, Clone)]
-pub struct ReleaseRequest {
+pub struct DisownRequest {
     pub state: StateRequest,
     /// Owner of the claims.
     pub owner: OwnerName,
-    /// Object to release. `None` releases everything that the owner holds.
+    /// Object to disown. `None` disowns everything that the owner holds.
     pub object: Option<ClaimedObject>,
     /// True to report the claims without releasing them.
     pub noop: bool,
 }
 
-/// Result of a release, or of its preview.
+/// Result of a disowning, or of its preview.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReleaseSummary {
-    /// Run that recorded the release. `None` in noop mode, or if there was nothing to release.
+pub struct DisownSummary {
+    /// Run that recorded the disowning. `None` in noop mode, or if there was nothing to disown.
     pub run: Option<RunId>,
-    pub released: ReleaseResult,
+    pub disowned: DisownResult,
     /// Other holders of the object, if the owner does not hold it.
     pub held_by: Vec<ClaimHolding>,
 }
@@ -134,24 +134,24 @@ fn find(view: &StateView, prefix: Option<&str>) -> Result<Option<RunRecord>, Nod
     }
 }
 
-/// Releases claims of an owner. In noop mode, only returns what would be released.
+/// Disowns claims of an owner. In noop mode, only returns what would be disowned.
 ///
 /// # Errors
 /// - Another run holds the lock.
-/// - A change of a resource to be released is still open.
+/// - A change of a resource to be disowned is still open.
 /// - The owner is unknown.
-/// - The owner does not hold the object, and has not released it before.
+/// - The owner does not hold the object, and has not disowned it before.
 /// - The state cannot be used.
-pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
-    let ReleaseRequest { state, owner, object, noop } = request;
+pub fn disown(request: &DisownRequest) -> Result<DisownSummary, NodeError> {
+    let DisownRequest { state, owner, object, noop } = request;
     let run = random_run_id();
-    let build_release = |view: &StateView| {
+    let build_disown = |view: &StateView| {
         let kept_reports = crate::removals::history::last_apply(view, owner)?
             .reports
             .into_values()
             .filter(|report| report.outcome == Outcome::Stuck);
         let undeleted = kept_reports.map(|report| report.id).collect();
-        Ok::<_, NodeError>(Release {
+        Ok::<_, NodeError>(Disowning {
             run: run.clone(),
             owner: owner.clone(),
             object: object.clone(),
@@ -161,38 +161,38 @@ pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
     };
     if *noop {
         let snapshot = state.snapshot()?;
-        let released = snapshot.view().releasable(&build_release(snapshot.view())?)?;
-        return summary(snapshot.view(), request, None, released);
+        let disowned = snapshot.view().disownable(&build_disown(snapshot.view())?)?;
+        return summary(snapshot.view(), request, None, disowned);
     }
     let Some(mut store) = Store::open_existing(&state.location())? else {
         return Err(NodeError::UnknownOwner { owner: owner.clone(), known: Vec::new() });
     };
-    let release = build_release(store.view())?;
-    let released = store.release(&release)?;
-    let run = (!released.is_empty()).then_some(run);
-    summary(store.view(), request, run, released)
+    let disown = build_disown(store.view())?;
+    let disowned = store.disown(&disown)?;
+    let run = (!disowned.is_empty()).then_some(run);
+    summary(store.view(), request, run, disowned)
 }
 
-/// Returns the summary of a release. If nothing was released, checks that the owner and the object
+/// Returns the summary of a disowning. If nothing was disowned, checks that the owner and the object
 /// are known.
 fn summary(
     view: &StateView,
-    request: &ReleaseRequest,
+    request: &DisownRequest,
     run: Option<RunId>,
-    released: ReleaseResult,
-) -> Result<ReleaseSummary, NodeError> {
-    if !released.is_empty() {
-        return Ok(ReleaseSummary { run, released, held_by: Vec::new() });
+    disowned: DisownResult,
+) -> Result<DisownSummary, NodeError> {
+    if !disowned.is_empty() {
+        return Ok(DisownSummary { run, disowned, held_by: Vec::new() });
     }
     let known = view.owners()?;
     if !known.contains(&request.owner) {
         return Err(NodeError::UnknownOwner { owner: request.owner.clone(), known });
     }
     let Some(object) = &request.object else {
-        return Ok(ReleaseSummary { run, released, held_by: Vec::new() });
+        return Ok(DisownSummary { run, disowned, held_by: Vec::new() });
     };
     let held_by = view.holdings(None, Some(object))?;
-    if !view.has_released(&request.owner, object)? {
+    if !view.has_disowned(&request.owner, object)? {
         let (owner, object) = (request.owner.clone(), object.clone());
         let holds = view
             .holdings(Some(&owner), None)?
@@ -201,5 +201,5 @@ fn summary(
             .collect();
         return Err(NodeError::UnknownObject { owner, object, holds, held_by });
     }
-    Ok(ReleaseSummary { run, released, held_by })
+    Ok(DisownSummary { run, disowned, held_by })
 }

@@ -465,7 +465,7 @@ fn add_to_catalog(
     Deletion { module, providers, resource }: Deletion,
 ) {
     let (catalog, name) = (Arc::make_mut(&mut admitted.catalog), &resource.id.type_name);
-    let unused = NoteKind::UnusedRow { row: format!("module \"{name}\"") };
+    let unused = NoteKind::UnusedRule { rule: format!("module \"{name}\"") };
     admitted.notes.retain(|note| note.kind.as_ref() != Some(&unused));
     catalog.modules.entry(name.clone()).or_insert(CatalogModule {
         component: module.module.digest(),

@@ -7,7 +7,6 @@ use std::fs;
 use std::path::Path;
 
 use private_directory::Durability;
-use runtime_model::builtins::Builtins;
 use runtime_model::catalog::Removed;
 use runtime_model::digest::ComponentDigest;
 use runtime_state::StateView;
@@ -17,6 +16,7 @@ use crate::admission;
 use crate::admission::{AdmissionError, AdmittedBundle};
 use crate::context::RunContext;
 use crate::error::NodeError;
+use crate::request::NodeRequest;
 
 /// Directory in the state directory. Each file has the digest of its component as name.
 const MODULES_DIRECTORY: &str = "modules";
@@ -49,14 +49,13 @@ pub(crate) fn load(
 /// built-in ones.
 pub(crate) fn store(
     admitted: &AdmittedBundle,
-    builtins: Builtins,
-    state: &Path,
+    is_hotfix: bool,
+    NodeRequest { builtins, state_dir: state, .. }: &NodeRequest,
 ) -> Result<(), NodeError> {
     let catalog = &admitted.catalog;
-    let deleting = catalog
-        .resources
-        .iter()
-        .filter(|resource| resource.removed == Removed::Delete && !resource.is_removal);
+    let deleting = catalog.resources.iter().filter(|resource| {
+        (is_hotfix || resource.removed == Removed::Delete) && !resource.is_removal
+    });
     let digests: BTreeSet<ComponentDigest> =
         deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
     let directory = state.join(MODULES_DIRECTORY);

@@ -165,8 +165,8 @@ fn selection_failure_report(
             ..ResourceReport::untouched(resource.id.clone())
         }),
         ProviderSelectionError::Ambiguous { .. } => {
-            let row = format!("provider \"{}\" {{\n  use = \"NAME\"\n}}", resource.id.type_name);
-            let hint = format!("select one in the policy file:\n{row}");
+            let rule = format!("provider \"{}\" {{\n  use = \"NAME\"\n}}", resource.id.type_name);
+            let hint = format!("select one in the policy file:\n{rule}");
             error.with_outcome_and_hint(Outcome::Failed, hint).report(resource)
         }
         ProviderSelectionError::Forbidden(_) => {

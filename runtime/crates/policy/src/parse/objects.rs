@@ -6,13 +6,13 @@ use std::sync::Arc;
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block};
 use host_access::{
-    ArgumentsPattern, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRow,
+    ArgumentsPattern, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRule,
     PathPattern,
 };
 use runtime_language::blocks::AllowedNames;
 
 use super::PolicyParser;
-use crate::ObjectRows;
+use crate::ObjectRules;
 
 /// Attributes of `processes`.
 const PROCESSES_ATTRIBUTES: [&str; 12] = [
@@ -31,25 +31,30 @@ const PROCESSES_ATTRIBUTES: [&str; 12] = [
 ];
 
 impl PolicyParser<'_> {
-    pub(super) fn packages(&mut self, block: &Block, rows: &mut ObjectRows) {
+    pub(super) fn packages(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.parse_names_and_verbs(
             block,
             HostInterface::Packages,
             &[("names", Domain::Package)],
-            rows,
+            rules,
         );
     }
 
-    pub(super) fn systemd(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.parse_names_and_verbs(block, HostInterface::Systemd, &[("units", Domain::Unit)], rows);
+    pub(super) fn systemd(&mut self, block: &Block, rules: &mut ObjectRules) {
+        self.parse_names_and_verbs(
+            block,
+            HostInterface::Systemd,
+            &[("units", Domain::Unit)],
+            rules,
+        );
     }
 
-    pub(super) fn kernel(&mut self, block: &Block, rows: &mut ObjectRows) {
+    pub(super) fn kernel(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.parse_names_and_verbs(
             block,
             HostInterface::Kernel,
             &[("parameters", Domain::Parameter), ("tables", Domain::Firewall)],
-            rows,
+            rules,
         );
     }
 
@@ -59,7 +64,7 @@ impl PolicyParser<'_> {
         &mut self,
         block: &Block,
         read: &mut Option<bool>,
-        rows: &mut ObjectRows,
+        rules: &mut ObjectRules,
     ) {
         if block.body.has_attribute("read") || block.body.is_empty() {
             self.everything_or_nothing(block, &["read", "users", "groups", "verbs"], read);
@@ -68,7 +73,7 @@ impl PolicyParser<'_> {
             || !block.body.has_attribute("read")
         {
             let lists = [("users", Domain::User), ("groups", Domain::Group)];
-            self.parse_names_and_verbs(block, HostInterface::Accounts, &lists, rows);
+            self.parse_names_and_verbs(block, HostInterface::Accounts, &lists, rules);
         }
     }
 
@@ -78,7 +83,7 @@ impl PolicyParser<'_> {
         block: &Block,
         interface: HostInterface,
         lists: &[(&str, Domain)],
-        rows: &mut ObjectRows,
+        rules: &mut ObjectRules,
     ) {
         self.reader.labels::<0>(block);
         let mut known: Vec<&str> = lists.iter().map(|(list, _)| *list).chain(["verbs"]).collect();
@@ -96,7 +101,8 @@ impl PolicyParser<'_> {
             }
         }
         let shared = |verb: &&'static str| interface.maintenance().contains(verb);
-        rows.maintenance
+        rules
+            .maintenance
             .extend(verbs.iter().filter(|verb| shared(verb)).map(|verb| (interface, *verb)));
         verbs.retain(|verb| !shared(verb));
         if names.is_empty() != verbs.is_empty() {
@@ -112,8 +118,8 @@ impl PolicyParser<'_> {
                 Some("`verbs` lists the allowed operations on the named objects"),
             );
         }
-        rows.mentioned_interfaces.insert(interface);
-        rows.rows.extend(names.into_iter().map(|(domain, names)| ObjectRow {
+        rules.mentioned_interfaces.insert(interface);
+        rules.rules.extend(names.into_iter().map(|(domain, names)| ObjectRule {
             domain,
             names,
             verbs: verbs.clone(),
@@ -147,9 +153,9 @@ impl PolicyParser<'_> {
     }
 
     /// Parses `processes`. The inputs that a block allows apply to its own command lines only.
-    pub(super) fn processes(&mut self, block: &Block, rows: &mut ObjectRows) {
+    pub(super) fn processes(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.reader.labels::<0>(block);
-        rows.mentioned_interfaces.insert(HostInterface::Processes);
+        rules.mentioned_interfaces.insert(HostInterface::Processes);
         let (mut inputs, mut stdin, mut open_umask, mut commands) =
             (InputGrant::default(), None, None, Vec::new());
         let mut unconfined = None;
@@ -157,7 +163,7 @@ impl PolicyParser<'_> {
             match attribute.key.as_str() {
                 CONNECT => {
                     let sockets = self.sockets(attribute);
-                    rows.commands.entry(CONNECT).or_default().extend(sockets);
+                    rules.commands.entry(CONNECT).or_default().extend(sockets);
                 }
                 "run" => commands
                     .extend(self.commands(attribute).into_iter().map(|command| ("run", command))),
@@ -171,25 +177,25 @@ impl PolicyParser<'_> {
                 "unconfined" => self.flag(attribute, &mut unconfined),
                 "stdin" => self.flag(attribute, &mut stdin),
                 "open_umask" => self.flag(attribute, &mut open_umask),
-                _ => self.flag(attribute, &mut rows.unconfined_queries),
+                _ => self.flag(attribute, &mut rules.unconfined_queries),
             }
         }
         (inputs.stdin, inputs.open_umask) = (stdin == Some(true), open_umask == Some(true));
         inputs.unconfined = unconfined == Some(true);
         let inputs = Arc::new(inputs);
         for (verb, command) in commands {
-            rows.commands.entry(verb).or_default().push(command.with_inputs(Arc::clone(&inputs)));
+            rules.commands.entry(verb).or_default().push(command.with_inputs(Arc::clone(&inputs)));
         }
     }
 
     /// Parses `http { read = […], change = […] }`.
-    pub(super) fn http(&mut self, block: &Block, rows: &mut ObjectRows) {
+    pub(super) fn http(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.reader.labels::<0>(block);
-        rows.mentioned_interfaces.insert(HostInterface::Http);
+        rules.mentioned_interfaces.insert(HostInterface::Http);
         for attribute in self.attributes(block, HostInterface::Http.verbs()) {
             let verb = if attribute.has_key("read") { "read" } else { "change" };
             let patterns = self.names::<host_access::RequestPattern>(attribute);
-            rows.requests.entry(verb).or_default().extend(patterns);
+            rules.requests.entry(verb).or_default().extend(patterns);
         }
     }
 

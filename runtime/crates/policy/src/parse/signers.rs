@@ -9,8 +9,8 @@ use runtime_language::diagnostic::PolicyProblem;
 use runtime_model::ids::OwnerName;
 
 use super::PolicyParser;
-use crate::signers::SignerRow;
-use crate::{ModuleRow, Policy};
+use crate::signers::SignerRule;
+use crate::{ModuleRule, Policy};
 
 impl PolicyParser<'_> {
     pub(super) fn signer(&mut self, block: &Block, policy: &mut Policy) {
@@ -54,7 +54,7 @@ impl PolicyParser<'_> {
             );
         }
         let Some(key) = key else { return };
-        let row = SignerRow {
+        let rule = SignerRule {
             key,
             signs_modules: may.contains("modules"),
             signs_secrets: may.contains("secrets"),
@@ -62,7 +62,7 @@ impl PolicyParser<'_> {
             owners,
             line: self.line(span.clone()),
         };
-        if policy.signers.insert(name.to_string(), row).is_some() {
+        if policy.signers.insert(name.to_string(), rule).is_some() {
             self.report_problem(span, &format!("duplicate signer `{}`", name.as_str()), None);
         }
     }
@@ -70,10 +70,10 @@ impl PolicyParser<'_> {
 
 /// Returns an error for each `module` rule whose signer may sign no module.
 pub(super) fn problems(policy: &Policy) -> impl Iterator<Item = PolicyProblem> {
-    let problem = |row: &ModuleRow| {
-        let signer = row.signer.as_ref().filter(|it| policy.module_key(it).is_none())?;
+    let problem = |rule: &ModuleRule| {
+        let signer = rule.signer.as_ref().filter(|it| policy.module_key(it).is_none())?;
         let message = format!("no rule `signer \"{}\"` has `modules` in `may`", escape(signer));
-        Some(PolicyProblem { line: row.line, column: 1, message, hint: None })
+        Some(PolicyProblem { line: rule.line, column: 1, message, hint: None })
     };
     policy.modules.iter().filter_map(problem)
 }

@@ -86,8 +86,8 @@ pub enum JournalEvent {
     /// The bundle is accepted and its claims are recorded.
     Admitted,
     Intent(IntentEvent),
-    /// A claim is released. The detail of the entry names it.
-    Released,
+    /// A claim is disowned. The detail of the entry names it.
+    Disowned,
     /// The report is stored.
     Reported,
     RunEnded,
@@ -100,7 +100,7 @@ impl JournalEvent {
             Self::RunBegan => "run_began",
             Self::Admitted => "admitted",
             Self::Intent(event) => event.as_str(),
-            Self::Released => "released",
+            Self::Disowned => "disowned",
             Self::Reported => "reported",
             Self::RunEnded => "run_ended",
         }
@@ -108,7 +108,7 @@ impl JournalEvent {
 
     /// Returns the event with this name.
     pub fn parse(word: &str) -> Option<Self> {
-        [Self::RunBegan, Self::Admitted, Self::Released, Self::Reported, Self::RunEnded]
+        [Self::RunBegan, Self::Admitted, Self::Disowned, Self::Reported, Self::RunEnded]
             .into_iter()
             .find(|event| event.as_str() == word)
             .or_else(|| IntentEvent::parse(word).map(Self::Intent))

@@ -151,7 +151,7 @@ fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, Command
         silent_after: args.silent_after.as_secs(),
     };
     let registry_ca =
-        args.carrier.ca_file.as_deref().map(runtime_controller::read_text).transpose()?;
+        args.registry.ca_file.as_deref().map(runtime_controller::read_text).transpose()?;
     let servers = FleetDirectory::create(
         directory,
         &settings,

@@ -8,7 +8,7 @@ use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::HostsFile;
-use runtime_distribution::{Carrier, DistributionError, PushOptions};
+use runtime_distribution::{DistributionError, PushOptions, Registry};
 use runtime_fleet::rollout::{self, Rollout, RolloutEnd, RolloutEvent, WaveProgress};
 use runtime_fleet::{
     Broker, FleetDirectory, FleetView, NodeStatus, NodeView, RolloutSettings, block_on,
@@ -32,7 +32,7 @@ struct Publisher<'a> {
     /// Name of the operator with that key.
     name: String,
     signers: Vec<PublicKey>,
-    carrier: Carrier,
+    registry: Registry,
     output: &'a CommandOutput,
 }
 
@@ -50,8 +50,9 @@ impl<'a> Publisher<'a> {
             FleetView::load(fleet, &broker).await
         })?;
         let name = view.fleet.operator(&key.public_key())?.to_owned();
-        let (signers, carrier) = (view.fleet.keys.keys().cloned().collect(), view.fleet.carrier()?);
-        Ok((Self { options, key, name, signers, carrier, output }, view))
+        let (signers, registry) =
+            (view.fleet.keys.keys().cloned().collect(), view.fleet.registry()?);
+        Ok((Self { options, key, name, signers, registry, output }, view))
     }
 
     /// Connects as the process that runs the rollout, and brings the view up to date.
@@ -92,7 +93,7 @@ impl<'a> Publisher<'a> {
             self.output.text(&(line + "\n"));
         };
         let resumable = |error: DistributionError| match error {
-            DistributionError::Carrier { .. } | DistributionError::Login { .. } => {
+            DistributionError::Transfer { .. } | DistributionError::Login { .. } => {
                 error.with_hint("the rollout stays in its wave; go on with `runtime fleet resume`")
             }
             error => error,
@@ -102,7 +103,7 @@ impl<'a> Publisher<'a> {
             (rollout.gate.release, WaveProgress::of(&rollout.gate, &rollout.view));
         let (exit, text, hold) = match end {
             RolloutEnd::Done => {
-                self.carrier.complete_release(release, &self.push_options()).map_err(resumable)?;
+                self.registry.complete_release(release, &self.push_options()).map_err(resumable)?;
                 rollout.finish(None).await.map_err(resumable)?;
                 let silent =
                     rollout.view.nodes.len() - progress.good - progress.failed - progress.accepted;
@@ -196,7 +197,7 @@ pub(super) fn publish(
         let broker = Publisher::connect(&mut view).await?;
         // A hold may have come during the compilation.
         rollout::check_start(&view)?;
-        let (assignment, _) = publisher.carrier.push_release(
+        let (assignment, _) = publisher.registry.push_release(
             &bundles,
             description,
             &publisher.push_options(),
@@ -234,7 +235,7 @@ pub(super) fn resume(
                     hint: "`runtime fleet publish` starts one".to_owned(),
                 }
             })?;
-        publisher.carrier.require_release(gate.release, &publisher.push_options())?;
+        publisher.registry.require_release(gate.release, &publisher.push_options())?;
         if args.accept_failures {
             let failures = WaveProgress::of(&gate, &view).failures;
             gate.accepted_failures.extend(failures);
@@ -265,7 +266,7 @@ pub(super) fn rollback(
         let broker = Publisher::connect(&mut view).await?;
         let keys = view.fleet.signed_keys.clone();
         let (assignment, target) =
-            publisher.carrier.roll_back(&publisher.name, keys, &publisher.push_options())?;
+            publisher.registry.roll_back(&publisher.name, keys, &publisher.push_options())?;
         output.text(&format!(
             "release {} rolls the nodes back to release {target}\n",
             assignment.number

@@ -4,7 +4,7 @@ use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
 use runtime_controller::ComponentDescription;
-use runtime_distribution::{Address, Carrier};
+use runtime_distribution::{Address, Registry};
 use runtime_signing::ModuleMetadata;
 use serde_json::json;
 
@@ -23,8 +23,8 @@ pub(in crate::cli) fn run(
                 message: "invalid address".to_owned(),
                 hint,
             })?;
-            let client = environment.client(args.carrier.ca_file.as_deref());
-            Carrier::new(Address::Registry(reference), &client).pull_module()?.bytes.into()
+            let client = environment.client(args.registry.ca_file.as_deref());
+            Registry::new(Address::Registry(reference), &client).pull_module()?.bytes.into()
         }
         None => subject::component(&args.subject)?,
     };
@@ -32,19 +32,19 @@ pub(in crate::cli) fn run(
         runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
     let builtin = builtins::ALL.with_digest(&digest).is_some();
     let as_type = described.clone().into_type();
-    let (mut text, fields, row) = match described {
+    let (mut text, fields, rule) = match described {
         ComponentDescription::Type(description) => (
             description::render(&digest, &description, builtin),
             json!(description),
-            description::policy_row(&digest, &description),
+            description::policy_rule(&digest, &description),
         ),
         ComponentDescription::Provider(description) => {
-            let row = description::policy_row(&digest, &description.options_as_type());
-            (provider::render(&digest, &description, builtin), json!(description), row)
+            let rule = description::policy_rule(&digest, &description.options_as_type());
+            (provider::render(&digest, &description, builtin), json!(description), rule)
         }
     };
     let mut data =
-        json!({ "digest": digest, "description": fields, "builtin": builtin, "policy_row": row });
+        json!({ "digest": digest, "description": fields, "builtin": builtin, "policy_rule": rule });
     // Loading the module has checked both the signature and the metadata.
     if let Ok(Some(ModuleMetadata { version, signer, .. })) = ModuleMetadata::verified(&bytes) {
         text = format!("version  {version}\nsigner   {signer}\n{text}");

@@ -7,7 +7,7 @@ use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::files;
 use runtime_command::output::{CommandOutput, CommandResult};
-use runtime_distribution::{Address, Carrier, ModuleInterfaces, SignedModule};
+use runtime_distribution::{Address, ModuleInterfaces, Registry, SignedModule};
 use runtime_model::digest::ComponentDigest;
 use runtime_signing::{ModuleMetadata, Version, request_lines, unsigned_module};
 use serde_json::json;
@@ -94,12 +94,12 @@ pub(in crate::cli) fn push(
         exports: it.exports.into_iter().collect(),
         imports: it.imports.into_iter().collect(),
     });
-    let carrier = Carrier::new(
+    let registry = Registry::new(
         Address::Registry(args.address.clone()),
-        &environment.client(args.carrier.ca_file.as_deref()),
+        &environment.client(args.registry.ca_file.as_deref()),
     );
     let metadata = module.metadata.clone();
-    let (digest, tags) = carrier.push_module(module, &interfaces.unwrap_or_default())?;
+    let (digest, tags) = registry.push_module(module, &interfaces.unwrap_or_default())?;
     remark += &format!(
         "pushed `{}` with the tags {}, signed by {}\n",
         metadata.name,

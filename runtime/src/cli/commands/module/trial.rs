@@ -61,13 +61,13 @@ pub(in crate::cli) struct TrialReport {
     /// Requests of the module that no call has needed.
     pub(in crate::cli) unused: Vec<String>,
     /// The policy rule under which the module has run.
-    row: String,
+    rule: String,
 }
 
 impl TrialReport {
     #[cfg(target_os = "linux")]
-    pub(in crate::cli) fn with_row(row: String) -> Self {
-        Self { row, ..Self::default() }
+    pub(in crate::cli) fn with_rule(rule: String) -> Self {
+        Self { rule, ..Self::default() }
     }
 
     #[cfg(target_os = "linux")]
@@ -101,7 +101,7 @@ impl TrialReport {
         );
         lines.extend(block(&format!(
             "the module has run under this rule:\n{}",
-            self.row.trim_end()
+            self.rule.trim_end()
         )));
         let [passed, failed, not_tried] = counts;
         lines.push(format!("\n{passed} passed, {failed} failed, {not_tried} not tried\n"));

@@ -16,7 +16,7 @@ use runtime_distribution::DistributionError;
 use runtime_fleet::Member;
 use runtime_model::report::RunMode;
 use runtime_node::NodeError;
-use runtime_policy::{Policy, SignerUse, signer_row};
+use runtime_policy::{Policy, SignerUse, signer_rule};
 use serde_json::json;
 
 use crate::cli::args::{AgentEnableArgs, JoinRequest, NodeOptions, StateOptions};
@@ -25,7 +25,7 @@ use crate::cli::stdin;
 const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 
 /// Names of the services and their timers.
-pub(super) const PASS_UNIT: &str = "runtime-agent";
+pub(super) const RUN_UNIT: &str = "runtime-agent";
 const HEALTH_UNIT: &str = "runtime-health";
 
 const LISTEN_UNIT: &str = "runtime-listen.service";
@@ -103,7 +103,7 @@ pub(super) fn enable(
     }
     files::write(Path::new(SETTINGS_PATH), args.settings.to_text().as_bytes())?;
     write_units(
-        PASS_UNIT,
+        RUN_UNIT,
         "Fetch and apply the configuration of this machine",
         &format!("{program} agent run"),
         args.interval.unwrap_or(DEFAULT_INTERVAL),
@@ -133,12 +133,12 @@ pub(super) fn enable(
         systemctl(&["enable", LISTEN_UNIT])?;
         systemctl(&["restart", "--no-block", LISTEN_UNIT])?;
     }
-    for name in [PASS_UNIT].into_iter().chain(args.health.map(|_| HEALTH_UNIT)) {
+    for name in [RUN_UNIT].into_iter().chain(args.health.map(|_| HEALTH_UNIT)) {
         systemctl(&["enable", &format!("{name}.timer")])?;
         systemctl(&["restart", "--no-block", &format!("{name}.timer")])?;
     }
     // cloud-init runs during the boot, for which the run may wait.
-    systemctl(&["start", "--no-block", &format!("{PASS_UNIT}.service")])?;
+    systemctl(&["start", "--no-block", &format!("{RUN_UNIT}.service")])?;
     if Path::new(UNIT_DIRECTORY).join("timers.target.wants/runtime-apply.timer").exists() {
         remark += "warning: `runtime-apply.timer` applies /etc/runtime/site.hcl too\n";
     }
@@ -169,7 +169,7 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
     let kept = |unit| if request.replace { None } else { timer_interval(unit) };
     let (signers, owners) = (vec![request.root], Vec::new());
     let (interval, health) =
-        (request.interval.or(kept(PASS_UNIT)), request.health.or(kept(HEALTH_UNIT)));
+        (request.interval.or(kept(RUN_UNIT)), request.health.or(kept(HEALTH_UNIT)));
     let mut args = AgentEnableArgs {
         settings,
         signers,
@@ -221,7 +221,7 @@ pub(super) fn disable(environment: &Environment) -> Result<CommandResult, Comman
         fs::remove_file(&listener)
             .map_err(|source| CommandError::Write { path: listener, source })?;
     }
-    [PASS_UNIT, HEALTH_UNIT].into_iter().try_for_each(remove_units)?;
+    [RUN_UNIT, HEALTH_UNIT].into_iter().try_for_each(remove_units)?;
     systemctl(&["daemon-reload"])?;
     Ok(CommandResult::remark(
         "the agent is disabled; a run that has started goes on to its end\n".to_owned(),
@@ -237,7 +237,7 @@ fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CommandError> {
     }
     let (earlier, new) =
         (AgentSettings::read(Path::new(SETTINGS_PATH))?.0.values(), args.settings.values());
-    let has_interval = timer_interval(PASS_UNIT).is_some_and(|it| it != DEFAULT_INTERVAL);
+    let has_interval = timer_interval(RUN_UNIT).is_some_and(|it| it != DEFAULT_INTERVAL);
     let of_timers = [
         ("interval", has_interval && args.interval.is_none()),
         ("health", timer_interval(HEALTH_UNIT).is_some() && args.health.is_none()),
@@ -332,7 +332,7 @@ fn new_policy(
             |number| if number == 1 { "releases".to_owned() } else { format!("releases_{number}") },
         )
         .filter(|it| !policy.has_signer_named(it));
-    let (mut rows, mut remark) = (String::new(), String::new());
+    let (mut rules, mut remark) = (String::new(), String::new());
     for (name, _) in
         policy.operator_keys().filter(|(_, key)| args.signs_secrets && !args.signers.contains(key))
     {
@@ -355,18 +355,18 @@ fn new_policy(
                 );
             }
         } else {
-            rows +=
-                &format!("\n{}", signer_row(&names.next().unwrap_or_default(), key, &signer_use));
+            rules +=
+                &format!("\n{}", signer_rule(&names.next().unwrap_or_default(), key, &signer_use));
         }
     }
-    if rows.is_empty() {
+    if rules.is_empty() {
         return Ok((None, remark));
     }
     let start = environment
         .policy
         .as_deref()
         .map_or(Ok(OPEN_POLICY.to_owned()), runtime_controller::read_text)?;
-    Ok((Some(start + &rows), format!("{remark}added to `{POLICY_PATH}`:{rows}")))
+    Ok((Some(start + &rules), format!("{remark}added to `{POLICY_PATH}`:{rules}")))
 }
 
 /// Returns the times of a timer with this period.
@@ -388,7 +388,7 @@ fn write_units(
     interval: Duration,
 ) -> Result<(), CommandError> {
     let head = format!("# Written by `runtime agent enable`.\n[Unit]\nDescription={description}\n");
-    // `User` sets $HOME, where the logins are. A stopped pass finishes its resources in progress.
+    // `User` sets $HOME, where the logins are. A stopped run finishes its resources in progress.
     let service = format!(
         "{head}Wants=network-online.target\nAfter=network-online.target\n\n[Service]\nType=oneshot\nUser=root\n\
          ExecStart={command}\nKillMode=mixed\nTimeoutStopSec=15min\nSuccessExitStatus=2 143\n"

@@ -10,7 +10,7 @@ use runtime_fleet::{Member, block_on};
 use serde_json::json;
 
 use super::context;
-use super::enable::PASS_UNIT;
+use super::enable::RUN_UNIT;
 use crate::cli::args::{AgentListenArgs, StateOptions};
 
 pub(super) fn directory(
@@ -36,10 +36,10 @@ pub(super) fn listen(
             hint: "run `runtime fleet enrol` for it".to_owned(),
         }
     })?;
-    let next_pass = || {
+    let next_run = || {
         let mut command = Command::new("systemctl");
         if args.systemd {
-            command.args(["start", &format!("{PASS_UNIT}.service")]);
+            command.args(["start", &format!("{RUN_UNIT}.service")]);
         } else {
             command = Command::new(environment.program.as_deref().unwrap_or("runtime".as_ref()));
             command
@@ -55,5 +55,5 @@ pub(super) fn listen(
                 command.status().inspect_err(|error| tracing::warn!(%error, "cannot start a run"));
         }
     };
-    match block_on(member.listen(next_pass))? {}
+    match block_on(member.listen(next_run))? {}
 }

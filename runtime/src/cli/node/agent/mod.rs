@@ -6,7 +6,7 @@ mod fleet;
 
 use std::path::{Path, PathBuf};
 
-use runtime_agent::PassRequest;
+use runtime_agent::AgentRunRequest;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::{CommandOutput, CommandResult};
@@ -24,7 +24,7 @@ pub(super) fn run(
     match command {
         AgentCommand::Enable(args) => enable::enable(args, environment),
         AgentCommand::Disable => enable::disable(environment),
-        AgentCommand::Run(args) => pass(args, environment, output),
+        AgentCommand::Run(args) => run_once(args, environment, output),
         AgentCommand::Listen(args) => fleet::listen(args, environment, output),
         AgentCommand::Keys => fleet::keys(environment),
         AgentCommand::Join => enable::join(environment),
@@ -49,7 +49,7 @@ fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf,
     Ok(context::state_request(state, environment)?.state_dir)
 }
 
-fn pass(
+fn run_once(
     args: &AgentRunArgs,
     environment: &Environment,
     output: &CommandOutput,
@@ -60,7 +60,7 @@ fn pass(
             RunArgs { subject: manifest.to_owned(), node: args.node.clone(), ..RunArgs::default() };
         context::compile_here_request(&run, environment)
     };
-    let request = PassRequest {
+    let request = AgentRunRequest {
         config: &args.config,
         health_only: args.health_only,
         again: args.again,
@@ -72,5 +72,5 @@ fn pass(
         },
         compile: &compile,
     };
-    runtime_agent::run_pass(&request, environment, output)
+    runtime_agent::run(&request, environment, output)
 }

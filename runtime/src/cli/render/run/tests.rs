@@ -1,4 +1,4 @@
-//! Tests the output for each kind of run: failed, successful, refused, interrupted and release.
+//! Tests the output for each kind of run: failed, successful, refused, interrupted and disown.
 
 use insta::assert_snapshot;
 use runtime_report::samples;
@@ -141,24 +141,23 @@ fn interrupted_run_lists_open_resources() {
 }
 
 #[test]
-fn release_lists_claims() {
+fn disown_lists_claims() {
     let detail =
         r#"{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"}"#;
     let entries = vec![
         entry_of(JournalEvent::RunBegan, None, None),
-        entry_of(JournalEvent::Released, None, Some(detail)),
+        entry_of(JournalEvent::Disowned, None, Some(detail)),
     ];
-    let release =
-        RunOnRecord { entries, ..run(record(RunKind::Release, Some(RunEnding::Released))) };
-    assert_snapshot!(text(&release), @"
-    run 00112233445566778899aabbccddeeff: disown of `site`, released
+    let disown = RunOnRecord { entries, ..run(record(RunKind::Disown, Some(RunEnding::Disowned))) };
+    assert_snapshot!(text(&disown), @"
+    run 00112233445566778899aabbccddeeff: disown of `site`, disowned
     bundle abababababab, began 2025-01-01T00:00:00.000Z, took 1.2 s
 
       file.motd: path /etc/motd (*)
 
-    release: 1 claim released
+    disown: 1 claim given up
     ");
-    assert_snapshot!(fields(&release), @r#"{"cause":null,"journal":[{"detail":null,"event":"run_began","resource":null},{"detail":{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"},"event":"released","resource":null}],"open":[],"report":null,"run":{"author":null,"began":"2025-01-01T00:00:00.000Z","bundle":"sha256:abababababababababababababababababababababababababababababababab","counts":null,"ended":"2025-01-01T00:00:01.250Z","id":"00112233445566778899aabbccddeeff","mode":"disown","outcome":"released","owner":"site","took_ms":1250}}"#);
+    assert_snapshot!(fields(&disown), @r#"{"cause":null,"journal":[{"detail":null,"event":"run_began","resource":null},{"detail":{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"},"event":"disowned","resource":null}],"open":[],"report":null,"run":{"author":null,"began":"2025-01-01T00:00:00.000Z","bundle":"sha256:abababababababababababababababababababababababababababababababab","counts":null,"ended":"2025-01-01T00:00:01.250Z","id":"00112233445566778899aabbccddeeff","mode":"disown","outcome":"disowned","owner":"site","took_ms":1250}}"#);
 }
 
 #[test]

@@ -537,7 +537,7 @@ impl<'a> ResourceTurn<'a> {
             Ok(_) if attempt.host().denied_change().is_some() => {
                 verdict::of_denial(self.module(), ReportedPhase::Inspect, &activity)
             }
-            Ok((_, Some(reason))) => to_verdict(Refusal { reason, row: None }),
+            Ok((_, Some(reason))) => to_verdict(Refusal { reason, rule: None }),
             Ok((claims, None)) => match self.run.add_claims(self.resolved, claims).await? {
                 Some(refusal) => to_verdict(refusal),
                 None => return Ok(true),

@@ -75,7 +75,11 @@ impl ResourceTurn<'_> {
             .map(|recorded| recorded.removal.former_addresses.clone())
             .unwrap_or_default();
         self.complete_user_record(&mut removal);
-        if self.resolved.removed() == Removed::Delete {
+        // Otherwise a key that somebody has added for one night would outlive the hotfix.
+        let is_of_hotfix = self.run.is_hotfix
+            && (self.report.action != Action::Unchanged && !self.report.drift
+                || self.recorded().is_some_and(|recorded| recorded.removal.deletes));
+        if self.resolved.removed() == Removed::Delete || is_of_hotfix {
             removal.deletes = true;
             let slots = self.resolved.secrets.iter();
             removal.secret_origins = slots

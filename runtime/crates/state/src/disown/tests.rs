@@ -6,7 +6,7 @@ use crate::journal::entry::{ResourceRecord, Settlement};
 use crate::journal::obligation::ObligationStatus;
 use crate::journal::status::{IntentId, IntentOutcome, IntentResolution};
 use crate::store::Store;
-use crate::tests::{admit, begin, claimed, id, location, name, release};
+use crate::tests::{admit, begin, claimed, disown, id, location, name};
 
 /// Returns a state in which `site` holds three paths for two resources. `other` shares one of the
 /// paths.
@@ -70,92 +70,92 @@ fn settle(store: &mut Store, (run, intent): &(RunId, IntentId)) {
 }
 
 #[test]
-fn release_journals_every_claim() {
+fn disown_journals_every_claim() {
     let (_base, mut store) = store_with_claims();
-    let asked = release("site", None);
+    let asked = disown("site", None);
     assert_eq!(left(&store).len(), 4);
-    let released = store.release(&asked).unwrap();
-    assert_eq!(paths(&released.claims), ["file.a /a", "file.a /a2", "file.b /b"]);
+    let disowned = store.disown(&asked).unwrap();
+    assert_eq!(paths(&disowned.claims), ["file.a /a", "file.a /a2", "file.b /b"]);
     assert_eq!(left(&store), ["other file.o /b"], "what another owner holds too stays with it");
     let runs = store.view().runs_with_prefix(asked.run.as_str(), 2).unwrap();
-    let [run] = runs.as_slice() else { panic!("the release is a run on record: {runs:?}") };
+    let [run] = runs.as_slice() else { panic!("the disowning is a run on record: {runs:?}") };
     assert_eq!(
         (run.kind, run.ending, run.owner.clone()),
-        (RunKind::Release, Some(RunEnding::Released), Some(name("site")))
+        (RunKind::Disown, Some(RunEnding::Disowned), Some(name("site")))
     );
     let entries = store.view().entries(&asked.run).unwrap();
     let events: Vec<&str> = entries.iter().map(|entry| entry.event.as_str()).collect();
-    assert_eq!(events, ["run_began", "released", "released", "released", "run_ended"]);
+    assert_eq!(events, ["run_began", "disowned", "disowned", "disowned", "run_ended"]);
     let detail = entries[1].detail.as_deref().unwrap();
     insta::assert_snapshot!(detail, @r#"{"claim":{"domain":"path","key":"/a","qualifier":""},"resource":"file.a"}"#);
-    assert_eq!(serde_json::from_str::<HeldClaim>(detail).unwrap(), released.claims[0]);
+    assert_eq!(serde_json::from_str::<HeldClaim>(detail).unwrap(), disowned.claims[0]);
     admit(&mut store, "third", vec![claimed("file.c", &["/a"], "theirs")], &[])
         .expect("the path is free");
 }
 
 #[test]
-fn release_of_object_keeps_others() {
+fn disown_of_object_keeps_others() {
     let (_base, mut store) = store_with_claims();
     for resource in ["file.a", "file.b"] {
         let begun = intend(&mut store, resource, None);
         settle(&mut store, &begun);
     }
-    let released = store.release(&release("site", Some("/a2"))).unwrap();
-    assert_eq!(paths(&released.claims), ["file.a /a2"]);
-    assert_eq!(released.forgotten, [id("file.a")]);
+    let disowned = store.disown(&disown("site", Some("/a2"))).unwrap();
+    assert_eq!(paths(&disowned.claims), ["file.a /a2"]);
+    assert_eq!(disowned.forgotten, [id("file.a")]);
     assert_eq!(left(&store), ["other file.o /b", "site file.a /a", "site file.b /b"]);
     assert!(store.view().recorded(&name("site"), &id("file.b")).unwrap().is_some());
 }
 
 #[test]
-fn empty_release_writes_nothing() {
+fn empty_disown_writes_nothing() {
     let (_base, mut store) = store_with_claims();
     let before = store.view().runs(None, 99).unwrap();
     let commits = store.commits();
-    assert!(store.release(&release("site", Some("/none"))).unwrap().is_empty());
-    assert!(store.release(&release("nobody", None)).unwrap().is_empty());
+    assert!(store.disown(&disown("site", Some("/none"))).unwrap().is_empty());
+    assert!(store.disown(&disown("nobody", None)).unwrap().is_empty());
     assert_eq!((store.view().runs(None, 99).unwrap(), store.commits()), (before, commits));
 }
 
 #[test]
-fn release_rejects_unsettled_changes() {
+fn disown_rejects_unsettled_changes() {
     let (_base, mut store) = store_with_claims();
     let (_, intent) = intend(&mut store, "file.a", None);
-    let error_for = |path| store.view().releasable(&release("site", path)).unwrap_err();
+    let error_for = |path| store.view().disownable(&disown("site", path)).unwrap_err();
     for path in [None, Some("/a")] {
         assert!(
             matches!(error_for(path), StoreError::Blocked { resource, .. } if resource == id("file.a")),
             "{path:?}"
         );
     }
-    assert!(matches!(store.release(&release("site", None)), Err(StoreError::Blocked { .. })));
-    assert_eq!(left(&store).len(), 4, "a refused release rolls nothing back");
+    assert!(matches!(store.disown(&disown("site", None)), Err(StoreError::Blocked { .. })));
+    assert_eq!(left(&store).len(), 4, "a refused disown rolls nothing back");
     assert_eq!(
-        paths(&store.release(&release("site", Some("/b"))).unwrap().claims),
+        paths(&store.disown(&disown("site", Some("/b"))).unwrap().claims),
         ["file.b /b"],
         "another resource is not concerned"
     );
     let recovery = begin(&mut store, "site");
     store.resolve(&recovery, intent, IntentResolution::Recovered, None).unwrap();
     assert_eq!(
-        paths(&store.release(&release("site", None)).unwrap().claims),
+        paths(&store.disown(&disown("site", None)).unwrap().claims),
         ["file.a /a", "file.a /a2"]
     );
 }
 
 #[test]
-fn full_release_drops_owed_refreshes() {
+fn full_disown_drops_owed_refreshes() {
     let (_base, mut store) = store_with_claims();
     let begun = intend(&mut store, "file.a", Some("file.b"));
     settle(&mut store, &begun);
     assert_eq!(
-        store.release(&release("site", Some("/b"))).unwrap().lapsed,
+        store.disown(&disown("site", Some("/b"))).unwrap().lapsed,
         [],
         "the next version still owes it"
     );
-    let released = store.release(&release("site", None)).unwrap();
+    let disowned = store.disown(&disown("site", None)).unwrap();
     let lapsed: Vec<_> =
-        released.lapsed.iter().map(|owed| (owed.subscriber.clone(), owed.status)).collect();
+        disowned.lapsed.iter().map(|owed| (owed.subscriber.clone(), owed.status)).collect();
     assert_eq!(lapsed, [(id("file.b"), ObligationStatus::Owed)]);
     assert_eq!(store.view().open_work().unwrap().obligations, 0);
 }

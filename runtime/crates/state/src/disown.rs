@@ -1,6 +1,6 @@
-//! Queries about claims, and their manual release, with one journal entry for each released claim.
+//! Queries about claims, and their manual disowning, with one journal entry for each disowned claim.
 //!
-//! A release does not touch the object: it stays on the node as it is, without an owner.
+//! A disowning does not touch the object: it stays on the node as it is, without an owner.
 
 use runtime_model::catalog::{Claim, ClaimedObject, RESOURCE_DOMAIN};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
@@ -26,7 +26,7 @@ pub struct ClaimHolding {
     pub held: HeldClaim,
 }
 
-/// A claim and the resource that holds it. The journal entry of a release stores this as JSON.
+/// A claim and the resource that holds it. The journal entry of a disowning stores this as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HeldClaim {
@@ -34,14 +34,14 @@ pub struct HeldClaim {
     pub claim: Claim,
 }
 
-/// Request to release claims.
+/// Request to disown claims.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Release {
-    /// New id for the run of the release.
+pub struct Disowning {
+    /// New id for the run of the disowning.
     pub run: RunId,
     /// Owner of the claims.
     pub owner: OwnerName,
-    /// Object to release; `None` releases all objects of the owner.
+    /// Object to disown; `None` disowns all objects of the owner.
     pub object: Option<ClaimedObject>,
     /// Resources whose objects should have gone. If one of them holds `object`, all other holders
     /// keep it.
@@ -50,10 +50,10 @@ pub struct Release {
     pub at: i64,
 }
 
-/// Result of a release.
+/// Result of a disowning.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ReleaseResult {
-    /// Released claims, by resource.
+pub struct DisownResult {
+    /// Disowned claims, by resource.
     pub claims: Vec<HeldClaim>,
     /// Resources whose recorded state was deleted.
     pub forgotten: Vec<ResourceId>,
@@ -61,8 +61,8 @@ pub struct ReleaseResult {
     pub lapsed: Vec<OpenObligation>,
 }
 
-impl ReleaseResult {
-    /// Returns true if there was nothing to release.
+impl DisownResult {
+    /// Returns true if there was nothing to disown.
     pub fn is_empty(&self) -> bool {
         self.claims.is_empty() && self.forgotten.is_empty() && self.lapsed.is_empty()
     }
@@ -89,8 +89,8 @@ impl StateView {
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 
-    /// Returns true if `owner` has released `object` manually, in a run that is still recorded.
-    pub fn has_released(
+    /// Returns true if `owner` has disowned `object` manually, in a run that is still recorded.
+    pub fn has_disowned(
         &self,
         owner: &OwnerName,
         object: &ClaimedObject,
@@ -99,7 +99,7 @@ impl StateView {
         let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
         let details = statement
-            .query_map(params![owner.as_str(), JournalEvent::Released.as_str()], |row| {
+            .query_map(params![owner.as_str(), JournalEvent::Disowned.as_str()], |row| {
                 row.get::<_, String>(0)
             });
         for detail in details.map_err(&failed)? {
@@ -113,15 +113,15 @@ impl StateView {
         Ok(false)
     }
 
-    /// Returns what a release would remove. Writes nothing.
+    /// Returns what a disowning would remove. Writes nothing.
     ///
     /// # Errors
     /// [`StoreError::Blocked`] if an affected resource has an interrupted change, because the
     /// state of its object is unknown. Also if the database cannot be read.
-    pub fn releasable(
+    pub fn disownable(
         &self,
-        Release { owner, object, undeleted, .. }: &Release,
-    ) -> Result<ReleaseResult, StoreError> {
+        Disowning { owner, object, undeleted, .. }: &Disowning,
+    ) -> Result<DisownResult, StoreError> {
         let mut claims: Vec<HeldClaim> = self
             .holdings(Some(owner), object.as_ref())?
             .into_iter()
@@ -144,87 +144,87 @@ impl StateView {
             return Err(StoreError::Blocked { resource: open.resource, intent: open.intent });
         }
         let forgotten = self.recorded_of(owner)?.into_keys().filter(concerns).collect();
-        // After the release of a single object, its resource is still declared. It takes the
+        // After the disowning of a single object, its resource is still declared. It takes the
         // object again with the next version, and owes its refresh until then.
         let lapsed = if object.is_none() { self.open_obligations(owner)? } else { Vec::new() };
         let lapsed =
             lapsed.into_iter().filter(|owed| owed.status == ObligationStatus::Owed).collect();
-        Ok(ReleaseResult { claims, forgotten, lapsed })
+        Ok(DisownResult { claims, forgotten, lapsed })
     }
 }
 
 impl Store {
-    /// Releases claims of one owner, in one transaction with the run that does it. Adds a journal
+    /// Disowns claims of one owner, in one transaction with the run that does it. Adds a journal
     /// entry for each claim, and deletes the recorded state of the affected resources. Failed
-    /// changes of these resources are settled as abandoned. If all objects are released, the
-    /// refreshes that the owner owes are dropped. Records nothing if there is nothing to release.
-    pub fn release(&mut self, release: &Release) -> Result<ReleaseResult, StoreError> {
-        let Release { run, owner, object, at, .. } = release;
-        let released = self.view().releasable(release)?;
+    /// changes of these resources are settled as abandoned. If all objects are disowned, the
+    /// refreshes that the owner owes are dropped. Records nothing if there is nothing to disown.
+    pub fn disown(&mut self, disown: &Disowning) -> Result<DisownResult, StoreError> {
+        let Disowning { run, owner, object, at, .. } = disown;
+        let disowned = self.view().disownable(disown)?;
         let failed = self.view().open_intents(Some(owner))?.into_iter();
         let failed = failed.filter(|open| {
             object.is_none()
-                || released.forgotten.contains(&open.resource)
-                || released.claims.iter().any(|held| held.resource == open.resource)
+                || disowned.forgotten.contains(&open.resource)
+                || disowned.claims.iter().any(|held| held.resource == open.resource)
         });
         let failed: Vec<OpenIntent> = failed.collect();
-        if released.is_empty() && failed.is_empty() {
-            return Ok(released);
+        if disowned.is_empty() && failed.is_empty() {
+            return Ok(disowned);
         }
         let mut batch = self.batch()?;
         let start = RunStart {
             author: None,
             run: run.clone(),
-            kind: RunKind::Release,
+            kind: RunKind::Disown,
             owner: Some(owner.clone()),
             at: *at,
         };
         runs::begin(&mut batch, &start)?;
-        for held in &released.claims {
-            release_claim(&mut batch, release, held)?;
+        for held in &disowned.claims {
+            disown_claim(&mut batch, disown, held)?;
         }
         super::admission::delete_unclaimed_declarations(batch.connection(), owner)
-            .map_err(batch.failed("release claims"))?;
+            .map_err(batch.failed("disown claims"))?;
         for open in failed {
             batch.resolve(
                 run,
                 open.intent,
                 IntentResolution::Abandoned,
-                Some("the object was released"),
+                Some("the object was disowned"),
             )?;
         }
-        forget(&batch, owner, &released.forgotten)?;
-        for owed in &released.lapsed {
+        forget(&batch, owner, &disowned.forgotten)?;
+        for owed in &disowned.lapsed {
             batch.close_obligation(
                 owed.obligation,
                 CloseReason::Orphaned,
-                Some("the claims of the owner were released"),
+                Some("the claims of the owner were disowned"),
             )?;
         }
-        runs::end(&mut batch, run, RunEnding::Released, *at, None)?;
+        runs::end(&mut batch, run, RunEnding::Disowned, *at, None)?;
         batch.commit()?;
-        Ok(released)
+        Ok(disowned)
     }
 }
 
-fn release_claim(
+fn disown_claim(
     batch: &mut Batch<'_>,
-    release: &Release,
+    disown: &Disowning,
     held: &HeldClaim,
 ) -> Result<(), StoreError> {
-    let failed = batch.failed("release claims");
+    let failed = batch.failed("disown claims");
     let HeldClaim { resource, claim: Claim { domain, key, qualifier } } = held;
     batch
         .connection()
         .execute(
             "DELETE FROM claims WHERE domain = ?1 AND key = ?2 AND qualifier = ?3 AND owner = ?4 AND resource = ?5",
-            params![domain, key.0, qualifier, release.owner.as_str(), resource.to_string()],
+            params![domain, key.0, qualifier, disown.owner.as_str(), resource.to_string()],
         )
         .map_err(&failed)?;
     let json = serde_json::to_value(held)
         .map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
     let detail = canonical(&json).map_err(&failed)?;
-    batch.log(&release.run, None, JournalEvent::Released, Some(&detail))
+    batch.log(&disown.run, None, JournalEvent::Disowned, Some(&detail))
 }
 
 /// Deletes the recorded state of `resources`, within a transaction.

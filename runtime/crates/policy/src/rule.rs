@@ -18,7 +18,7 @@ const MAX_PATHS_PER_LINE: usize = 4;
 /// Returns the rule that lets the module `name` do what is in `required`. Modules that are not built
 /// in need their `digest`. The rule can be added to existing rules, because all rules for one module
 /// are combined.
-pub fn row_that_would_allow(
+pub fn rule_that_would_allow(
     name: &TypeName,
     digest: Option<ComponentDigest>,
     required: &BTreeSet<RequiredAccess>,

@@ -14,12 +14,12 @@ use runtime_distribution::unix_time;
 use runtime_fleet::{Gate, Member, Pause};
 use runtime_model::ids::OwnerName;
 use runtime_model::report::RunMode;
-use runtime_node::{NodeError, NodeRequest, ReleaseRequest, StateRequest};
+use runtime_node::{DisownRequest, NodeError, NodeRequest, StateRequest};
 use runtime_policy::Policy;
 use serde_json::{Value as Json, json};
 
 use crate::settings::Source;
-use crate::state::{AgentDirectory, AgentState, ManifestState, PassRecord};
+use crate::state::{AgentDirectory, AgentRunRecord, AgentState, ManifestState};
 use crate::{AgentSettings, fleet, metrics};
 
 /// Time for which a run waits for another run, or for somebody's apply.
@@ -27,7 +27,7 @@ pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 pub(crate) const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What the caller chooses for one run.
-pub struct PassRequest<'a> {
+pub struct AgentRunRequest<'a> {
     /// File of the settings.
     pub config: &'a Path,
     /// True to fetch nothing, and to apply only if a health check fails.
@@ -42,8 +42,8 @@ pub struct PassRequest<'a> {
     pub compile: &'a dyn Fn(&Path) -> Result<CompileRequest, CommandError>,
 }
 
-pub(crate) struct Pass<'a> {
-    pub(crate) args: &'a PassRequest<'a>,
+pub(crate) struct AgentRun<'a> {
+    pub(crate) args: &'a AgentRunRequest<'a>,
     pub(crate) environment: &'a Environment,
     pub(crate) settings: &'a AgentSettings,
     pub(crate) source: &'a Source,
@@ -56,7 +56,7 @@ pub(crate) struct Pass<'a> {
     pub(crate) policy: Policy,
     /// A request without a bundle.
     pub(crate) request: NodeRequest,
-    pub(crate) log: PassLog<'a>,
+    pub(crate) log: AgentRunLog<'a>,
     /// True if the source has named the wanted revisions in this run.
     pub(crate) is_wanted_confirmed: bool,
     /// True if the source has answered before the next change.
@@ -70,7 +70,7 @@ pub(crate) struct Pass<'a> {
 }
 
 /// Shows the steps of a run as they end, and keeps their results.
-pub(crate) struct PassLog<'a> {
+pub(crate) struct AgentRunLog<'a> {
     pub(crate) output: &'a CommandOutput,
     pub(crate) exits: Vec<Exit>,
     pub(crate) errors: Vec<String>,
@@ -80,7 +80,7 @@ pub(crate) struct PassLog<'a> {
     pub(crate) has_drift: bool,
 }
 
-impl PassLog<'_> {
+impl AgentRunLog<'_> {
     pub(crate) fn error(&mut self, error: &CommandError) {
         self.output.remark(&printer::render(error, &self.output.stderr_palette()));
         self.exits.push(error.exit());
@@ -101,7 +101,7 @@ impl PassLog<'_> {
 
 /// Makes one run. Its exit code is that of the worst step.
 pub fn run(
-    args: &PassRequest<'_>,
+    args: &AgentRunRequest<'_>,
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
@@ -111,16 +111,16 @@ pub fn run(
     let directory = AgentDirectory::of(&request.state_dir);
     let _lock = directory.lock()?;
     let mut state = directory.read_state().inspect_err(|error| {
-        let last_pass = Some(PassRecord {
+        let last_agent_run = Some(AgentRunRecord {
             exit: error.exit().code(),
             ended: unix_time(),
-            ..PassRecord::default()
+            ..AgentRunRecord::default()
         });
-        let state = AgentState { last_pass, ..AgentState::default() };
+        let state = AgentState { last_agent_run, ..AgentState::default() };
         let _ = settings.metrics.as_ref().map(|path| metrics::write(path, &state, 0));
     })?;
     let (exits, errors, runs, changes, has_drift) = Default::default();
-    let mut log = PassLog { output, exits, errors, runs, changes, has_drift };
+    let mut log = AgentRunLog { output, exits, errors, runs, changes, has_drift };
     let member = Member::open(&directory.fleet()).unwrap_or_else(|error| {
         log.error(&error.into());
         None
@@ -143,7 +143,7 @@ pub fn run(
         Ok(policy) => {
             let (settings, source, directory) = (&settings, &source, &directory);
             let had_revision = state.manifests.iter().any(|it| it.current.is_some());
-            let mut pass = Pass {
+            let mut agent = AgentRun {
                 args,
                 environment,
                 settings,
@@ -161,24 +161,25 @@ pub fn run(
                 had_revision,
                 was_paused,
             };
-            pass.trust_operators();
+            agent.trust_operators();
             if !args.health_only {
-                let secrets = pass.ask_broker();
+                let secrets = agent.ask_broker();
                 // The release has the list of the keys that may sign secrets.
-                is_source_ok = pass.update();
-                pass.install_secrets(&secrets);
-                source_errors = Some(pass.log.errors.clone());
+                is_source_ok = agent.update();
+                agent.install_secrets(&secrets);
+                source_errors = Some(agent.log.errors.clone());
             }
-            pass.apply_all().unwrap_or_else(|error| pass.log.error(&error));
-            (state, log) = (pass.state, pass.log);
+            agent.apply_all().unwrap_or_else(|error| agent.log.error(&error));
+            (state, log) = (agent.state, agent.log);
         }
     }
     let (ended, exit, errors) = (unix_time(), log.exit().code(), log.errors.clone());
     if !args.health_only {
         let source_errors = source_errors.unwrap_or_else(|| errors.clone());
-        state.last_pass = Some(PassRecord { ended, exit, is_source_ok, errors, source_errors });
-    } else if let Some(last_pass) = state.last_pass.as_mut().filter(|_| exit != 0) {
-        (last_pass.exit, last_pass.errors) = (exit, errors);
+        state.last_agent_run =
+            Some(AgentRunRecord { ended, exit, is_source_ok, errors, source_errors });
+    } else if let Some(last_agent_run) = state.last_agent_run.as_mut().filter(|_| exit != 0) {
+        (last_agent_run.exit, last_agent_run.errors) = (exit, errors);
     }
     match directory.write_state(&state) {
         Ok(()) => directory.prune(&state),
@@ -199,7 +200,7 @@ pub fn run(
     })
 }
 
-impl Pass<'_> {
+impl AgentRun<'_> {
     /// Asks the source what the node should run. Returns false if it keeps to what it had.
     fn update(&mut self) -> bool {
         let fetched = self.fetch();
@@ -281,24 +282,28 @@ impl Pass<'_> {
         );
         let NodeRequest { root, state_dir, scratch, .. } = self.request.clone();
         let state = StateRequest { root, state_dir, scratch };
-        self.state.manifests.retain(|manifest| {
-            let Some(owner) = owner_of(manifest).filter(|it| !assigned.contains(it)) else {
-                return manifest.is_assigned;
-            };
-            let request = ReleaseRequest {
+        let has_objects = |owner: &OwnerName| {
+            let request = DisownRequest {
                 state: state.clone(),
                 owner: owner.clone(),
                 object: None,
                 noop: true,
             };
-            let has_objects = match runtime_node::release(&request) {
-                Ok(summary) => !summary.released.is_empty(),
+            match runtime_node::disown(&request) {
+                Ok(summary) => !summary.disowned.is_empty(),
                 Err(error) => !matches!(error, NodeError::UnknownOwner { .. }),
+            }
+        };
+        self.state.hotfixes.retain(|owner| !assigned.contains(owner) && has_objects(owner));
+        self.state.manifests.retain(|manifest| {
+            let Some(owner) = owner_of(manifest).filter(|it| !assigned.contains(it)) else {
+                return manifest.is_assigned;
             };
-            if has_objects {
+            let is_kept = has_objects(&owner);
+            if is_kept {
                 self.log.not_converged(unassigned_message(&owner));
             }
-            has_objects
+            is_kept
         });
     }
 }

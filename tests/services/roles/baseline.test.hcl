@@ -1,0 +1,10 @@
+run "sets the time zone and upgrades" {
+  image     = "/"
+  variables = { timezone = "Asia/Tokyo" }
+
+  check "time zone" {
+    command  = "date +%Z"
+    contains = "JST"
+  }
+  check "upgrades" { command = "unattended-upgrade --dry-run" }
+}

@@ -1,0 +1,9 @@
+run "watches SSH" {
+  image     = "/"
+  variables = { tries = 7 }
+
+  check "jail" {
+    command  = "fail2ban-client get sshd maxretry"
+    contains = "7"
+  }
+}

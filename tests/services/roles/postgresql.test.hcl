@@ -1,0 +1,9 @@
+run "lets the owner log in" {
+  image     = "/"
+  variables = { databases = { shop = { password = "first" } } }
+
+  check "login" {
+    command  = "PGPASSWORD=first psql -h localhost -U shop -Atc 'select current_database()'"
+    contains = "shop"
+  }
+}

@@ -1,0 +1,14 @@
+run "adds an admin and removes a leaver" {
+  image     = "/"
+  setup     = ["useradd -m eve"]
+  variables = { people = { ada = { keys = [], sudo = true } }, leavers = ["eve"] }
+
+  check "admin" {
+    command  = "runuser -u ada -- sudo -n whoami"
+    contains = "root"
+  }
+  check "leaver" {
+    command   = "id eve"
+    exit_code = 1
+  }
+}
