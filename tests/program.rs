@@ -10,3 +10,4 @@ mod language;
 mod pipeline;
 mod recovery;
 mod secrets;
+mod upgrades;

@@ -16,14 +16,22 @@ jobs:
       - name: Install the tools
         run: |
           sudo apt-get update
-          sudo apt-get install --yes musl-tools rpm python3-venv qemu-user-static
+          sudo apt-get install --yes musl-tools rpm python3-venv qemu-user-static apt-utils createrepo-c umoci
           rustup default 1.95
       - name: Build
-        run: cargo xtask package amd64 arm64
+        env:
+          RUNTIME_DOWNLOAD_URL: ${{ vars.DOWNLOAD_URL }}
+          RUNTIME_PGP_KEY: ${{ secrets.PGP_KEY }}
+          RUNTIME_PEM_KEY: ${{ secrets.PEM_KEY }}
+        run: |
+          # Without its keys, a release would be signed with throwaway keys.
+          : "${RUNTIME_PGP_KEY:?}" "${RUNTIME_PEM_KEY:?}"
+          cargo xtask package amd64 arm64
       - name: Draft the release
         working-directory: target/package
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
           sha256sum --check SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file ../../CHANGELOG.md SHA256SUMS runtime*
+          tar -cf repositories.tar apt dnf
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file ../../CHANGELOG.md SHA256SUMS* install.sh licenses.yaml sbom.json repositories.tar runtime*

@@ -57,3 +57,26 @@ fn release_settles_failed_change() {
     Ledger::read(&node.state_dir()).assert_settled();
     assert_contains(&node.run(&["recover"]).success(), "recover: 0 recovered, 0 unresolved");
 }
+
+#[test]
+fn removal_takes_only_edits_of_copied_files_for_changes() {
+    let node = crate::cli::node();
+    node.write("public/index.html", "page");
+    let apply = |path: &str| {
+        let tree =
+            format!("resource \"tree\" \"a\" {{\n path = {path:?}\n source = \"public\"\n}}\n");
+        node.write(
+            "site.hcl",
+            format!("manifest {{\n name = \"site\"\n removed = \"delete\"\n}}\n{tree}"),
+        );
+        node.run(&["apply", "site.hcl"])
+    };
+    let _ = ["/etc/one", "/etc/two"].map(|path| apply(path).success());
+    let _ = node.run(&["undo", "--root", "root", "--state-dir", "state"]).success();
+    let _ = apply("/etc/three").success();
+    assert!(!node.path("root/etc/one/index.html").exists());
+
+    node.write("root/etc/three/index.html", "edit");
+    let _ = apply("/etc/four").exits_with(3);
+    assert_eq!(node.read("root/etc/three/index.html"), "edit");
+}

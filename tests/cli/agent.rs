@@ -72,12 +72,12 @@ impl Agent {
         self.push_with(manifest, "./stable --key ops.key");
     }
 
-    fn pass_with(&self, options: &str) -> CommandOutput {
+    fn run_agent_with(&self, options: &str) -> CommandOutput {
         self.typed(&format!("agent run --config agent.hcl --root root --state-dir state --policy policy.hcl {options}"))
     }
 
     fn run_agent(&self) -> CommandOutput {
-        self.pass_with("")
+        self.run_agent_with("")
     }
 
     /// Checks that the agent exits with `code`, prints `reason`, and still repairs drift towards `motd`.
@@ -267,7 +267,7 @@ fn failed_release_is_taken_back_and_not_tried_again() {
     assert_eq!(agent.read("root/etc/motd"), "two");
     agent.push(&motd("three"));
     agent.assert_keeps("drift", 3, "was rolled back on this node");
-    let _ = agent.pass_with("--again").success();
+    let _ = agent.run_agent_with("--again").success();
     assert_eq!(fs::read_dir(agent.path("state/agent/revisions")).unwrap().count(), 1);
 }
 

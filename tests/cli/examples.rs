@@ -37,7 +37,7 @@ exec PROGRAM "$@"
 /// Examples that other tests run: the language server, those that compile a crate (module.rs), the
 /// apply of a plan that no other run may follow (saved_plans.rs), those for other machines
 /// (tests/services/hosts.rs), and exports (tests/services/export.rs).
-const TESTED_ELSEWHERE: [&str; 23] = [
+const TESTED_ELSEWHERE: [&str; 25] = [
     "runtime run --on web -- uptime",
     "runtime run --on all -- sh -c 'df -h / | tail -n 1'",
     "runtime validate site.hcl --on all --since HEAD",
@@ -51,6 +51,8 @@ const TESTED_ELSEWHERE: [&str; 23] = [
     "runtime export file:/etc/ssh/sshd_config service:ssh > site.hcl",
     "runtime export user:www-data package:nginx",
     "runtime export --on web1 --manual-packages --enabled-services > server.hcl",
+    "runtime module update-sdk",
+    "runtime module update-sdk crates/nginx-vhost",
     "runtime module build",
     "runtime module build nginx_vhost -o nginx_vhost.wasm",
     "runtime apply site.hcl --plan site.plan",

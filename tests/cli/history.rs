@@ -110,6 +110,7 @@ fn empty_history_creates_no_state() {
     exit 64
     --- stderr
     usage error: unknown owner `site`
+    hint: this machine has no such manifest. For another machine, add `--on HOST`
     "#);
     assert!(!node.state_dir().exists(), "a query must not create the state directory");
 }
@@ -268,7 +269,7 @@ fn disown_frees_one_or_all_claims() {
     assert_snapshot!(node.run(&["disown", "site", "path:/srv/note", "--json"]), @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"disown","exit":0,"outcome":"done","data":{"forgotten":["file.note"],"lapsed":[],"noop":false,"owner":"site","disowned":[{"claim":{"domain":"path","key":"/srv/note","qualifier":""},"resource":"file.note"}],"run":"[run]"}}
+    {"record":"result","version":1,"seq":0,"command":"disown","exit":0,"outcome":"done","data":{"disowned":[{"claim":{"domain":"path","key":"/srv/note","qualifier":""},"resource":"file.note"}],"forgotten":["file.note"],"lapsed":[],"noop":false,"owner":"site","run":"[run]"}}
     "#);
     node.run(&["apply", "other.wasm.tar"]).success();
     assert_eq!(node.read("root/srv/note"), "mine\n", "the object is free for another owner");

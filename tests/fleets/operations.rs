@@ -169,9 +169,9 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     let fleet = converged(2);
     let on_node = |line: &str| Outcome::of(fleet.command(line).current_dir(fleet.path("n001")), "");
     let hotfix = |text: &str| {
-        let added =
-            file("/etc/key", "1") + &resource("directory", "dumps", r#"path = "/etc/dumps""#);
-        fleet.write("n001/site.hcl", &(site(text, 0, false) + &added));
+        let added = file("/etc/key", "1")
+            + &resource("file", "dumps", r#"path = "/etc/dumps"; ensure = "directory""#);
+        fleet.write("n001/site.hcl", &(site(text, 2, false) + &added));
         on_node("apply --root root --state-dir state --policy policy.hcl").expect(0, "")
     };
     assert!(hotfix("first").contains("runtime agent pause"));
@@ -180,13 +180,13 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
     fleet.write("n001/extra.hcl", &file("/etc/extra", "1"));
     on_node("apply extra.hcl --root root --state-dir state --policy policy.hcl").expect(0, "");
     fleet.run("fleet status").expect(3, "UTC: hotfix\n  1 node: n001");
-    fleet.compile(&site("two", 0, false));
+    fleet.compile(&site("two", 2, false));
     fleet.run(PUBLISH).expect(0, "1 had no part");
     fleet.run_agent(1).expect(0, "is paused");
     assert_eq!(fleet.count_with("/etc/motd", "hotfix"), 1);
     fleet.write("n001/root/etc/dumps/core", "data");
     on_node("agent resume --state-dir state").expect(0, "");
-    wait_until(|| fleet.run("fleet status").text.contains("no longer declared: directory.dumps"));
+    wait_until(|| fleet.run("fleet status").text.contains("file.dumps is no longer declared"));
     let count = |(path, content)| fleet.count_with(path, content);
     assert_eq!(
         [("/etc/motd", "two"), ("/etc/key", "1"), ("/etc/dumps/core", "data")].map(count),

@@ -13,6 +13,7 @@ mod boot;
 mod builtin_types;
 mod certificates;
 mod containers;
+mod downloads;
 mod everyday;
 mod examples;
 mod export;

@@ -3,7 +3,7 @@
 use component_build::{Environment, Names, Target, Toolchain, ToolchainOrigin, explain};
 
 use crate::command::{output, run as run_command, workspace};
-use crate::tools::{FOR_CHECKS, install};
+use crate::tools::{FOR_CHECKS, FOR_SCRIPTS, install, lacks_micromamba_for};
 use crate::{Failure, docs, setup, test};
 
 /// Checks format, lints of native and guest crates, dependencies and documentation.
@@ -27,7 +27,20 @@ pub(crate) fn run() -> Result<(), Failure> {
         "sources",
     ])?;
     check_advisories()?;
+    lint_scripts()?;
     docs::check()
+}
+
+fn lint_scripts() -> Result<(), Failure> {
+    if lacks_micromamba_for(FOR_SCRIPTS) {
+        eprintln!(
+            "\nxtask: NOT CHECKED: workflows and scripts (install `actionlint` and `shellcheck`, or `micromamba`)"
+        );
+        return Ok(());
+    }
+    install(&[FOR_SCRIPTS])?;
+    run_command(&["actionlint"])?;
+    run_command(&["shellcheck", "xtask/package/install.sh", "xtask/package/sign.sh"])
 }
 
 /// Lints guest crates for WebAssembly, because some of their code is compiled only for that

@@ -36,7 +36,7 @@ Commands:
               further arguments go to `cargo nextest run`: `cargo xtask test cli::plan`
   check       check format, lints, dependencies and documentation
   docs        build the documentation site, in target/docs
-  package     build a static program, a .deb and an .rpm, in target/package
+  package     build the program, its packages and the other downloads, in target/package
               amd64, arm64: for these processors instead of this computer's
   prerelease  run the long checks (as root), or only the named parts:
               all-cases, slow, stress, package, cross

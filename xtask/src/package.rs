@@ -1,11 +1,11 @@
-//! Builds what people install: a static program, a Debian and an RPM package of it, and their checksums.
+//! Builds what people install: a static program, its packages, and the signed files of a download server.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::command::{self, built_directory, output, run_with, workspace};
 use crate::files::{copy, failed, make_directory, recreate, text, write};
-use crate::tools::{FOR_OTHER_PROCESSOR, FOR_PACKAGES, install};
+use crate::tools::{FOR_DOWNLOADS, FOR_OTHER_PROCESSOR, FOR_PACKAGES, install};
 use crate::{Failure, cross, setup};
 
 /// A processor, with its names in Rust and RPM, and in Debian.
@@ -58,17 +58,35 @@ pub(crate) fn build(names: &[&str]) -> Result<PathBuf, Failure> {
     if targets.is_empty() {
         targets.push(own_target()?);
     }
-    let (directory, mut files) = (package_directory()?, Vec::new());
+    let (directory, mut package) = (package_directory()?, PathBuf::new());
     recreate(&directory)?;
+    install(&[FOR_PACKAGES, FOR_DOWNLOADS])?;
+    let licenses = list_dependencies(&directory)?;
     for target in targets {
-        let program = program(target)?;
-        let tree = installed_tree(&directory, &program, target)?;
-        let rpm = rpm_package(&tree, target)?;
-        files.extend([program, rpm, debian_package(&tree, target, &["-Zxz", "-z1"])?]);
+        let tree = installed_tree(&directory, &program(target)?, target)?;
+        copy(&licenses, &tree.join("usr/share/doc/runtime/licenses.yaml"))?;
+        rpm_package(&tree, target)?;
+        package = debian_package(&tree, target, &["-Zxz", "-z1"])?;
     }
-    checksums(&directory, &files)?;
+    command::run(&["sh", "xtask/package/sign.sh", &text(&directory), env!("CARGO_PKG_VERSION")])?;
     eprintln!("\nxtask: wrote the packages to {}", directory.display());
-    Ok(files.pop().expect("there is a target"))
+    Ok(package)
+}
+
+/// Writes the SBOM and the licences of all dependencies. Returns the path of the licences.
+fn list_dependencies(directory: &Path) -> Result<PathBuf, Failure> {
+    let sbom = output(&["cargo", "sbom", "--output-format=cyclone_dx_json_1_6"]);
+    write(&directory.join("sbom.json"), &sbom.ok_or("`cargo sbom` has failed")?)?;
+    let mut licenses = output(&["cargo", "bundle-licenses", "--format=yaml"])
+        .ok_or("`cargo bundle-licenses` has failed")?;
+    // The static program also contains this C library.
+    let musl = Path::new("/usr/share/doc/musl/copyright");
+    licenses += "musl: |\n";
+    licenses.extend(
+        fs::read_to_string(musl).map_err(failed(musl))?.lines().map(|line| format!("  {line}\n")),
+    );
+    let path = directory.join("licenses.yaml");
+    write(&path, &licenses).map(|()| path)
 }
 
 /// Writes the program that people install to `target/package`, and returns its path.
@@ -94,13 +112,34 @@ pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
         "--target",
         &triple,
     ];
+    // Messages of panics and assertions name their files, which must not depend on who builds where.
+    let home = std::env::var("CARGO_HOME")
+        .or(std::env::var("HOME").map(|home| home + "/.cargo"))
+        .unwrap_or_default();
+    let paths = [
+        (home, "/cargo"),
+        (text(workspace()), "/source"),
+        (text(&built_directory()?.with_file_name(&triple)), "/target"),
+    ];
+    let rust_flags =
+        paths.each_ref().map(|(from, to)| format!("--remap-path-prefix={from}={to}")).join("\x1f");
+    let c_flags = paths.map(|(from, to)| format!("'-ffile-prefix-map={from}={to}'")).join(" ");
+    let flags = [
+        ("CARGO_ENCODED_RUSTFLAGS", &*rust_flags),
+        ("TARGET_CFLAGS", &c_flags),
+        ("CC_SHELL_ESCAPED_FLAGS", "1"),
+    ];
     if is_own {
         // Packed relocations save a megabyte, which each start would read.
         let options = ["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
-        run_with(&[&build[..], &options].concat(), &[(&names[0], "musl-gcc")])?;
+        run_with(
+            &[&build[..], &options].concat(),
+            &[&flags[..], &[(&names[0], "musl-gcc")]].concat(),
+        )?;
     } else {
         let compiler = text(&cross::c_compiler(&format!("{}-linux-musl", target.processor))?);
-        run_with(&build, &[(&names[0], &compiler), (&names[1], "ar"), (&names[2], "rust-lld")])?;
+        let tools = [(&*names[0], &*compiler), (&names[1], "ar"), (&names[2], "rust-lld")];
+        run_with(&build, &[flags, tools].concat())?;
     }
     let built = built_directory()?.with_file_name(triple).join("dist/runtime");
     let program = package_directory()?.join(format!("runtime-{}", target.debian_name));
@@ -153,8 +192,8 @@ fn installed_tree(directory: &Path, program: &Path, target: Target) -> Result<Pa
 
 const SUMMARY: &str = "manages machines declaratively, with sandboxed resource types";
 
-/// Builds `runtime-VERSION-1.PROCESSOR.rpm` beside the tree, and returns its path.
-fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<PathBuf, Failure> {
+/// Builds `runtime-VERSION-1.PROCESSOR.rpm` beside the tree.
+fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<(), Failure> {
     let (version, work) = (env!("CARGO_PKG_VERSION"), tree.with_file_name("rpm"));
     let completions = COMPLETIONS.map(|(_, path)| format!("/{path}\n")).concat();
     // The usual scripts would strip the attached code off the program.
@@ -178,8 +217,7 @@ fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<PathBuf,
     ])?;
     let name = format!("runtime-{version}-1.{processor}.rpm");
     copy(&work.join("RPMS").join(processor).join(&name), &tree.with_file_name(&name))?;
-    fs::remove_dir_all(&work).map_err(failed(&work))?;
-    Ok(tree.with_file_name(name))
+    fs::remove_dir_all(&work).map_err(failed(&work))
 }
 
 /// Turns the tree into `runtime_VERSION_ARCHITECTURE.deb`, and returns its path. `compression` has
@@ -196,13 +234,16 @@ fn debian_package(tree: &Path, target: Target, compression: &[&str]) -> Result<P
     );
     write(&tree.join("DEBIAN/control"), &control)?;
     let package = tree.with_file_name(format!("runtime_{version}_{architecture}.deb"));
-    command::run(
+    // The same commit gives the same package.
+    let time = output(&["git", "log", "-1", "--format=%ct"]).unwrap_or("0".to_owned());
+    run_with(
         &[
             &["dpkg-deb", "--root-owner-group"],
             compression,
             &["--build", &text(tree), &text(&package)],
         ]
         .concat(),
+        &[("SOURCE_DATE_EPOCH", time.trim())],
     )?;
     fs::remove_dir_all(tree).map_err(failed(tree))?;
     Ok(package)
@@ -211,15 +252,4 @@ fn debian_package(tree: &Path, target: Target, compression: &[&str]) -> Result<P
 /// Compresses a file, or all files in a directory, without times and names.
 fn compress(path: &Path) -> Result<(), Failure> {
     command::run(&["gzip", "-9", "--no-name", "--recursive", &text(path)])
-}
-
-/// Writes `SHA256SUMS` next to `files`.
-fn checksums(directory: &Path, files: &[PathBuf]) -> Result<(), Failure> {
-    let mut sums = String::new();
-    for file in files {
-        let line = output(&["sha256sum", &text(file)]).ok_or("cannot run `sha256sum`")?;
-        let digest = line.split_whitespace().next().unwrap_or_default();
-        sums += &format!("{digest}  {}\n", file.file_name().unwrap_or_default().to_string_lossy());
-    }
-    write(&directory.join("SHA256SUMS"), &sums)
 }

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::command::require_root;
+use crate::command::{self, built_directory, require_root};
+use crate::files::{copy, text};
 use crate::tools::{FOR_EMULATED_HOSTS, FOR_SLOW_TESTS, install};
 use crate::{Failure, cross, docs, fuzz, package, test};
 
@@ -15,7 +16,7 @@ const PARTS: [Part; 5] = [
     ("all-cases", &[all_cases]),
     ("slow", &[slow_tests, docs::check_comments]),
     ("stress", &[properties, soak, || fuzz::run(&[])]),
-    ("package", &[static_package, arm64]),
+    ("package", &[sdk_crate, migration, static_package, arm64]),
     ("cross", &[cross::all]),
 ];
 
@@ -23,6 +24,10 @@ const PARTS: [Part; 5] = [
 const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tests::/))";
 
 const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_architectures)";
+
+const MIGRATION_FILTER: &str = "test(=upgrades::killed_migration_loses_nothing)";
+
+const DOWNLOADS_FILTER: &str = "test(/^services::downloads::/)";
 
 /// Selects the tests that kill runs at random times, and at random steps.
 const SOAK_FILTER: &str = "test(=recovery::soak::killed_runs_recover_without_loss) \
@@ -83,8 +88,9 @@ fn all_cases() -> Result<(), Failure> {
 fn slow_tests() -> Result<(), Failure> {
     install(&[FOR_SLOW_TESTS])?;
     test::build()?;
-    let filter =
-        format!("not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {}", test::GUIDE_FILTER);
+    let of_others =
+        [IN_MACHINE_FILTER, ARM64_FILTER, MIGRATION_FILTER, DOWNLOADS_FILTER, test::GUIDE_FILTER];
+    let filter = format!("not ({})", of_others.join(" | "));
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
 }
 
@@ -106,11 +112,40 @@ fn soak() -> Result<(), Failure> {
     )
 }
 
-/// Builds the package that people install, and follows the guide with it on a new Debian.
+/// Builds the SDK from the files that crates.io would get.
+fn sdk_crate() -> Result<(), Failure> {
+    command::run(&[
+        "cargo",
+        "package",
+        "--locked",
+        "--allow-dirty",
+        "--package=runtime-sdk-derive",
+        "--package=runtime-sdk",
+    ])
+}
+
+/// Upgrades a node to a build with one more migration.
+fn migration() -> Result<(), Failure> {
+    let features = "--features=runtime-state/trial-migration";
+    command::run(&["cargo", "build", "--locked", "--package=runtime", features])?;
+    let later = built_directory()?.join("runtime-later");
+    copy(&later.with_file_name("runtime"), &later)?;
+    test::build()?;
+    test::run_long(
+        &["--run-ignored", "only", "--filterset", MIGRATION_FILTER],
+        &[("RUNTIME_LATER", &text(&later))],
+    )
+}
+
+/// Builds what people download, installs it on new machines, and follows the guide with it.
 fn static_package() -> Result<(), Failure> {
     let package = package::build(&[])?;
     test::build()?;
-    test::follow_guide(&package)
+    let filter = format!("{DOWNLOADS_FILTER} | {}", test::GUIDE_FILTER);
+    test::run_long(
+        &["--run-ignored", "only", "--filterset", &filter],
+        &[("RUNTIME_PACKAGE", &text(&package))],
+    )
 }
 
 /// Builds the program for arm64, and manages an emulated host with it beside a native one.

@@ -106,7 +106,7 @@ pub(crate) fn build() -> Result<(), Failure> {
 }
 
 /// Installs a Debian package of the program on a new Debian, and follows the guide with it.
-pub(crate) fn follow_guide(package: &Path) -> Result<(), Failure> {
+fn follow_guide(package: &Path) -> Result<(), Failure> {
     let arguments = ["--run-ignored", "only", "--filterset", GUIDE_FILTER];
     run_long(&arguments, &[("RUNTIME_PACKAGE", &package.display().to_string())])
 }

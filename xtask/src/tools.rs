@@ -75,6 +75,33 @@ pub(crate) const FOR_PACKAGES: &[Tool] = &[
     tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"]),
 ];
 
+pub(crate) const FOR_DOWNLOADS: &[Tool] = &[
+    tool!(Debian("apt-utils"), "the apt repository", ["apt-ftparchive", "--version"]),
+    tool!(Debian("createrepo-c"), "the dnf repository", ["createrepo_c", "--version"]),
+    tool!(Debian("gpg gpg-agent"), "signing the repositories", ["gpg-agent", "--version"]),
+    tool!(Debian("openssl"), "signing the checksums", ["openssl", "version"]),
+    tool!(Debian("umoci"), "the container image", ["umoci", "--version"]),
+    tool!(Crate("cargo-sbom", "0.10.0"), "the SBOM", ["cargo", "sbom", "--version"]),
+    tool!(
+        Crate("cargo-bundle-licenses", "5.0.0"),
+        "the notices of licences",
+        ["cargo", "bundle-licenses", "--help"]
+    ),
+];
+
+pub(crate) const FOR_SCRIPTS: &[Tool] = &[
+    tool!(
+        CondaForgeOnly("actionlint", "1.7.12"),
+        "the check of workflows",
+        ["actionlint", "-version"]
+    ),
+    tool!(
+        CondaForgeOnly("shellcheck", "0.11.0"),
+        "the check of the install script",
+        ["shellcheck", "--version"]
+    ),
+];
+
 /// Every user can install these.
 pub(crate) const FOR_UNPRIVILEGED_TESTS: &[Tool] = &[
     tool!(

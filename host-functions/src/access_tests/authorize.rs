@@ -425,13 +425,13 @@ fn joining_group_needs_join_right() {
     let not_granted =
         DenialRule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
     assert_eq!(rule(&granted, &create(&[])), Err(not_granted));
-    let rule = authorize_in(&granted, Phase::Apply, true, &create(&[]))
+    let suggested = authorize_in(&granted, Phase::Apply, true, &create(&[]))
         .unwrap_err()
         .suggested_rule
         .unwrap();
     assert!(
-        rule.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"),
-        "{rule}"
+        suggested.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"),
+        "{suggested}"
     );
     granted.effects.clear();
     let login = accounts::read_login("web");

@@ -152,7 +152,7 @@ impl Certificate {
         let finished = call.try_query()?;
         if finished.status == Status::Exited(127) {
             return Err(Error::NotReady(
-                "`certbot` is not installed; declare its package".to_owned(),
+                "`certbot` is not installed yet; the manifest needs its package".to_owned(),
             ));
         }
         let output = String::from_utf8_lossy(&call.require_success(finished)?.stdout).into_owned();

@@ -161,7 +161,8 @@ impl Project {
         }
         Err(Error::NotReady(
             match error.contains("unknown flag") || error.contains("not a docker command") {
-                true => "`docker compose` is not installed; declare its package".to_owned(),
+                true => "`docker compose` is not installed yet; the manifest needs its package"
+                    .to_owned(),
                 false => format!("`docker compose config` fails: {error}"),
             },
         ))

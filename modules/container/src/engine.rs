@@ -64,9 +64,9 @@ impl Engine {
         let finished = call.try_query()?;
         let (engine, unit) = (self.name(), self.unit());
         match finished.status {
-            Status::Exited(NOT_FOUND) => {
-                Err(Error::NotReady(format!("`{engine}` is not installed; declare its package")))
-            }
+            Status::Exited(NOT_FOUND) => Err(Error::NotReady(format!(
+                "`{engine}` is not installed yet; the manifest needs its package"
+            ))),
             Status::Exited(1..)
                 if String::from_utf8_lossy(&finished.stderr).contains("annot connect") =>
             {

@@ -291,7 +291,10 @@ impl StateType for Firewall {
         let is_installed =
             state.has_nft && state.frontend.as_ref().is_none_or(|frontend| frontend.is_installed);
         (desired.is_present() && !is_installed).then(|| {
-            format!("{0} is not installed; declare the package `{0}`", desired.provider.name())
+            format!(
+                "{0} is not installed yet; the manifest needs the package `{0}`",
+                desired.provider.name()
+            )
         })
     }
 

@@ -14,7 +14,7 @@ wit_bindgen::generate!({
             include runtime:unstable/imports@0.1.0;
         }
     ",
-    path: "../../wit",
+    path: "wit",
     world: "runtime:sdk/resource-type",
     pub_export_macro: true,
     generate_all,

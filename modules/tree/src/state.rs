@@ -1,6 +1,7 @@
 //! Files in the directory, as they are.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use runtime_sdk::files::{Detail, Kind, Object};
 use runtime_sdk::node::unchanged;
@@ -71,6 +72,30 @@ struct Record {
 pub struct CopiedMembers {
     members: Vec<String>,
     fingerprint: String,
+    /// Result of [`content_digest`]. Unlike `fingerprint`, it is the same after an undo has restored the files.
+    #[serde(default)]
+    digest: String,
+}
+
+/// Returns a digest of the content, owner and mode of each member that no other resource manages.
+fn content_digest(desired: &Desired, members: &[String]) -> NodeResult<String> {
+    let observed = archives::observe(desired.path.as_bytes(), members)
+        .before_change("look at the copied files")?;
+    let mut hasher = DefaultHasher::new();
+    for name in members
+        .iter()
+        .filter(|name| !name.ends_with('/') && observed.missing.binary_search(name).is_err())
+    {
+        let path = desired.absolute_path(name);
+        let found = Object::open(path.as_bytes()).and_then(|object| object.observe(Detail::DIGEST));
+        let found = found.before_change(&format!("read `{path}`"))?;
+        (
+            name,
+            found.map(|found| (found.digest, found.target, found.owner, found.group, found.mode)),
+        )
+            .hash(&mut hasher);
+    }
+    Ok(format!("{:016x}", hasher.finish()))
 }
 
 pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
@@ -100,20 +125,28 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     if let Some(archive) = desired.archive(owner, group) {
         let compared = archives::compare(desired.path.as_bytes(), &archive, &found);
         // A resource that is no longer declared has no source to compare with.
-        if let (Err(HostError::Denied(_)), Some(CopiedMembers { members, fingerprint })) =
-            (&compared, copied)
+        if let (Err(HostError::Denied(_)), Some(CopiedMembers { members, fingerprint, digest })) =
+            (&compared, &copied)
         {
-            let observed = archives::observe(desired.path.as_bytes(), &members)
+            let observed = archives::observe(desired.path.as_bytes(), members)
                 .before_change("look at the copied files")?;
-            state.differing.extend(
-                (observed.fingerprint != fingerprint).then(|| ("*".to_owned(), "it differs")),
-            );
+            if observed.fingerprint != *fingerprint && content_digest(desired, members)? != *digest
+            {
+                state.differing.push(("*".to_owned(), "it differs"));
+            }
             return Ok(state);
         }
         let compared = compared.before_change("compare the directory")?;
+        let digest = match copied {
+            Some(copied) if copied.fingerprint == compared.fingerprint => copied.digest,
+            // Only a directory that needs no change is recorded.
+            _ if !compared.missing.is_empty() || !compared.changed.is_empty() => String::new(),
+            _ => content_digest(desired, &compared.members)?,
+        };
         state.copied = Some(CopiedMembers {
             members: compared.members.clone(),
             fingerprint: compared.fingerprint,
+            digest,
         });
         state.differing.extend(compared.changed.into_iter().map(|name| (name, "it differs")));
         state.differing.extend(

@@ -10,7 +10,7 @@
 # ```
 #
 # - Each built-in role opens its own ports. List only those of other programs, also of programs that already run.
-# - If the server already uses ufw or firewalld, set `provider`. Its rules then stay, except for the ports of the roles: for those, `from` decides.
+# - If the server already uses ufw or firewalld, set `provider`. Your existing rules are then kept. Only a rule for a port that a role opens is replaced by the rule of that role.
 # - With `--on`, the run is rolled back unless a new login works.
 # - **Ports that Docker publishes bypass the firewall.** Publish them on `127.0.0.1`, behind the role `nginx` or `caddy`.
 
@@ -27,7 +27,7 @@ variable "provider" {
 variable "ssh_port" {
   type        = any
   default     = 22
-  description = "Port of SSH, which is open to everybody. Set it to null if the role `ssh` has its own `port` or `from`."
+  description = "Port of SSH, which is open to everybody. If you give the role `ssh` a `port` or `from`, set this to null: that role then opens SSH itself."
 }
 
 variable "open" {

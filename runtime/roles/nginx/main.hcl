@@ -12,6 +12,7 @@
 #
 # - **Each name must point to the server in the DNS before the first run.** If a request for a certificate fails, no site is changed.
 # - By using the role, you accept the terms of the authority. certbot renews the certificates without a run.
+# - The health check only tests that nginx answers. A 404 or a 502 passes, because your application may start later.
 # - HTTP is redirected to HTTPS. A proxy passes on WebSockets, and the headers `Host` and `X-Forwarded-*`.
 # - Put the files of a static site there with the type `tree`, or in any other way.
 # - Each site is a file in `/etc/nginx/sites-enabled`, which nginx checks before the file is written.

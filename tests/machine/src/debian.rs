@@ -274,7 +274,7 @@ fn download_wheels(target: &str, parent: &Path) {
 }
 
 /// Returns the server repository on this computer.
-pub(crate) fn server_repository(system: System) -> PathBuf {
+pub fn server_repository(system: System) -> PathBuf {
     system.root().with_file_name(repository_name(system))
 }
 

@@ -1,5 +1,5 @@
 run "restores a file" {
-  image     = "/"
+  image     = "../../image"
   setup     = ["mkdir /srv/data; echo first > /srv/data/file"]
   variables = { repository = "/var/backups/restic", password = "correct-horse", paths = ["/srv/data"] }
 

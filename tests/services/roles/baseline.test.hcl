@@ -1,5 +1,5 @@
 run "sets the time zone and upgrades" {
-  image     = "/"
+  image     = "../../image"
   variables = { timezone = "Asia/Tokyo" }
 
   check "time zone" {

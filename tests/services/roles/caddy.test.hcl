@@ -1,5 +1,5 @@
 run "serves a site" {
-  image     = "/"
+  image     = "../../image"
   setup     = ["mkdir /srv/www; echo static > /srv/www/index.html"]
   variables = { sites = { "plain.test" = { root = "/srv/www", https = false } } }
 

@@ -1,5 +1,5 @@
 run "watches SSH" {
-  image     = "/"
+  image     = "../../image"
   variables = { tries = 7 }
 
   check "jail" {

@@ -1,5 +1,5 @@
 run "drops all but the open ports" {
-  image     = "/"
+  image     = "../../image"
   variables = { open = { web = { port = 81 } } }
 
   check "kernel" {

@@ -3,7 +3,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests read files and run programs")]
 
-use testkit::machine::{Setup, System};
+use testkit::machine::{Setup, System, repositories};
 
 use crate::services::acme::PEBBLE;
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
@@ -92,12 +92,16 @@ fn read(name: &str) -> String {
 
 /// The machine of `runtime test` can run neither Docker nor WireGuard.
 fn run_tests_of_roles(system: System) {
-    let machine = crate::with_runtime(system).without_overlay().boot();
-    machine.mount_controllers();
-    testkit::machine::repositories::offer_servers(&machine);
+    let machine = ServiceTestMachine::rehearsing_with("").machine;
+    machine.copy_in(&system.root(), "/root/site");
+    machine.copy_in(&repositories::server_repository(system), "/root/site");
+    machine.shell(
+        "cd /root/site; mv *.servers servers; mv debian-* image; mv servers image/srv; cp -r /var/cache/runtime image/var/cache
+        echo 'deb [trusted=yes] file:/srv/servers ./' > image/etc/apt/sources.list.d/servers.list",
+    );
     let roles = "backup baseline caddy fail2ban firewall nginx node_exporter postgresql ssh users";
     for role in roles.split(' ') {
-        machine.shell(&format!("mkdir -p /root/site; cd /root/site; runtime role copy {role}"));
+        machine.shell(&format!("cd /root/site; runtime role copy {role}"));
         machine.write(
             &format!("/root/site/roles/{role}/main.test.hcl"),
             read(&format!("{role}.test.hcl")),

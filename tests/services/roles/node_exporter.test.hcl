@@ -1,5 +1,5 @@
 run "serves metrics" {
-  image = "/"
+  image = "../../image"
 
   check "metrics" {
     command  = "curl -fsS --noproxy '*' localhost:9100/metrics | grep ^node_load1"

@@ -1,5 +1,5 @@
 run "lets the owner log in" {
-  image     = "/"
+  image     = "../../image"
   variables = { databases = { shop = { password = "first" } } }
 
   check "login" {

@@ -1,5 +1,5 @@
 run "accepts only keys" {
-  image = "/"
+  image = "../../image"
 
   check "login" {
     command  = "ssh -o StrictHostKeyChecking=no -o BatchMode=yes nobody@localhost 2>&1 || true"

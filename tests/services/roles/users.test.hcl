@@ -1,5 +1,5 @@
 run "adds an admin and removes a leaver" {
-  image     = "/"
+  image     = "../../image"
   setup     = ["useradd -m eve"]
   variables = { people = { ada = { keys = [], sudo = true } }, leavers = ["eve"] }
 

@@ -3,7 +3,7 @@
 //! [`crate::bindings`].
 
 wit_bindgen::generate!({
-    path: "../../wit",
+    path: "wit",
     world: "provider",
     pub_export_macro: true,
     generate_all,

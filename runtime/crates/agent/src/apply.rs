@@ -14,7 +14,7 @@ use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::author::{Commit, RunAuthor};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::error_kind::ErrorKind;
-use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
+use runtime_model::report::{LEFT_IN_PLACE, NoteKind, Outcome, Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
 use runtime_report::ReportStyle;
 use runtime_state::journal::random_run_id;
@@ -382,14 +382,21 @@ impl AgentRun<'_> {
         // The same revision cannot have dropped an object, so a person has applied another one in between.
         let current = self.state.manifests[index].current.as_ref();
         let is_by_hand = self.was_paused || current.is_some_and(|it| it.has_same_content(revision));
-        for note in report.notes.iter().filter(|note| note.kind == Some(NoteKind::Undeclared)) {
+        let notes = report.notes.iter().filter(|note| note.kind == Some(NoteKind::Undeclared));
+        // Data in a directory shows only at the turn of its deletion.
+        let with_data =
+            report.resources.iter().filter(|it| it.outcome == Outcome::Skipped).filter_map(|it| {
+                let reason =
+                    it.reason.as_ref().filter(|reason| reason.starts_with(LEFT_IN_PLACE))?;
+                Some(format!("{} is {reason}", it.id))
+            });
+        for message in notes.map(|note| note.message.clone()).chain(with_data) {
             if is_by_hand {
                 self.state.leftovers.insert(format!(
-                    "after a run by hand, {}; check it, and dismiss this warning with `runtime agent run --again`",
-                    note.message
+                    "after a run by hand, {message}; check it, and dismiss this warning with `runtime agent run --again`"
                 ));
             } else if let Some(taken) = &mut self.state.taken {
-                taken.notes.push(note.message.clone());
+                taken.notes.push(message);
             }
         }
     }

@@ -237,7 +237,7 @@ impl AgentState {
                 "during a pause, somebody has applied the manifest `{owner}`; undo that run of `runtime history`, or keep its objects with `runtime disown {owner}`"
             )
         };
-        self.hotfixes.iter().map(of_manifest).chain(self.leftovers.iter().cloned())
+        self.leftovers.iter().cloned().chain(self.hotfixes.iter().map(of_manifest))
     }
 
     /// Replaces what the source wants.

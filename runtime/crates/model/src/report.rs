@@ -17,6 +17,9 @@ use super::selection::Selection;
 /// The only report version that this program writes and reads.
 pub const REPORT_VERSION: u32 = 2;
 
+/// Start of the reason of a deletion that a run has skipped.
+pub const LEFT_IN_PLACE: &str = "no longer declared, left in place";
+
 /// Mode of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -307,7 +307,8 @@ impl NodeError {
             Self::NoRun { .. } => Some("`runtime history` lists the runs".into()),
             Self::SeveralRuns { .. } => Some("pass more characters of the id".into()),
             Self::ReportVersionMismatch { .. } => Some("use the version of `runtime` that wrote the report".into()),
-            Self::UnknownOwner { owner, known } => suggest::one_of(owner.as_str(), known.iter().map(OwnerName::as_str)),
+            Self::UnknownOwner { owner, known } => suggest::one_of(owner.as_str(), known.iter().map(OwnerName::as_str))
+                .or(Some("this machine has no such manifest. For another machine, add `--on HOST`".into())),
             Self::UnknownObject { object, holds, .. } => {
                 let (address, holds) = (format!("{}:{}", object.domain, object.key), claimed_object_names(holds));
                 suggest::one_of_addresses(&address, ':', holds.iter().map(String::as_str))

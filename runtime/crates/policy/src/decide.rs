@@ -524,8 +524,10 @@ pub fn refuse_outside_grant(
 /// Returns a refusal if `required` has access that no rule can grant.
 fn refuse_ungrantable(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
     let access = required.iter().find(|access| is_ungrantable(access))?;
-    let reason =
-        format!("`{name}` requires permission {}, which no policy can grant", access.describe());
+    let reason = format!(
+        "`{name}` requires permission {}, which no policy can grant: modules never reach `/dev`, `/proc` and `/sys`, so use `exec` there",
+        access.describe()
+    );
     Some(Refusal { reason, rule: None })
 }
 

@@ -248,7 +248,7 @@ fn kernel_directories_are_never_granted() {
             Some(BuiltinVersion::Same),
             &[access(Access::Read, path)],
         ));
-        assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
+        assert!(refusal.reason.contains("which no policy can grant:"), "{refusal}");
         let refusal = expect_refusal(decide(
             &Policy::default(),
             "thing",

@@ -74,7 +74,11 @@ fn converge(
         .iter()
         .filter(|it| !it.outcome.meets_requirement() && it.outcome != Outcome::Unmet);
     let describe = |it| {
-        format!("{}: {}", runtime_report::outcome_sentence(it), runtime_report::failure_text(it))
+        format!(
+            "{}: {}",
+            runtime_report::outcome_sentence(it),
+            runtime_report::failure_text(it).replace('\n', " ")
+        )
     };
     let failures = Vec::from_iter(failed.map(describe));
     if !failures.is_empty() {

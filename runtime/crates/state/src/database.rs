@@ -21,7 +21,9 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
 use super::error::{StoreError, database, failed};
-use super::schema::{DatabaseContent, RootIdentity, check_pages, create, identify, verify};
+use super::schema::{
+    DatabaseContent, FORMAT_VERSION, RootIdentity, check_pages, create, identify, migrate, verify,
+};
 
 pub(super) const FILE_NAME: &str = "state.db";
 
@@ -97,15 +99,41 @@ pub(super) fn open_exclusive(
     // Write only from here on, so that a rejected database stays unchanged.
     rewrite_wal(&wal_path(path))?;
     set_durable(&connection).map_err(&failed)?;
-    if let DatabaseContent::New = content {
-        create(&mut connection, root).map_err(database(path.into(), "create the tables"))?;
-    }
+    let format = match content {
+        DatabaseContent::Ours(format) => format,
+        DatabaseContent::New => {
+            create(&mut connection, root).map_err(database(path.into(), "create the tables"))?;
+            FORMAT_VERSION
+        }
+    };
     check_other_pages(&connection, path, checked)?;
-    verify(&connection, directory, path, root)?;
+    verify(&connection, format, directory, path, root)?;
+    if format < FORMAT_VERSION {
+        back_up(&connection, directory, format)?;
+        migrate(&mut connection, format).map_err(database(path.into(), "migrate the state"))?;
+    }
     // Makes the name of the log durable. SQLite does this too, but ignores errors.
     sync(directory)?;
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false).map_err(&failed)?;
     Ok(connection)
+}
+
+/// Writes a copy of the database, with the commits in its log. The copy gets its name only when it is on disk.
+fn back_up(connection: &Connection, directory: &Path, format: u32) -> Result<(), StoreError> {
+    let [partial, backup] = ["partial".to_owned(), format!("format-{format}")]
+        .map(|suffix| directory.join(format!("{FILE_NAME}.{suffix}")));
+    let failed = |error: std::io::Error| failed("back up the state to", &backup, error);
+    let flags =
+        OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let file = rustix::fs::open(&partial, flags, Mode::RUSR | Mode::WUSR)
+        .map_err(|errno| failed(errno.into()))?;
+    connection
+        .execute("VACUUM INTO CAST(?1 AS TEXT)", [partial.as_os_str().as_bytes()])
+        .map_err(database(backup.clone(), "back up the state"))?;
+    rustix::fs::fsync(file)
+        .and_then(|()| rustix::fs::rename(&partial, &backup))
+        .map_err(|errno| failed(errno.into()))?;
+    Ok(sync(directory)?)
 }
 
 /// Creates an empty file, which is an empty database to SQLite, and checks that the files are safe
@@ -184,12 +212,12 @@ pub(super) fn open_to_read(
         (_, 0) => open_immutable(path).map_err(database(path.into(), "open the state"))?,
         _ => open_copy(directory, path, root, scratch)?,
     };
-    match identify(&connection, directory, path)? {
-        DatabaseContent::New => Ok(None),
-        DatabaseContent::Ours => {
-            verify(&connection, directory, path, root).map(|()| Some(connection))
-        }
-    }
+    let connection = match identify(&connection, directory, path)? {
+        DatabaseContent::New => return Ok(None),
+        DatabaseContent::Ours(FORMAT_VERSION) => connection,
+        DatabaseContent::Ours(_) => open_copy(directory, path, root, scratch)?,
+    };
+    verify(&connection, FORMAT_VERSION, directory, path, root).map(|()| Some(connection))
 }
 
 /// Rejects a directory that has a database but no lock file.
@@ -223,7 +251,7 @@ fn open_immutable(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
-/// Reads the database of a lost run from a private copy, which SQLite may repair. The copy is
+/// Reads the database from a private copy, which can be repaired after a lost run, and migrated. The copy is
 /// unlinked as soon as it is open.
 fn open_copy(
     directory: &Path,
@@ -239,14 +267,20 @@ fn open_copy(
         .map_err(failed_here)?;
     let copy = private.path().join(FILE_NAME);
     std::fs::copy(path, &copy).map_err(failed_here)?;
-    std::fs::copy(wal_path(path), wal_path(&copy)).map_err(failed_here)?;
+    if own_file(directory, &wal_path(path))?.is_some() {
+        std::fs::copy(wal_path(path), wal_path(&copy)).map_err(failed_here)?;
+    }
     let failed = database(path.into(), "read a copy of the state");
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(&copy, flags).map_err(&failed)?;
+    let mut connection = Connection::open_with_flags(&copy, flags).map_err(&failed)?;
     harden(&connection).map_err(&failed)?;
     lock_exclusively(&connection).map_err(&failed)?;
     // The first query opens the log. Both files can then be unlinked.
-    connection.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())).map_err(&failed)?;
+    if let DatabaseContent::Ours(format) = identify(&connection, directory, path)?
+        && format < FORMAT_VERSION
+    {
+        migrate(&mut connection, format).map_err(&failed)?;
+    }
     connection.pragma_update(None, "query_only", true).map_err(&failed)?;
     private.close().map_err(failed_here)?;
     Ok(connection)

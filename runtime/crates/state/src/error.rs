@@ -52,7 +52,7 @@ pub enum StoreError {
         /// Root of this run.
         requested: String,
     },
-    #[error("the state in `{}` has format {found}, but this program supports only format {supported}{}", show(directory), open_work_note(open.as_ref()))]
+    #[error("the state in `{}` has format {found}, but this program writes format {supported}, and cannot read it{}", show(directory), open_work_note(open.as_ref()))]
     OtherVersion {
         directory: PathBuf,
         /// Format of the state.
@@ -134,10 +134,10 @@ impl StoreError {
             Self::ScratchInside { .. } => Some("set `TMPDIR` to another directory".into()),
             Self::LockFileMissing { .. } => Some("run `runtime recover` to create it again".into()),
             Self::OtherRoot { .. } => Some("set `--root` to that root, or `--state-dir` to another directory".into()),
-            Self::OtherVersion { open: Some((0, 0)), .. } => {
-                Some("no change is open: move the directory away and apply again; the records of earlier runs are lost".into())
+            Self::OtherVersion { found, supported, .. } if *found > i64::from(*supported) => {
+                Some("a newer version of `runtime` has written the state: upgrade this program".into())
             }
-            Self::OtherVersion { .. } => Some("run `runtime recover` with the version of `runtime` that wrote the state".into()),
+            Self::OtherVersion { .. } => Some("the state is from a build before 0.2.0: run `runtime recover` with that build, and move the directory away".into()),
             Self::Foreign { .. } => Some("set `--state-dir` to another directory".into()),
             Self::Missing { .. } | Self::Damaged { .. } => Some(
                 "restore the state directory from a backup, or move it away: its claims and unfinished changes are then lost"

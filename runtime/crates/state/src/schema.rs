@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Read as _;
+use std::ops::Range;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -13,8 +14,18 @@ use sha2::{Digest as _, Sha256};
 
 use super::error::{StoreError, database};
 
-/// State format that this program reads and writes.
-pub const FORMAT_VERSION: u32 = 7;
+/// Format of `schema.sql`, and of the first release.
+const FIRST_FORMAT: u32 = 7;
+
+/// The SQL that leads from each format to the next. A new database takes these steps too, so all databases of one
+/// format have the same tables. Never edit a step that was released.
+const MIGRATIONS: &[&str] = &[
+    #[cfg(feature = "trial-migration")]
+    "ALTER TABLE recorded ADD COLUMN note TEXT; UPDATE recorded SET note = resource; CREATE INDEX notes ON recorded (note);",
+];
+
+/// State format that this program writes. It also reads all earlier formats, from the first release on.
+pub const FORMAT_VERSION: u32 = FIRST_FORMAT + MIGRATIONS.len() as u32;
 
 /// SQLite's `application_id` of a state database: `rnst`.
 const APPLICATION_ID: i64 = 0x726e_7374;
@@ -93,8 +104,8 @@ fn machine_id(root: &Path) -> Option<String> {
 pub(super) enum DatabaseContent {
     /// An empty database, without any commit.
     New,
-    /// A state database of the supported format.
-    Ours,
+    /// A state database of this format, which is [`FORMAT_VERSION`] or an earlier one.
+    Ours(u32),
 }
 
 /// Identifies a database by its header and its number of tables.
@@ -113,8 +124,10 @@ pub(super) fn identify(
         .map_err(&failed)?;
     match (application, version, tables) {
         (0, 0, 0) => Ok(DatabaseContent::New),
-        (APPLICATION_ID, version, _) if version == i64::from(FORMAT_VERSION) => {
-            Ok(DatabaseContent::Ours)
+        (APPLICATION_ID, version, _)
+            if let Ok(format @ FIRST_FORMAT..=FORMAT_VERSION) = u32::try_from(version) =>
+        {
+            Ok(DatabaseContent::Ours(format))
         }
         (APPLICATION_ID, found, _) => Err(StoreError::OtherVersion {
             directory: directory.into(),
@@ -151,14 +164,29 @@ pub(super) fn create(connection: &mut Connection, root: &RootIdentity) -> rusqli
         ],
     )?;
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
-    transaction.pragma_update(None, "user_version", FORMAT_VERSION)?;
+    migrate_tables(&transaction, FIRST_FORMAT..FORMAT_VERSION)?;
     transaction.commit()
 }
 
-/// Returns an empty state in memory, without a root.
-pub(super) fn in_memory() -> rusqlite::Result<Connection> {
+/// Brings a database of an earlier format to [`FORMAT_VERSION`], in one commit.
+pub(super) fn migrate(connection: &mut Connection, format: u32) -> rusqlite::Result<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Exclusive)?;
+    migrate_tables(&transaction, format..FORMAT_VERSION)?;
+    transaction.commit()
+}
+
+fn migrate_tables(connection: &Connection, formats: Range<u32>) -> rusqlite::Result<()> {
+    for format in formats.clone() {
+        connection.execute_batch(MIGRATIONS[(format - FIRST_FORMAT) as usize])?;
+    }
+    connection.pragma_update(None, "user_version", formats.end)
+}
+
+/// Returns an empty state of this format in memory, without a root.
+pub(super) fn in_memory(format: u32) -> rusqlite::Result<Connection> {
     let connection = Connection::open_in_memory()?;
     connection.execute_batch(SCHEMA_SQL)?;
+    migrate_tables(&connection, FIRST_FORMAT..format)?;
     Ok(connection)
 }
 
@@ -174,9 +202,10 @@ pub(super) fn check_pages(connection: &Connection, path: &Path) -> Result<(), St
     }
 }
 
-/// Checks that a database of the supported format has the right tables and describes `root`.
+/// Checks that a database has the tables of its format, and describes `root`.
 pub(super) fn verify(
     connection: &Connection,
+    format: u32,
     directory: &Path,
     path: &Path,
     root: &RootIdentity,
@@ -186,7 +215,7 @@ pub(super) fn verify(
         path: path.into(),
         detail: host_access::text::escape(detail),
     };
-    let expected = in_memory().and_then(|expected| tables(&expected)).map_err(&failed)?;
+    let expected = in_memory(format).and_then(|expected| tables(&expected)).map_err(&failed)?;
     if tables(connection).map_err(&failed)? != expected {
         return Err(damaged("unexpected tables"));
     }

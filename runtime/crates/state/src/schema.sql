@@ -1,4 +1,4 @@
--- State format 7. docs/formats/state.md describes it; a change here is another format.
+-- State format 7. Never edit this file: add a step to `MIGRATIONS` in schema.rs. docs/formats/state.md describes the tables.
 
 -- Which root this state describes: one row.
 CREATE TABLE binding (

@@ -179,8 +179,8 @@ impl StateSnapshot {
 
     fn empty(directory: &Path) -> Result<Self, StoreError> {
         let path = directory.join(database::FILE_NAME);
-        let connection =
-            schema::in_memory().map_err(error::database(path.clone(), "prepare an empty state"))?;
+        let connection = schema::in_memory(crate::FORMAT_VERSION)
+            .map_err(error::database(path.clone(), "prepare an empty state"))?;
         Ok(Self { view: StateView { connection, path }, _lock: None })
     }
 

@@ -411,6 +411,7 @@ impl CliCommand {
             Self::Console(_) => "console",
             Self::Node(command) => command.name(),
             Self::Module(ModuleCommand::New(_)) => "module new",
+            Self::Module(ModuleCommand::UpdateSdk(_)) => "module update-sdk",
             Self::Module(ModuleCommand::Build(_)) => "module build",
             Self::Module(ModuleCommand::Inspect(_)) => "module inspect",
             Self::Module(ModuleCommand::Check(_)) => "module check",

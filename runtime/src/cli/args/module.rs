@@ -12,6 +12,7 @@ use super::parse;
 #[derive(Debug, Subcommand)]
 pub enum ModuleCommand {
     New(ModuleNewArgs),
+    UpdateSdk(ModuleUpdateSdkArgs),
     Build(ModuleBuildArgs),
     Inspect(ModuleInspectArgs),
     Check(ModuleCheckArgs),
@@ -39,6 +40,21 @@ pub struct ModuleNewArgs {
     /// Directory for the crate; must be empty or missing [default: NAME]
     #[arg(value_name = "DIR")]
     pub directory: Option<PathBuf>,
+}
+
+/// Replace the copy of the SDK in a crate with the SDK of this program
+///
+/// Run it after you have upgraded `runtime`. It replaces the directory `vendor/runtime-sdk`, and
+/// changes no other file.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime module update-sdk
+  runtime module update-sdk crates/nginx-vhost")]
+pub struct ModuleUpdateSdkArgs {
+    /// Directory of the crate
+    #[arg(value_name = "DIR", default_value = ".")]
+    pub directory: PathBuf,
 }
 
 /// Build a crate into a component

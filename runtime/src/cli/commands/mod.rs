@@ -54,6 +54,9 @@ pub fn run(
         CliCommand::Hosts(args) => hosts::list::run(args, environment),
         CliCommand::Node(command) => run_on_node(command, environment, output),
         CliCommand::Module(ModuleCommand::New(args)) => module::new::run(args),
+        CliCommand::Module(ModuleCommand::UpdateSdk(args)) => {
+            module::new::update_sdk(&args.directory)
+        }
         CliCommand::Module(ModuleCommand::Build(args)) => module::build::run(args, environment),
         CliCommand::Module(ModuleCommand::Inspect(args)) => module::inspect::run(args, environment),
         CliCommand::Module(ModuleCommand::Check(args)) => {

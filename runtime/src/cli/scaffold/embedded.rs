@@ -25,5 +25,5 @@ static CONTRACT: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../wit");
 pub(super) const COPIED_DIRECTORIES: [(&str, &Dir<'_>); 3] = [
     ("vendor/runtime-sdk/src", &SDK),
     ("vendor/runtime-sdk/derive/src", &DERIVE),
-    ("wit", &CONTRACT),
+    ("vendor/runtime-sdk/wit", &CONTRACT),
 ];

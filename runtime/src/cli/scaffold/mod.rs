@@ -58,7 +58,9 @@ impl OtherError for ScaffoldError {
 pub fn files(name: &TypeName) -> Vec<(PathBuf, String)> {
     let struct_name = struct_name(name);
     let fill = |text: &str| {
-        text.replace(NAME_PLACEHOLDER, name.as_str()).replace(STRUCT_PLACEHOLDER, &struct_name)
+        text.replace(NAME_PLACEHOLDER, name.as_str())
+            .replace(STRUCT_PLACEHOLDER, &struct_name)
+            .replace("@VERSION@", env!("CARGO_PKG_VERSION"))
     };
     let mut files: Vec<_> =
         embedded::TEMPLATES.iter().map(|(path, text)| (PathBuf::from(path), fill(text))).collect();
@@ -86,6 +88,24 @@ pub fn write(name: &TypeName, directory: &Path) -> Result<usize, ScaffoldError> 
         write_file(&directory.join(path), text)?;
     }
     Ok(files.len())
+}
+
+/// Path of the SDK in a crate.
+pub const SDK_DIRECTORY: &str = "vendor/runtime-sdk";
+
+/// Replaces the copy of the SDK in a crate. The old copy is deleted only when the new one is complete.
+#[allow(clippy::disallowed_methods, reason = "writes to the crate of an author")]
+pub fn update_sdk(directory: &Path) -> Result<(), ScaffoldError> {
+    let sdk = directory.join(SDK_DIRECTORY);
+    let error = |source| ScaffoldError::Io { path: sdk.clone(), source };
+    let staging = tempfile::tempdir_in(directory.join("vendor")).map_err(error)?;
+    let [old, new] = ["old", "new"].map(|name| staging.path().join(name));
+    for (path, text) in files(&"sdk".parse().expect("this is a name")) {
+        if let Ok(path) = path.strip_prefix(SDK_DIRECTORY) {
+            write_file(&new.join(path), &text)?;
+        }
+    }
+    std::fs::rename(&sdk, old).and_then(|()| std::fs::rename(new, &sdk)).map_err(error)
 }
 
 #[allow(

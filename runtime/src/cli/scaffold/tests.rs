@@ -34,7 +34,7 @@ fn listing(directory: &Path) -> BTreeSet<String> {
 fn crate_has_contract_and_sdk() {
     let files = files_of("greeting");
     for (path, source) in [
-        ("wit/deps/host/files.wit", "wit/deps/host/files.wit"),
+        ("vendor/runtime-sdk/wit/deps/host/files.wit", "wit/deps/host/files.wit"),
         ("vendor/runtime-sdk/src/provider/mod.rs", "modules/sdk/src/provider/mod.rs"),
         ("vendor/runtime-sdk/derive/src/lib.rs", "modules/sdk/derive/src/lib.rs"),
     ] {
@@ -105,6 +105,20 @@ fn names_are_filled_in() {
         .filter(|(_, text)| text.contains(NAME_PLACEHOLDER) || text.contains(STRUCT_PLACEHOLDER))
         .collect();
     assert_eq!(marked, []);
+}
+
+#[test]
+fn update_replaces_only_the_sdk() {
+    let directory = tempfile::tempdir().unwrap();
+    write(&"greeting".parse().unwrap(), directory.path()).unwrap();
+    let (fresh, at) = (listing(directory.path()), |path| directory.path().join(path));
+    for path in ["src/lib.rs", "vendor/runtime-sdk/src/lib.rs", "vendor/runtime-sdk/src/gone.rs"] {
+        std::fs::write(at(path), "old").unwrap();
+    }
+    update_sdk(directory.path()).unwrap();
+    let is_old = |path| std::fs::read_to_string(at(path)).unwrap() == "old";
+    assert_eq!(["src/lib.rs", "vendor/runtime-sdk/src/lib.rs"].map(is_old), [true, false]);
+    assert_eq!(listing(directory.path()), fresh);
 }
 
 #[test]

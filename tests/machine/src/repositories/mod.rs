@@ -7,8 +7,8 @@
 //! `demo` 2.0. [`stock`] creates a repository of other packages.
 
 use crate::Machine;
-pub use crate::debian::USUAL;
-use crate::debian::{SERVERS, server_repository};
+use crate::debian::SERVERS;
+pub use crate::debian::{USUAL, server_repository};
 
 const SERVERS_LIST: &str = "/etc/apt/sources.list.d/servers.list";
 

@@ -1,6 +1,6 @@
-//! `runtime module new`.
+//! `runtime module new` and `runtime module update-sdk`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use host_access::terminal::line;
 use runtime_command::error::CommandError;
@@ -29,4 +29,23 @@ pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, Command
         text,
         json!({ "name": args.name, "directory": display_path, "files": count }),
     ))
+}
+
+#[allow(clippy::disallowed_methods, reason = "looks at the crate of an author")]
+pub(in crate::cli) fn update_sdk(directory: &Path) -> Result<CommandResult, CommandError> {
+    let sdk = directory.join(scaffold::SDK_DIRECTORY);
+    let display_path = line(&sdk.display().to_string());
+    if !sdk.join("Cargo.toml").is_file() {
+        return Err(CommandError::Usage {
+            message: format!("`{display_path}` is not a copy of the SDK"),
+            hint: "run this in a crate that `runtime module new` has created".to_owned(),
+        });
+    }
+    scaffold::update_sdk(directory)?;
+    let version = env!("CARGO_PKG_VERSION");
+    let text = format!(
+        "wrote version {version} of the SDK to `{display_path}`\n\
+         next: in `Cargo.toml`, give `runtime-sdk` this version, and build the module again\n"
+    );
+    Ok(CommandResult::remark(text, json!({ "version": version })))
 }

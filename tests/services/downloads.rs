@@ -1,0 +1,112 @@
+//! New machines install the program from a web server, with the commands of `docs/install.md`.
+
+#![allow(clippy::disallowed_methods, reason = "tests read files")]
+
+use std::path::PathBuf;
+
+use testkit::machine::{Machine, Setup, System};
+use testkit::markdown::blocks;
+
+use crate::services::fixture::assert_contains;
+
+/// Gives the machine a web server with the result of `cargo xtask package`.
+fn serve(machine: &Machine) {
+    let package = PathBuf::from(
+        std::env::var_os("RUNTIME_PACKAGE").expect("RUNTIME_PACKAGE is the path of the package"),
+    );
+    machine.copy_in(package.parent().unwrap(), "/srv");
+    // Alpine's busybox has no web server.
+    machine.copy_in("/bin/busybox".as_ref(), "/srv");
+    machine
+        .shell("/srv/busybox httpd -p 127.0.0.1:8000 -h /srv/package < /dev/null > /dev/null 2>&1");
+}
+
+/// Returns the commands below a heading of the page.
+fn commands(heading: &str) -> String {
+    let (_, section) =
+        include_str!("../../docs/install.md").split_once(&format!("## {heading}\n")).unwrap();
+    let lines = blocks(section).remove(0).lines.join("\n");
+    format!(
+        "export RUNTIME_DOWNLOAD_URL=http://127.0.0.1:8000; sudo() {{ \"$@\"; }}; yes | {{\n{lines}\n}}"
+    )
+}
+
+fn change_byte(machine: &Machine, file: &str) {
+    machine.shell(&format!("printf '\\377\\376' | dd of=\"$(echo /srv/package/{file})\" bs=1 seek=100 conv=notrunc 2> /dev/null"));
+}
+
+fn assert_applies(machine: &Machine) {
+    machine.write(
+        "/root/site.hcl",
+        "resource \"file\" \"a\" {\n  path = \"/etc/a\"\n  content = \"a\"\n}\n",
+    );
+    assert_eq!(machine.shell("runtime apply /root/site.hcl > /dev/null; cat /etc/a"), "a");
+}
+
+#[test]
+#[ignore = "needs the downloads: `cargo xtask prerelease package`"]
+fn script_installs_only_signed_program() {
+    for system in [System::Debian12Server, System::Debian13, System::Alpine] {
+        let machine = Setup::new(system).enter();
+        serve(&machine);
+        let install = || machine.run(&["sh", "-ec", &commands("With a script")]);
+        if system == System::Alpine {
+            assert_contains(&install().exits_with(1), "apk add openssl");
+            // No mirror of Alpine is at hand, so the machine gets the program of this computer.
+            let script = "ldd /usr/bin/openssl | grep -o '/[^ ]*lib\\(ssl\\|crypto\\)[^ ]*' | xargs cp --parents -Lt \"$0\"; cp /usr/bin/openssl \"$0/usr/bin\"";
+            assert!(
+                std::process::Command::new("sh")
+                    .args(["-ec", script])
+                    .arg(machine.root())
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        }
+        let _ = install().success();
+        for (file, reason) in [("runtime-a??64", "checksum of"), ("SHA256SUMS", "signature of")] {
+            change_byte(&machine, file);
+            assert_contains(&install().exits_with(1), reason);
+        }
+        assert_eq!(machine.shell("ls -A /usr/local/bin | grep runtime"), "runtime\n");
+        assert_applies(&machine);
+    }
+}
+
+#[test]
+#[ignore = "needs the downloads: `cargo xtask prerelease package`"]
+fn package_managers_install_only_signed_package() {
+    // Debian has dnf too.
+    for (system, heading, package, index) in [
+        (System::Debian12Server, "With apt", "apt/*.deb", "apt/InRelease"),
+        (System::Debian13, "With apt", "apt/*.deb", "apt/InRelease"),
+        (System::Debian, "With dnf", "dnf/*.rpm", "dnf/repodata/repomd.xml"),
+    ] {
+        for changed in [None, Some(package), Some(index)] {
+            let machine = Setup::new(system).enter();
+            serve(&machine);
+            machine.shell(
+                "mkdir -p /etc/yum.repos.d /etc/dnf/vars; echo 9 > /etc/dnf/vars/releasever",
+            );
+            changed.iter().for_each(|file| change_byte(&machine, file));
+            let installed = machine.run(&["sh", "-ec", &commands(heading)]);
+            assert_eq!(
+                machine.has("/usr/bin/runtime"),
+                changed.is_none(),
+                "{changed:?}: {installed}"
+            );
+            if changed.is_none() {
+                assert_applies(&machine);
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs the downloads: `cargo xtask prerelease package`"]
+fn image_runs_in_podman() {
+    let machine = Setup::new(System::Debian13).with_packages("podman").boot();
+    serve(&machine);
+    let run = "podman --storage-driver vfs run --rm --network none --cgroups disabled oci-archive:$(echo /srv/package/*.oci.tar) --version";
+    assert!(machine.shell(run).contains(concat!("runtime ", env!("CARGO_PKG_VERSION"))));
+}

@@ -1,0 +1,57 @@
+#!/bin/sh
+# Installs `runtime` for Linux as /usr/local/bin/runtime, after checking its signature and checksum.
+#
+# RUNTIME_DOWNLOAD_URL  address of the files, for example of your own mirror
+# RUNTIME_INSTALL_DIR   directory for the program. Without root, the default is ~/.local/bin
+set -eu
+
+KEY='@KEY@'
+
+fail() {
+    echo "error: $1" >&2
+    echo "hint: $2" >&2
+    exit 1
+}
+
+download() {
+    if command -v curl > /dev/null; then
+        curl --fail --silent --show-error --location --output "$1" "$url/$1"
+    else
+        wget -q -O "$1" "$url/$1"
+    fi || fail "cannot download $url/$1" "check the address and your network. The script needs curl or wget"
+}
+
+# A download of this script that ends early runs nothing.
+main() {
+    url=${RUNTIME_DOWNLOAD_URL:-@URL@}
+    [ -n "$url" ] || fail "this script has no address for downloads" "set RUNTIME_DOWNLOAD_URL"
+    case "$(uname -s) $(uname -m)" in
+        "Linux x86_64") program=runtime-amd64 ;;
+        "Linux aarch64") program=runtime-arm64 ;;
+        *) fail "there is no program for $(uname -s) on $(uname -m)" "build it from its source" ;;
+    esac
+    command -v openssl > /dev/null ||
+        fail "the check of the signature needs openssl" "run \`apt install openssl\`, \`dnf install openssl\` or \`apk add openssl\`"
+    if [ "$(id -u)" = 0 ]; then directory=/usr/local/bin; else directory=$HOME/.local/bin; fi
+    directory=${RUNTIME_INSTALL_DIR:-$directory}
+
+    # In the same file system, one rename replaces the old program.
+    mkdir -p "$directory"
+    directory=$(cd "$directory" && pwd)
+    work=$(mktemp -d "$directory/.runtime.XXXXXX")
+    trap 'rm -rf "$work"' EXIT
+    trap 'exit 1' HUP INT TERM
+    cd "$work"
+    for file in SHA256SUMS SHA256SUMS.sig "$program"; do download "$file"; done
+    echo "$KEY" > key.pem
+    openssl dgst -sha256 -verify key.pem -signature SHA256SUMS.sig SHA256SUMS > /dev/null 2>&1 ||
+        fail "the signature of $url/SHA256SUMS is wrong" "nothing was installed. Somebody may have changed the download"
+    grep -qxF "$(sha256sum "$program")" SHA256SUMS ||
+        fail "the checksum of $url/$program is wrong" "nothing was installed. Try again: the download may be damaged"
+    chmod 755 "$program"
+    mv "$program" "$directory/runtime"
+    echo "installed $("$directory/runtime" --version) as $directory/runtime"
+    case ":$PATH:" in *":$directory:"*) ;; *) echo "hint: add $directory to your PATH" ;; esac
+}
+
+main
