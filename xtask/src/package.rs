@@ -79,6 +79,10 @@ fn list_dependencies(directory: &Path) -> Result<PathBuf, Failure> {
     write(&directory.join("sbom.json"), &sbom.ok_or("`cargo sbom` has failed")?)?;
     let mut licenses = output(&["cargo", "bundle-licenses", "--format=yaml"])
         .ok_or("`cargo bundle-licenses` has failed")?;
+    licenses = licenses.replace(
+        "text: NOT FOUND",
+        "text: The crate has no file for this licence. Other entries have its standard text.",
+    );
     // The static program also contains this C library.
     let musl = Path::new("/usr/share/doc/musl/copyright");
     licenses += "musl: |\n";
@@ -130,8 +134,13 @@ pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
         ("CC_SHELL_ESCAPED_FLAGS", "1"),
     ];
     if is_own {
-        // Packed relocations save a megabyte, which each start would read.
-        let options = ["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
+        // Packed relocations save a megabyte, which each start would read. `icf` merges identical functions.
+        let options = [
+            "--",
+            "-Clinker=rust-lld",
+            "-Clink-arg=-zpack-relative-relocs",
+            "-Clink-arg=--icf=all",
+        ];
         run_with(
             &[&build[..], &options].concat(),
             &[&flags[..], &[(&names[0], "musl-gcc")]].concat(),

@@ -61,12 +61,3 @@ pub struct Observation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<VersionOrder>,
 }
-
-impl Observation {
-    /// Returns true if the package is completely installed, and at the target version if that is
-    /// known.
-    pub fn is_at_target(&self) -> bool {
-        self.state == State::Installed
-            && self.order.is_none_or(|order| order == VersionOrder::Equal)
-    }
-}

@@ -480,11 +480,6 @@ impl TestedState {
         self.content = asset.map(str::to_owned);
         self
     }
-
-    /// Formats permission bits for tests: four octal digits, or null if they are unmanaged.
-    pub fn octal_mode(bits: Option<u32>) -> Value {
-        bits.map_or(Value::Null, |bits| format!("{bits:04o}").into())
-    }
 }
 
 impl Capability {

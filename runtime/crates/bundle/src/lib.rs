@@ -45,7 +45,7 @@ pub mod limits;
 pub use archive::looks_like_bundle;
 pub use error::{ArchiveError, BundleError, DocumentError, ReferenceError};
 pub use file::BundleFile;
-pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE, SECRETS_TYPE};
+pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE};
 pub use parts::{PartDigest, PartList, PartSource};
 pub use read::{AssetReader, Bundle, CompiledParts};
 pub use secrets::{SALT_BYTES, SecretLayer};

@@ -20,9 +20,6 @@ pub const ARTIFACT_TYPE: &str = "application/vnd.runtime.bundle.v1";
 /// Media type of the catalog.
 pub const CATALOG_TYPE: &str = "application/vnd.runtime.catalog.v1+json";
 
-/// Media type of the secrets layer.
-pub const SECRETS_TYPE: &str = "application/vnd.runtime.secrets.v1+json";
-
 const INDEX_TYPE: &str = "application/vnd.oci.image.index.v1+json";
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 const SCHEMA_VERSION: u32 = 2;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use runtime_model::expression::SourceSpan;
-use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::ids::ResourceId;
 
 use super::diagnostic::Diagnostic;
 
@@ -111,11 +111,6 @@ impl Marks {
     /// Returns the resources whose attributes are part of the value.
     pub fn resources(&self) -> impl Iterator<Item = &ResourceId> {
         self.resources.iter().flat_map(|resources| resources.iter())
-    }
-
-    /// Returns the types of those resources.
-    pub fn resource_types(&self) -> BTreeSet<&TypeName> {
-        self.resources().map(|id| &id.type_name).collect()
     }
 
     /// Adds the marks of `other`.

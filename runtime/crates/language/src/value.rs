@@ -537,7 +537,6 @@ fn json_weight(json: &Json) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::ids::TypeName;
     use serde_json::json;
 
     use super::*;
@@ -559,10 +558,6 @@ mod tests {
         assert!(!list.own_marks().is_sensitive());
         assert!(list.marks().is_sensitive());
         assert_eq!(list.marks().resources().collect::<Vec<_>>(), [&id]);
-        assert_eq!(
-            list.marks().resource_types().into_iter().map(TypeName::as_str).collect::<Vec<_>>(),
-            ["file"]
-        );
         let revealed = list.revealed();
         assert!(!revealed.marks().is_sensitive());
         assert_eq!(revealed.marks().resources().count(), 1, "only sensitivity is taken away");

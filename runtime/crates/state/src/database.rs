@@ -89,6 +89,10 @@ pub(super) fn open_exclusive(
 ) -> Result<Connection, StoreError> {
     create_file(directory, path)?;
     let failed = database(path.into(), "open the state");
+    if own_file(directory, &wal_path(path))?.is_none() {
+        // A connection that may write would leave a log beside a database that it rejects.
+        identify(&open_immutable(path).map_err(&failed)?, directory, path)?;
+    }
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
         | OpenFlags::SQLITE_OPEN_NO_MUTEX
         | OpenFlags::SQLITE_OPEN_NOFOLLOW;
