@@ -132,6 +132,8 @@ pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
         ("CARGO_ENCODED_RUSTFLAGS", &*rust_flags),
         ("TARGET_CFLAGS", &c_flags),
         ("CC_SHELL_ESCAPED_FLAGS", "1"),
+        // The allocator contains the time of its compilation.
+        ("SOURCE_DATE_EPOCH", "0"),
     ];
     if is_own {
         // Packed relocations save a megabyte, which each start would read. `icf` merges identical functions.
@@ -148,7 +150,7 @@ pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
     } else {
         let compiler = text(&cross::c_compiler(&format!("{}-linux-musl", target.processor))?);
         let tools = [(&*names[0], &*compiler), (&names[1], "ar"), (&names[2], "rust-lld")];
-        run_with(&build, &[flags, tools].concat())?;
+        run_with(&build, &[&flags[..], &tools].concat())?;
     }
     let built = built_directory()?.with_file_name(triple).join("dist/runtime");
     let program = package_directory()?.join(format!("runtime-{}", target.debian_name));
