@@ -256,7 +256,7 @@ fn kernel_directories_are_never_granted() {
             None,
             &[access(Access::Read, path)],
         ));
-        assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
+        assert!(refusal.reason.contains("which no policy can grant:"), "{refusal}");
         assert_eq!(refusal.rule, None, "no rule would help");
     }
     expect_grant(decide(
