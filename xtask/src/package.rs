@@ -136,13 +136,8 @@ pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
         ("SOURCE_DATE_EPOCH", "0"),
     ];
     if is_own {
-        // Packed relocations save a megabyte, which each start would read. `icf` merges identical functions.
-        let options = [
-            "--",
-            "-Clinker=rust-lld",
-            "-Clink-arg=-zpack-relative-relocs",
-            "-Clink-arg=--icf=all",
-        ];
+        // Packed relocations save a megabyte, which each start would read.
+        let options = ["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
         run_with(
             &[&build[..], &options].concat(),
             &[&flags[..], &[(&names[0], "musl-gcc")]].concat(),
