@@ -138,6 +138,13 @@ fn one_push_reaches_five_machines() {
         nodes.iter().all(|it| has_motd(it, "two")) && has_sample("runtime_source_ok == 0")
     });
     first.shell("runtime agent disable; ! systemctl list-timers --all | grep runtime-");
+
+    // Without the agent, an apply by hand is no hotfix, so a later apply keeps what it has added.
+    first.shell(
+        r#"cd /root; printf 'resource "file" "added" {\npath = "/srv/added"\ncontent = ""\n}\n' > site.hcl
+        runtime history | grep ' site '; runtime apply site.hcl
+        sed -i s/added/other/ site.hcl; runtime apply site.hcl; test -e /srv/added"#,
+    );
 }
 
 #[test]

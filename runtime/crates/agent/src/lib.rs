@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(target_os = "linux")]
 pub use self::{
-    pause::{is_paused, note_hotfix, pause, repaired_manifests},
+    pause::{is_paused, note_disabled, note_hotfix, pause, repaired_manifests},
     run::{AgentRunRequest, run},
     settings::{SETTINGS_PATH, Source},
     state::fleet_directory,

@@ -39,11 +39,24 @@ pub fn pause(
     Ok(CommandResult::remark(remark, json!({ "pause": pause })))
 }
 
-/// Returns the manifests that the agent keeps at their release, if it has run within two days.
+/// Records that the agent no longer runs, so that an apply by hand is no hotfix.
+pub fn note_disabled(state_dir: &Path) -> Result<(), CommandError> {
+    let path = AgentDirectory::of(state_dir).disabled_mark();
+    match std::fs::write(&path, "") {
+        // An agent that has never run has no directory.
+        Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
+            Err(CommandError::Write { path, source })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the manifests that the agent keeps at their release, if it has run within two days and is not disabled.
 pub fn repaired_manifests(state_dir: &Path) -> BTreeSet<OwnerName> {
-    let state = AgentDirectory::of(state_dir).read_state().unwrap_or_default();
-    let is_active =
-        state.last_agent_run.as_ref().is_some_and(|it| it.ended > unix_time() - 2 * 86_400);
+    let directory = AgentDirectory::of(state_dir);
+    let state = directory.read_state().unwrap_or_default();
+    let is_active = !directory.disabled_mark().exists()
+        && state.last_agent_run.as_ref().is_some_and(|it| it.ended > unix_time() - 2 * 86_400);
     let repaired =
         state.manifests.iter().filter(|it| is_active && it.is_assigned && it.current.is_some());
     repaired.filter_map(|manifest| Some(manifest.last_run.as_ref()?.owner.clone())).collect()

@@ -110,6 +110,7 @@ pub fn run(
     let request = NodeRequest { mode, ..args.node.clone() };
     let directory = AgentDirectory::of(&request.state_dir);
     let _lock = directory.lock()?;
+    let _ = std::fs::remove_file(directory.disabled_mark());
     let mut state = directory.read_state().inspect_err(|error| {
         let last_agent_run = Some(AgentRunRecord {
             exit: error.exit().code(),

@@ -316,6 +316,12 @@ impl AgentDirectory {
         self.0.join("fleet")
     }
 
+    /// Returns the file that exists from `agent disable` until the next run starts. A run that is still working
+    /// would overwrite a mark in the state.
+    pub(crate) fn disabled_mark(&self) -> PathBuf {
+        self.0.join("disabled")
+    }
+
     /// Returns the directory of all bundles and commits.
     pub(crate) fn revisions(&self) -> PathBuf {
         self.0.join("revisions")

@@ -23,7 +23,11 @@ pub(super) fn run(
 ) -> Result<CommandResult, CommandError> {
     match command {
         AgentCommand::Enable(args) => enable::enable(args, environment),
-        AgentCommand::Disable => enable::disable(environment),
+        AgentCommand::Disable => {
+            let result = enable::disable(environment)?;
+            runtime_agent::note_disabled(&state_dir(&StateOptions::default(), environment)?)?;
+            Ok(result)
+        }
         AgentCommand::Run(args) => run_once(args, environment, output),
         AgentCommand::Listen(args) => fleet::listen(args, environment, output),
         AgentCommand::Keys => fleet::keys(environment),
