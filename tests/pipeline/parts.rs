@@ -45,11 +45,10 @@ fn keys_after(steps: &[&str]) -> String {
             continue;
         }
         node.compile("site", &manifest("site", step));
-        assert_eq!(
-            node.noop("site").summary().would_change,
-            node.apply("site").summary().changed,
-            "{steps:?}"
-        );
+        let (plan, run) = (node.noop("site"), node.apply("site"));
+        assert_eq!(plan.summary().would_change, run.summary().changed, "{steps:?}");
+        assert_eq!((run.summary().failed, run.summary().stuck), (0, 0), "{steps:?}");
+        assert!(run.notes.iter().all(|note| !note.message.contains("(`key ")), "{steps:?}");
         assert_eq!(node.noop("site").summary().would_change, 0, "{steps:?}");
     }
     let mut names: Vec<char> =
@@ -65,6 +64,17 @@ fn added_keys_are_deleted() {
     assert_eq!(keys_after(&["k=a", "k=A", "k=c"]), "c");
     assert_eq!(keys_after(&["k=ab", "j=a"]), "a");
     assert_eq!(keys_after(&["k@link=ab", "k@link=a"]), "a");
+}
+
+#[test]
+fn keys_below_link_are_deleted() {
+    assert_eq!(keys_after(&["k@link=a", "k@link=b"]), "b");
+    assert_eq!(keys_after(&["!c", "k@link=a x y", "x y"]), "c");
+    assert_eq!(keys_after(&["k@link=a j@link=b x", "j@link=b x"]), "b");
+    assert_eq!(keys_after(&["k=ab", "k@link=a"]), "a");
+    assert_eq!(keys_after(&["k@link=a", "k=b"]), "b");
+    assert_eq!(keys_after(&["k=a", "k@link=b"]), "b");
+    assert_eq!(keys_after(&["!ab", "k=ab", "k@link=ab", "k@link=a"]), "a");
 }
 
 #[test]
@@ -120,14 +130,33 @@ fn dropped_keys_do_not_raise_removal_limit() {
 }
 
 #[test]
-fn keys_below_moved_link_stay() {
-    let node = InProcessNode::new();
-    node.write("root/srv/keys", format!("{}\n{}\n", key('a'), key('b')));
-    for (target, resources) in [("etc", "k@link=ab"), ("srv", "k@link=a")] {
-        std::os::unix::fs::symlink(target, node.rooted("/link")).unwrap();
-        node.compile("site", &manifest("site", resources));
-        let _ = node.apply("site");
-        std::fs::remove_file(node.rooted("/link")).unwrap();
+fn keys_are_deleted_where_moved_link_leads() {
+    for before in ["k@link=ab", "k@link=b"] {
+        let node = InProcessNode::new();
+        node.write("root/srv/keys", format!("{}\n{}\n", key('b'), key('c')));
+        for (target, resources) in [("etc", before), ("srv", "k@link=a")] {
+            std::os::unix::fs::symlink(target, node.rooted("/link")).unwrap();
+            node.compile("site", &manifest("site", resources));
+            let _ = node.apply("site");
+            std::fs::remove_file(node.rooted("/link")).unwrap();
+        }
+        assert_eq!(node.read("/srv/keys"), format!("{}\n{}\n", key('c'), key('a')), "{before}");
     }
-    assert!(node.read("/srv/keys").contains(&key('b')));
+}
+
+#[test]
+fn file_of_keys_below_link_is_deleted() {
+    let node = InProcessNode::new();
+    std::fs::create_dir_all(node.rooted("/srv/ada/.ssh")).unwrap();
+    std::os::unix::fs::symlink("srv", node.rooted("/link")).unwrap();
+    let (others, path) = (manifest("site", "x y"), "/link/ada/.ssh/authorized_keys");
+    let keys = format!(
+        "resource \"file\" \"keys\" {{\n  path = {path:?}\n  content = {:?}\n}}\n",
+        key('a')
+    );
+    for (text, exists) in [(others.clone() + &keys, true), (others, false)] {
+        node.compile("site", &text);
+        let _ = node.apply("site");
+        assert_eq!(node.rooted("/srv/ada/.ssh/authorized_keys").exists(), exists);
+    }
 }

@@ -406,8 +406,15 @@ impl Planner<'_> {
             .effects
             .iter()
             .any(|it| it.domain == Domain::User.as_str() && it.qualifier.is_some());
-        match uncovered_claim(id, claims, &resource.claims) {
-            Some(_) if follows_home => {}
+        // A key or a sudo rule must not outlive its declaration only because a link is on its path.
+        let gives_access = recorded.removal.access.is_some();
+        let revokes_entry = gives_access && resource.claims.iter().any(Claim::is_on_part_of_file);
+        let deleted = match gives_access {
+            true => with_real_paths(&self.context.node, &resource.claims),
+            false => resource.claims.clone(),
+        };
+        match uncovered_claim(id, claims, &deleted) {
+            Some(_) if follows_home || revokes_entry => {}
             Some(other) if other.domain == PATH => {
                 return Err(format!("a symbolic link leads from its path to `{}`", other.key));
             }
@@ -552,6 +559,10 @@ fn separate_old_objects(
     }
     kept_objects.noted.extend(kept_objects.old.moved.iter().map(|(id, _)| id.clone()));
     for part in &kept_objects.old.parts {
+        // All keys that leave a resource are deleted, so none is left in place.
+        if part.recorded.removal.access.is_some() {
+            kept_objects.noted.insert(part.of.clone());
+        }
         own.insert(part.id.clone(), part.claims.clone());
         recorded.insert(part.id.clone(), part.recorded.clone());
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use host_access::{Domain, PATH};
 use host_functions::Node;
 use runtime_engine::declaration::comparison::StateComparison;
-use runtime_engine::{Module, on_large_stack};
+use runtime_engine::{Module, canonical_json, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
     Catalog, CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER,
@@ -24,7 +24,7 @@ use serde_json::Value as Json;
 use crate::admission::AdmittedBundle;
 use crate::error::NodeError;
 use crate::removals::history::{ClaimsOf, own_claim};
-use crate::resolve::{ListedPart, RealDirectories, listed_parts};
+use crate::resolve::{ListedPart, RealDirectories, attribute_with_parts, listed_parts};
 
 /// Returns the resources that name another object than in the last run. Each has a new address for
 /// the old object: `file.site["/srv/old"]`.
@@ -219,6 +219,9 @@ pub(crate) fn dropped_parts(
     let is_used = |claim: &Claim| {
         listed.contains(claim) || with_real_paths(node, [claim]).iter().any(is_listed)
     };
+    let is_among = |claim: &Claim, claims: &BTreeSet<Claim>| {
+        with_real_paths(node, [claim]).iter().any(|claim| claims.contains(claim))
+    };
     let mut dropped = Vec::new();
     for (id, record) in recorded.iter_mut().filter(|(_, record)| record.removal.deletes) {
         // A resource that may be skipped must not lose its parts.
@@ -228,31 +231,40 @@ pub(crate) fn dropped_parts(
             continue;
         }
         let (Some(module), Some(held)) = (module(id), own.get_mut(id)) else { continue };
-        let parts = listed_parts(&module, &record.inputs);
+        let mut parts = listed_parts(&module, &record.inputs);
+        let declared = resources.iter().find(|resource| resource.id == *id);
+        if let Some(renamed) =
+            declared.and_then(|resource| under_new_path(node, &module, resource, record, &parts))
+        {
+            parts = listed_parts(&module, &renamed);
+        }
         // A single part is the whole object of its resource, and so are values that all go
-        // together.
-        let goes_whole = || {
-            resources.iter().all(|it| it.id != *id)
-                && record.removal.access.is_none()
-                && !held.iter().any(is_used)
+        // together. A replaced key is not: its new path may be another name of the same file.
+        let is_declared = declared.is_some();
+        let goes_whole = match record.removal.access {
+            Some(_) => parts.len() == 1 && !is_declared,
+            None => parts.len() == 1 || (!is_declared && !held.iter().any(is_used)),
         };
-        if record.removal.is_created && (parts.len() == 1 || goes_whole()) {
+        if record.removal.is_created && goes_whole {
             continue;
         }
         record.removal.is_created = false;
         let created = std::mem::take(&mut record.removal.created_parts);
+        let created = BTreeSet::from_iter(with_real_paths(node, &created));
+        let mut leaving = BTreeSet::new();
         for ListedPart { inputs, claims, access } in parts {
+            let with_real = with_real_paths(node, &claims);
             // False if a symbolic link on the path leads elsewhere than in the last run.
-            let is_held = with_real_paths(node, &claims).iter().all(|claim| held.contains(claim));
-            let is_dropped =
-                is_held && claims.iter().all(|claim| created.contains(claim) && !is_used(claim));
+            let is_held = with_real.iter().all(|claim| held.contains(claim));
+            let is_dropped = (is_held || access.is_some())
+                && claims.iter().all(|claim| is_among(claim, &created) && !is_used(claim));
             let Some(address) = own_claim(id, &claims)
                 .filter(|_| is_dropped)
                 .and_then(|claim| old_object_address(id, claim))
             else {
                 continue;
             };
-            held.retain(|claim| !claims.contains(claim));
+            leaving.extend(with_real);
             let access = record.removal.access.as_ref().and(access);
             let removal = Removal {
                 is_created: true,
@@ -267,6 +279,29 @@ pub(crate) fn dropped_parts(
                 claims,
             });
         }
+        held.retain(|claim| !is_among(claim, &leaving));
     }
     dropped
+}
+
+/// Returns the recorded state of keys with the path that `resource` has now, if that is another name
+/// of the same file. A run refuses to reach one file by two names.
+fn under_new_path(
+    node: &Node,
+    module: &Module,
+    resource: &Resource,
+    record: &ResourceRecord,
+    parts: &[ListedPart],
+) -> Option<CanonicalJson> {
+    let old = own_claim(&resource.id, &parts.iter().find(|part| part.access.is_some())?.claims)?;
+    let new = own_claim(&resource.id, &resource.claims)?;
+    let real_path = |claim| with_real_paths(node, [claim]).pop().map(|claim| claim.key);
+    if old.key == new.key || real_path(old) != real_path(new) {
+        return None;
+    }
+    let (last, mut state) = (record.inputs.json(), resource.state.desired()?.json());
+    for name in [attribute_with_parts(module, &last)?, "ensure"] {
+        state[name] = last[name].clone();
+    }
+    canonical_json(&state).ok()
 }

@@ -38,8 +38,8 @@ use host_functions::Node;
 pub use outputs::{AvailableOutputs, RunOutputs};
 pub use provider::ResolvedProvider;
 pub use removal::{
-    ListedPart, TypeModules, denial, drop_exclusions, is_configuration_slot, last_refresh,
-    listed_parts, removal,
+    ListedPart, TypeModules, attribute_with_parts, denial, drop_exclusions, is_configuration_slot,
+    last_refresh, listed_parts, removal,
 };
 pub use resolved::ResolvedResource;
 use resource::ResolveFailure;

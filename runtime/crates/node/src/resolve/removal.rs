@@ -142,11 +142,7 @@ pub fn drop_exclusions(claims: &mut Vec<Claim>) {
 /// item or value.
 pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<ListedPart> {
     let desired = desired.json();
-    let mut names = module.description().naming_attributes().map(|attribute| &attribute.name);
-    let Some(name) = names.find(|name| desired[name].is_array() || desired[name].is_object())
-    else {
-        return Vec::new();
-    };
+    let Some(name) = attribute_with_parts(module, &desired) else { return Vec::new() };
     let parts = match &desired[name] {
         Json::Array(items) => items.iter().map(|item| Json::Array(vec![item.clone()])).collect(),
         values => single_values(values),
@@ -163,6 +159,12 @@ pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<ListedPart>
         })
     };
     on_large_stack(|| parts.into_iter().filter_map(single).collect())
+}
+
+/// Returns the name of the list or the object that names the parts of a state.
+pub fn attribute_with_parts<'m>(module: &'m Module, desired: &Json) -> Option<&'m String> {
+    let mut names = module.description().naming_attributes().map(|attribute| &attribute.name);
+    names.find(|name| desired[name].is_array() || desired[name].is_object())
 }
 
 /// Returns each value of nested objects alone, within the same objects. Null declares none.
