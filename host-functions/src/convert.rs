@@ -70,9 +70,7 @@ impl TryFrom<files::Content> for FileContent {
 
     fn try_from(content: files::Content) -> Result<Self, HostCallError> {
         match content {
-            files::Content::Asset(name) => name.parse().map(FileContent::Asset).map_err(
-                |error: host_access::AssetNameError| HostCallError::invalid(error.to_string()),
-            ),
+            files::Content::Asset(name) => Ok(FileContent::Asset(name.parse()?)),
             files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE_BYTES => {
                 Err(HostCallError::TooLarge(format!(
                     "inline content of {} bytes exceeds the limit of {} bytes",

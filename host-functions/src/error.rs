@@ -1,8 +1,8 @@
 //! Errors of host calls: the cases of `host-error` in the WIT, and traps.
 
-use host_access::Denial;
 use host_access::path::PathError;
 use host_access::text::{escape, truncate};
+use host_access::{AssetNameError, Denial};
 use rustix::io::Errno;
 
 /// Maximum number of handles that a guest may hold at once.
@@ -116,6 +116,12 @@ impl From<wasmtime::component::ResourceTableError> for HostCallError {
             )),
             other => HostCallError::Trap(other.into()),
         }
+    }
+}
+
+impl From<AssetNameError> for HostCallError {
+    fn from(error: AssetNameError) -> Self {
+        HostCallError::invalid(error.to_string())
     }
 }
 

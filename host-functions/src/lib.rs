@@ -29,6 +29,7 @@ mod archives;
 pub mod assets;
 #[cfg(target_os = "linux")]
 pub mod container;
+#[cfg(target_os = "linux")]
 pub mod context;
 #[cfg(target_os = "linux")]
 mod convert;

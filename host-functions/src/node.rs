@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use host_access::{AuditTrail, Permissions};
+use host_access::{AuditTrail, Permissions, join, split};
 use rustix::fs::{OFlags, Stat};
 
 use crate::Interrupt;
@@ -234,6 +234,13 @@ impl Node {
     /// `None` if a link may not be followed.
     pub fn real_directory(&self, path: &[u8]) -> Option<Vec<u8>> {
         Some(open_directory(&self.root, path).ok()?.path().to_vec())
+    }
+
+    /// Resolves the symbolic links above the last name of `path`. Returns `None` for `/`, and if a
+    /// link may not be followed.
+    pub(crate) fn real_entry(&self, path: &[u8]) -> Option<Vec<u8>> {
+        let (directory, name) = split(path)?;
+        Some(join(&self.real_directory(directory)?, name))
     }
 
     /// Returns true if an object exists at the absolute path `path`. Follows trusted symbolic

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_access::{PathPattern, join, split};
+use host_access::{PathPattern, join};
 
 use crate::accounts::{NewGroup, UserChange};
 use crate::context::HostContext;
@@ -45,9 +45,7 @@ impl Retirement {
 
     /// Returns the paths of the entries of a directory. Anything else has none.
     pub fn entries(&self, path: &[u8]) -> Vec<Vec<u8>> {
-        let real = split(path).and_then(|(directory, name)| {
-            Some(join(&self.0.node().real_directory(directory)?, name))
-        });
+        let real = self.0.node().real_entry(path);
         real.and_then(|real| self.0.entry_names(&real))
             .into_iter()
             .flatten()

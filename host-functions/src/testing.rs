@@ -54,10 +54,6 @@ impl AssetSource for TestAssets {
     fn secret(&self, slot: &str) -> Option<zeroize::Zeroizing<Vec<u8>>> {
         Some(zeroize::Zeroizing::new(slot.to_uppercase().into_bytes()))
     }
-
-    fn has_secrets(&self) -> bool {
-        true
-    }
 }
 
 pub(crate) fn digest_of(bytes: &[u8]) -> Digest {

@@ -33,7 +33,7 @@ impl WorkerPermits {
         WorkerPermit(self)
     }
 
-    /// Frees the caller's permit while it waits. Rolling it back does not wait, so there can briefly
+    /// Frees the caller's permit while it waits. Taking it back does not wait, so there can briefly
     /// be more resources in progress.
     pub(crate) fn lend(&self) -> LentPermit<'_> {
         self.release();

@@ -45,6 +45,16 @@ fn fmt_changes_files_beneath_directory() {
 }
 
 #[test]
+fn fmt_follows_no_link_in_directory() {
+    let node = node();
+    node.write("elsewhere.hcl", UNFORMATTED);
+    node.write("project/site.hcl", UNFORMATTED);
+    std::os::unix::fs::symlink("../elsewhere.hcl", node.path("project/link.hcl")).unwrap();
+    node.run(&["fmt", "project"]).success();
+    assert_eq!(node.read("elsewhere.hcl"), UNFORMATTED);
+}
+
+#[test]
 fn fmt_changes_nothing_after_syntax_error() {
     let node = node();
     node.write("a.hcl", UNFORMATTED);

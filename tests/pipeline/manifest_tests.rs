@@ -137,7 +137,7 @@ fn attributes_compare_by_canonical_value() {
 
 #[test]
 fn content_is_read_once() {
-    use ContentMatcher::{Contains, Equals, Lacks, Matches, Unmanaged};
+    use ContentMatcher::{Contains, Equals, Lacks, Matches};
     let site = site();
     let right = [
         Equals("Welcome\nto db1\n".into()),
@@ -147,15 +147,11 @@ fn content_is_read_once() {
     ];
     assert_eq!(site.evaluate("file.motd", &content(&right)).unwrap(), [""; 0]);
     assert_eq!(site.contents.reads.get(), 1);
-    let wrong = [Contains("db2".into()), Unmanaged];
+    let wrong = [Contains("db2".into())];
     assert_eq!(
         site.evaluate("file.motd", &content(&wrong)).unwrap(),
-        [
-            "the content is \"Welcome\\nto db1\\n\", expected text with \"db2\"",
-            "the content is managed, expected none"
-        ]
+        ["the content is \"Welcome\\nto db1\\n\", expected text with \"db2\""]
     );
-    assert_eq!(site.evaluate("file.directory", &content(&[Unmanaged])).unwrap(), [""; 0]);
     let none = site.evaluate("file.directory", &content(&[Contains("x".into())])).unwrap();
     assert_eq!(none, ["the content is not managed, expected text with \"x\""]);
     assert!(

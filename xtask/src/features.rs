@@ -9,10 +9,14 @@ use crate::command::{output, workspace};
 use crate::files::text;
 
 /// Packages that depend on wasmtime.
-const WASMTIME_DEPENDENTS: [&str; 9] = [
+const WASMTIME_DEPENDENTS: [&str; 13] = [
     "fuzz",
     "host-functions",
     "runtime",
+    "runtime-agent",
+    "runtime-command",
+    "runtime-rehearsal",
+    "runtime-rollout",
     "runtime-controller",
     "runtime-engine",
     "runtime-module-check",

@@ -13,6 +13,7 @@ use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::command::{self, built_directory, output, run_with};
+use crate::files::text;
 use crate::{Failure, setup};
 
 /// Environment variable that is set when cargo starts xtask in place of rustc.
@@ -112,13 +113,13 @@ impl<'a> FuzzOptions<'a> {
 fn build() -> Result<String, Failure> {
     let xtask_path = std::env::current_exe()
         .map_err(|error| format!("cannot find the path of xtask: {error}"))?;
-    let xtask_path = xtask_path.display().to_string();
+    let xtask_path = text(&xtask_path);
     let optimised: Vec<String> =
         OPTIMISED.iter().map(|name| format!("profile.dev.package.{name}.opt-level=1")).collect();
     let mut command = vec!["cargo", "build", "--locked", "--package", "fuzz"];
     command.extend(optimised.iter().flat_map(|setting| ["--config", setting]));
     run_with(&command, &[("RUSTC_WORKSPACE_WRAPPER", &xtask_path), (STANDS_IN, "1")])?;
-    Ok(built_directory()?.join("fuzz").display().to_string())
+    Ok(text(&built_directory()?.join("fuzz")))
 }
 
 /// Returns the directory for inputs and findings.
@@ -129,7 +130,7 @@ fn directory() -> Result<PathBuf, Failure> {
 /// Checks that the counters work, with a target whose bug cannot be found without them. A compiler
 /// could omit them unnoticed.
 fn check_counters(program: &str, directory: &Path) -> Result<(), Failure> {
-    let directory = directory.display().to_string();
+    let directory = text(directory);
     let maze = [
         program,
         "run",
@@ -158,7 +159,7 @@ fn fuzz_target(
     options: &FuzzOptions<'_>,
     directory: &Path,
 ) -> Result<(), Failure> {
-    let directory = directory.display().to_string();
+    let directory = text(directory);
     command::run(&[
         program,
         "run",

@@ -154,7 +154,7 @@ fn arm64() -> Result<(), Failure> {
     let program = package::program(package::ARM64)?;
     test::build()?;
     let arguments = ["--run-ignored", "only", "--filterset", ARM64_FILTER];
-    test::run_long(&arguments, &[("RUNTIME_ARM64", &program.display().to_string())])
+    test::run_long(&arguments, &[("RUNTIME_ARM64", &text(&program))])
 }
 
 #[cfg(test)]

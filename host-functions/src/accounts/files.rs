@@ -38,7 +38,7 @@ pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallErro
         return Ok(None);
     };
     let content = read(root, GROUP)?;
-    let lines = || content.split(|byte| *byte == b'\n').filter_map(group_fields);
+    let lines = || groups(&content);
     let group_name = lines().find(|(_, id, _)| *id == group).map(|(name, ..)| text(name));
     let lists = |members: &[u8]| {
         members.split(|byte| *byte == b',').any(|member| member == name.as_bytes())
@@ -69,10 +69,7 @@ pub(super) fn users_of_directory(
 ) -> Result<Vec<String>, HostCallError> {
     let passwd = read(root, PASSWD)?;
     let is_there = |home: &[u8]| home == path.as_bytes() || is_beneath(home, path.as_bytes());
-    let lines =
-        passwd.split(|byte| *byte == b'\n').map(|line| line.split(|byte| *byte == b':').collect());
-    let users = lines.filter_map(user_fields);
-    let concerned = users
+    let concerned = users(&passwd)
         .filter(|(id, _, fields)| *id == owner || fields.get(5).is_some_and(|home| is_there(home)));
     Ok(concerned.map(|(.., fields)| text(fields[0])).collect())
 }
@@ -80,10 +77,7 @@ pub(super) fn users_of_directory(
 /// Returns the group called `name`.
 pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
     let content = read(root, GROUP)?;
-    let mut lines = content
-        .split(|byte| *byte == b'\n')
-        .filter_map(group_fields)
-        .filter(|(found, ..)| *found == name.as_bytes());
+    let mut lines = groups(&content).filter(|(found, ..)| *found == name.as_bytes());
     let Some((_, id, members)) = lines.next() else { return Ok(None) };
     // Only root can read this file.
     let shadow = Zeroizing::new(read(root, GROUP_SHADOW).unwrap_or_default());
@@ -99,20 +93,13 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallEr
 /// Returns the name of the first user with this ID.
 pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     let passwd = read(root, PASSWD)?;
-    let mut users = passwd
-        .split(|byte| *byte == b'\n')
-        .map(|line| line.split(|byte| *byte == b':').collect())
-        .filter_map(user_fields);
-    Ok(users.find(|(found, ..)| *found == id).map(|(.., fields)| text(fields[0])))
+    Ok(users(&passwd).find(|(found, ..)| *found == id).map(|(.., fields)| text(fields[0])))
 }
 
 /// Returns the name of the group with this ID.
 pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     let content = read(root, GROUP)?;
-    let found = content
-        .split(|byte| *byte == b'\n')
-        .filter_map(group_fields)
-        .find(|(_, found, _)| *found == id);
+    let found = groups(&content).find(|(_, found, _)| *found == id);
     Ok(found.map(|(name, ..)| text(name)))
 }
 
@@ -154,6 +141,17 @@ fn fields_of_account<'c>(content: &'c [u8], name: &str) -> Option<Vec<&'c [u8]>>
     lines.find(is_about).map(|line| line.split(|byte| *byte == b':').collect())
 }
 
+/// Returns the [`user_fields`] of each line.
+fn users(passwd: &[u8]) -> impl Iterator<Item = (u32, u32, Vec<&[u8]>)> {
+    let lines = passwd.split(|byte| *byte == b'\n');
+    lines.filter_map(|line| user_fields(line.split(|byte| *byte == b':').collect()))
+}
+
+/// Returns the [`group_fields`] of each line.
+fn groups(content: &[u8]) -> impl Iterator<Item = (&[u8], u32, &[u8])> {
+    content.split(|byte| *byte == b'\n').filter_map(group_fields)
+}
+
 /// Parses user ID and primary group ID from the fields of a user's line. Returns the fields too.
 fn user_fields(fields: Vec<&[u8]>) -> Option<(u32, u32, Vec<&[u8]>)> {
     let (id, group) = (parse_id(fields.get(2)?)?, parse_id(fields.get(3)?)?);
@@ -175,7 +173,7 @@ fn parse_names(list: &[u8]) -> Vec<String> {
     names
 }
 
-fn parse_id(bytes: &[u8]) -> Option<u32> {
+pub(super) fn parse_id(bytes: &[u8]) -> Option<u32> {
     std::str::from_utf8(bytes).ok()?.parse().ok()
 }
 

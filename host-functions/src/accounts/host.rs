@@ -1,9 +1,7 @@
 //! Host functions of `accounts`.
 
 use host_access::text::truncate;
-use host_access::{
-    AccessRequest, AssetName, AssetNameError, DenialRule, Domain, JOIN, NodePath, Permission,
-};
+use host_access::{AccessRequest, AssetName, DenialRule, Domain, JOIN, NodePath, Permission};
 use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
@@ -51,7 +49,7 @@ impl accounts::Host for HostContext {
     }
 
     fn password_matches(&mut self, name: String, secret: String) -> Result<bool, HostCallError> {
-        let secret = parse_secret(secret)?;
+        let secret: AssetName = secret.parse()?;
         self.authorize(&requests::password_matches(
             &truncate(&name, MAX_ACCOUNT_NAME_BYTES),
             &secret,
@@ -309,10 +307,6 @@ impl HostContext {
     }
 }
 
-fn parse_secret(name: String) -> Result<AssetName, HostCallError> {
-    name.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))
-}
-
 impl TryFrom<accounts::NewUser> for NewUser {
     type Error = HostCallError;
 
@@ -331,7 +325,7 @@ impl TryFrom<accounts::NewUser> for NewUser {
             password,
             locked,
         } = user;
-        let password = password.map(parse_secret).transpose()?;
+        let password = password.as_deref().map(str::parse::<AssetName>).transpose()?;
         let ages = ages.into();
         Ok(Self {
             id,
@@ -371,7 +365,7 @@ impl TryFrom<accounts::UserChange> for UserChange {
             accounts::Expiry::Never => None,
             accounts::Expiry::Day(day) => Some(day),
         });
-        let password = password.map(parse_secret).transpose()?;
+        let password = password.as_deref().map(str::parse::<AssetName>).transpose()?;
         let ages = ages.into();
         Ok(Self { id, group, join, leave, comment, home, shell, expires, ages, password, locked })
     }

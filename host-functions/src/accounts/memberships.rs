@@ -1,12 +1,10 @@
 //! Finds the groups that a user has after login. Programs that run as this user get the same
 //! groups.
 
+use super::files::{parse_id, read};
 use super::{AccountSource, Accounts, system};
 use crate::error::HostCallError;
 use crate::tree::root::Root;
-
-/// Maximum size of an account file, in bytes.
-const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Group IDs of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,8 +22,8 @@ impl Accounts {
         root: &Root,
         user: u32,
     ) -> Result<Option<Memberships>, HostCallError> {
-        let passwd = root.read_file(b"/etc/passwd", MAX_FILE_BYTES)?.unwrap_or_default();
-        let group = root.read_file(b"/etc/group", MAX_FILE_BYTES)?.unwrap_or_default();
+        let passwd = read(root, b"/etc/passwd")?;
+        let group = read(root, b"/etc/group")?;
         let local = parse_memberships(&passwd, &group, user);
         let AccountSource::System = self.source else { return Ok(local) };
         let Some(name) = system::user_with_id(root, user)? else { return Ok(None) };
@@ -54,10 +52,6 @@ fn parse_memberships(passwd: &[u8], group: &[u8], user: u32) -> Option<Membershi
         .filter_map(|fields| parse_id(fields.get(2)?))
         .filter(|id| *id != primary);
     Some(Memberships { group: primary, groups: std::iter::once(primary).chain(further).collect() })
-}
-
-fn parse_id(text: &[u8]) -> Option<u32> {
-    std::str::from_utf8(text).ok()?.parse().ok()
 }
 
 #[cfg(test)]

@@ -6,10 +6,11 @@ use host_access::{AccessRequest, NodePath};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
+use super::Archive;
 use super::directory::{MembersFingerprint, OpenDirectory};
 use super::entry::MemberContent;
 use super::listing::{ListedMember, Listing, parse, wit_name};
-use super::{Archive, Comparison, Observation};
+use crate::bindings::runtime::unstable::archives::{Comparison, Observation};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::files::object::FileKind;
@@ -59,7 +60,13 @@ impl HostContext {
             Ok(())
         })?;
         let members = listing.finish()?;
-        let mut comparison = Comparison::default();
+        let mut comparison = Comparison {
+            members: Vec::new(),
+            missing: Vec::new(),
+            changed: Vec::new(),
+            obsolete: Vec::new(),
+            fingerprint: String::new(),
+        };
         let mut fingerprint = MembersFingerprint::default();
         for (name, member) in &members {
             self.check_deadline()?;

@@ -8,26 +8,22 @@ use std::collections::BTreeMap;
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, NodePath};
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
-use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, Stat};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, ResolveFlags, Stat};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
 use super::listing::parse;
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::files::object::FileKind;
 use crate::files::resolved_path::ResolvedPath;
 use crate::tree::ObjectHolder;
-use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
+use crate::tree::resolve::{OPEN_DIRECTORY_FLAGS, is_trusted_directory, is_trusted_owner};
 use crate::tree::root::Root;
 
 const CONFINED_RESOLVE_FLAGS: ResolveFlags = ResolveFlags::BENEATH
     .union(ResolveFlags::NO_SYMLINKS)
     .union(ResolveFlags::NO_MAGICLINKS)
     .union(ResolveFlags::NO_XDEV);
-
-const OPEN_DIRECTORY_FLAGS: OFlags =
-    OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 /// Open directory. Names in it are relative, and empty for the directory itself.
 #[derive(Debug)]
@@ -166,9 +162,8 @@ impl OpenDirectory {
     pub(crate) fn open_file(&self, name: &str) -> Result<Option<(OwnedFd, Stat)>, HostCallError> {
         // A pipe or device must neither block nor acquire a terminal.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
-        let Some(stat) = self
-            .stat(name)?
-            .filter(|stat| FileKind::of(stat).is_ok_and(|kind| kind == FileKind::File))
+        let Some(stat) =
+            self.stat(name)?.filter(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
         else {
             return Ok(None);
         };
@@ -272,8 +267,11 @@ impl MembersFingerprint {
         let exists = stat.is_some();
         let state = stat.filter(|_| !is_managed_elsewhere).map(|stat| {
             let times = (stat.st_mtime, stat.st_mtime_nsec, stat.st_ctime, stat.st_ctime_nsec);
-            let own = (!FileKind::of(stat).is_ok_and(|kind| kind == FileKind::Directory))
-                .then_some((stat.st_ino, stat.st_size, times));
+            let own = (!FileType::from_raw_mode(stat.st_mode).is_dir()).then_some((
+                stat.st_ino,
+                stat.st_size,
+                times,
+            ));
             (stat.st_mode, stat.st_uid, stat.st_gid, own)
         });
         self.0.update(format!("{name}\n{exists} {state:?}\n"));

@@ -12,7 +12,7 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use super::entry::MemberVisitor;
 use super::meter::{Meter, MeteredReader};
 use super::{tar, zip};
-use crate::assets::AssetSource;
+use crate::assets::{AssetSource, read_error};
 use crate::error::HostCallError;
 use crate::files::CHUNK_BYTES;
 
@@ -55,9 +55,7 @@ pub(super) fn read(
     meter: &Meter,
     visit: MemberVisitor<'_>,
 ) -> Result<(), HostCallError> {
-    let unreadable = |error: io::Error| {
-        HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
-    };
+    let unreadable = |error| read_error(digest, error);
     let mut asset = assets.open(digest).map_err(unreadable)?;
     let mut head = Vec::new();
     asset.by_ref().take(DETECTION_BYTES as u64).read_to_end(&mut head).map_err(unreadable)?;

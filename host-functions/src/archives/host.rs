@@ -1,6 +1,6 @@
 //! Host functions of `archives`.
 
-use host_access::{AssetNameError, Attributes, NodePath};
+use host_access::{Attributes, NodePath};
 
 use super::{Archive, requests};
 use crate::bindings::runtime::unstable::archives;
@@ -17,9 +17,7 @@ impl archives::Host for HostContext {
         let (path, archive) = (NodePath::parse(directory)?, Archive::try_from(archive)?);
         let request = requests::compare(&path, &archive);
         self.authorize(&request)?;
-        let super::Comparison { members, missing, changed, obsolete, fingerprint } =
-            self.compare_archive(&request, &path, &archive, &recorded)?;
-        Ok(archives::Comparison { members, missing, changed, obsolete, fingerprint })
+        self.compare_archive(&request, &path, &archive, &recorded)
     }
 
     fn observe(
@@ -30,9 +28,7 @@ impl archives::Host for HostContext {
         let path = NodePath::parse(directory)?;
         let request = requests::observe(&path);
         self.authorize(&request)?;
-        let super::Observation { missing, fingerprint } =
-            self.observe_members(&request, &path, &members)?;
-        Ok(archives::Observation { missing, fingerprint })
+        self.observe_members(&request, &path, &members)
     }
 
     fn unpack(
@@ -79,10 +75,7 @@ impl TryFrom<archives::Archive> for Archive {
     fn try_from(archive: archives::Archive) -> Result<Self, HostCallError> {
         let archives::Archive { asset, strip, include, owner, group } = archive;
         crate::files::attributes::check_attributes(Attributes { owner, group, mode: None })?;
-        let asset = asset
-            .parse()
-            .map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
-        Ok(Self { asset, strip, include, owner, group })
+        Ok(Self { asset: asset.parse()?, strip, include, owner, group })
     }
 }
 

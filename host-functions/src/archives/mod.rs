@@ -41,23 +41,6 @@ pub(crate) struct Archive {
     group: Option<u32>,
 }
 
-/// Comparison of an archive with a directory. The WIT describes the fields.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Comparison {
-    members: Vec<String>,
-    missing: Vec<String>,
-    changed: Vec<String>,
-    obsolete: Vec<String>,
-    fingerprint: String,
-}
-
-/// State of members in a directory. The WIT describes the fields.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Observation {
-    missing: Vec<String>,
-    fingerprint: String,
-}
-
 impl HostContext {
     /// Reads the whole archive, and passes each member to `visit`.
     fn read_archive(

@@ -5,6 +5,7 @@ use host_access::{
 };
 
 use super::Archive;
+use crate::files::requests::path_request;
 
 pub(crate) fn compare(path: &NodePath, archive: &Archive) -> AccessRequest {
     path_request("archives.compare", Operation::Content, path, PathOperation::ReadDirectory)
@@ -34,14 +35,4 @@ pub(crate) fn discard_staged(path: &NodePath, staging_name: &str) -> AccessReque
 /// The names in an archive are shown to the guest, so a sensitive one is refused.
 fn asset_permission(archive: &Archive) -> Permission {
     Permission::Asset { name: archive.asset.clone(), usage: AssetUse::Read }
-}
-
-fn path_request(
-    function: &'static str,
-    kind: Operation,
-    path: &NodePath,
-    operation: PathOperation,
-) -> AccessRequest {
-    AccessRequest::new(function, kind, path)
-        .needs(Permission::Path { path: path.clone(), operation })
 }

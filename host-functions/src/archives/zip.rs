@@ -139,6 +139,10 @@ struct AssetCursor {
 }
 
 impl AssetCursor {
+    fn open(assets: &dyn AssetSource, digest: &Digest) -> io::Result<Self> {
+        Ok(Self { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() })
+    }
+
     /// Reads the next block and keeps it, with at most `count - 1` earlier ones. Returns false at
     /// the end.
     fn advance(&mut self, count: usize) -> io::Result<bool> {
@@ -161,15 +165,13 @@ impl AssetCursor {
 impl<'a> BlockReader<'a> {
     /// Reads the asset once, which verifies its digest.
     fn open(assets: &'a dyn AssetSource, digest: &'a Digest) -> io::Result<Self> {
-        let mut current =
-            AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
+        let mut current = AssetCursor::open(assets, digest)?;
         while current.advance(CACHED_TAIL_BLOCKS)? {}
         let last = current.recent;
         let size = last
             .back()
             .map_or(0, |(number, block)| number * CHUNK_BYTES as u64 + block.len() as u64);
-        let current =
-            AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
+        let current = AssetCursor::open(assets, digest)?;
         Ok(Self { assets, digest, size, last, current: RefCell::new(current) })
     }
 
@@ -200,11 +202,7 @@ impl ReaderAt for BlockReader<'_> {
             return Ok(count);
         }
         if number < current.next {
-            *current = AssetCursor {
-                reader: self.assets.open(self.digest)?,
-                next: 0,
-                recent: VecDeque::new(),
-            };
+            *current = AssetCursor::open(self.assets, self.digest)?;
         }
         while current.next <= number && current.advance(2)? {}
         copy(&current.recent, buffer).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())

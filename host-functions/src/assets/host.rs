@@ -2,10 +2,10 @@
 
 use std::io::{self, Read};
 
+use host_access::AssetName;
 use host_access::digest::Digest;
-use host_access::{AssetName, AssetNameError};
 
-use super::requests;
+use super::{read_error, requests};
 use crate::bindings::runtime::host::assets;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -13,28 +13,26 @@ use crate::files::{CHUNK_BYTES, MAX_READ_BYTES};
 
 impl assets::Host for HostContext {
     fn size(&mut self, name: String) -> Result<u64, HostCallError> {
-        let asset = parse(&name)?;
+        let asset: AssetName = name.parse()?;
         self.authorize(&requests::size(&asset))?;
         let digest = plain_digest(&asset)?;
         self.assets().size(&digest).ok_or_else(|| missing_asset_error(&digest))
     }
 
     fn read(&mut self, name: String, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
-        let asset = parse(&name)?;
+        let asset: AssetName = name.parse()?;
         if let (AssetName::Secret(slot), true) = (&asset, self.permissions().reads_secret_files) {
             return self.read_own_secret(slot, offset, length);
         }
         self.authorize(&requests::read(&asset))?;
         let digest = plain_digest(&asset)?;
-        let failed = |error: io::Error| {
-            HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
-        };
+        let failed = |error| read_error(&digest, error);
         let size = self.assets().size(&digest).ok_or_else(|| missing_asset_error(&digest))?;
         if offset >= size {
             return Ok(Vec::new());
         }
         let mut content = self.assets().open(&digest).map_err(failed)?;
-        self.skip(&mut content, offset).map_err(|error| error.unwrap_or_else(failed))?;
+        self.skip(&digest, &mut content, offset)?;
         let mut bytes = Vec::new();
         content
             .take(u64::from(length.min(MAX_READ_BYTES)))
@@ -42,21 +40,6 @@ impl assets::Host for HostContext {
             .map_err(failed)?;
         self.trace_constant();
         Ok(bytes)
-    }
-}
-
-/// Error of the host, such as a passed deadline, or of reading the asset.
-enum SkipError {
-    Call(HostCallError),
-    Read(io::Error),
-}
-
-impl SkipError {
-    fn unwrap_or_else(self, failed: impl FnOnce(io::Error) -> HostCallError) -> HostCallError {
-        match self {
-            SkipError::Call(error) => error,
-            SkipError::Read(error) => failed(error),
-        }
     }
 }
 
@@ -85,13 +68,18 @@ impl HostContext {
     }
 
     /// Skips `bytes` bytes of the content. Checks the deadline after each chunk.
-    fn skip(&self, content: &mut dyn Read, bytes: u64) -> Result<(), SkipError> {
+    fn skip(
+        &self,
+        digest: &Digest,
+        content: &mut dyn Read,
+        bytes: u64,
+    ) -> Result<(), HostCallError> {
         let mut left = bytes;
         while left > 0 {
-            self.check_deadline().map_err(SkipError::Call)?;
+            self.check_deadline()?;
             let skipped =
                 io::copy(&mut content.take(left.min(CHUNK_BYTES as u64)), &mut io::sink())
-                    .map_err(SkipError::Read)?;
+                    .map_err(|error| read_error(digest, error))?;
             if skipped == 0 {
                 break;
             }
@@ -99,10 +87,6 @@ impl HostContext {
         }
         Ok(())
     }
-}
-
-fn parse(name: &str) -> Result<AssetName, HostCallError> {
-    name.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))
 }
 
 /// Returns the digest of an asset that is not sensitive. Authorisation has already refused

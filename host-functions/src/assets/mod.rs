@@ -9,6 +9,8 @@ use std::io::{self, Read};
 use host_access::digest::Digest;
 use zeroize::Zeroizing;
 
+use crate::error::HostCallError;
+
 /// Source of the assets of a run: its bundle, and content that was compiled on the node.
 pub trait AssetSource: Send + Sync {
     /// Returns the size of an asset in bytes, or `None` if it does not exist.
@@ -20,9 +22,11 @@ pub trait AssetSource: Send + Sync {
     /// Returns the bytes of a sensitive asset, by slot. They are wiped from memory when dropped.
     /// Returns `None` if the slot has no value or the value is not text.
     fn secret(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>>;
+}
 
-    /// Returns true if any resource of the run has sensitive values.
-    fn has_secrets(&self) -> bool;
+/// Converts an error from reading an asset.
+pub(crate) fn read_error(digest: &Digest, error: io::Error) -> HostCallError {
+    HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
 }
 
 /// Source without assets, for recovery and for tests.
@@ -36,10 +40,6 @@ impl AssetSource for NoAssets {
 
     fn secret(&self, _: &str) -> Option<Zeroizing<Vec<u8>>> {
         None
-    }
-
-    fn has_secrets(&self) -> bool {
-        false
     }
 
     fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>> {

@@ -287,7 +287,7 @@ pub(super) fn staging_name_taken_error(resolved: &ResolvedPath) -> HostCallError
     ))
 }
 
-fn changed_error(resolved: &ResolvedPath) -> HostCallError {
+pub(super) fn changed_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path))
 }
 

@@ -5,6 +5,7 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
+use super::atomic_replace::changed_error;
 use super::extended::ExtendedAttributes;
 use super::labels::Label;
 use super::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
@@ -240,21 +241,18 @@ pub(super) fn reopen(
         | OFlags::NOCTTY
         | OFlags::CLOEXEC
         | more;
-    let replaced = || {
-        HostCallError::Changed(format!(
-            "`{}` was changed since it was observed",
-            resolved.display_path
-        ))
-    };
+
     match rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty()) {
         Ok(open) => {
             let same = FileIdentity::of_fd(&open)
                 .map_err(|errno| resolved.failed("opening", errno))?
                 == FileIdentity::of(stat);
-            if same { Ok(Some(open)) } else { Err(replaced()) }
+            if same { Ok(Some(open)) } else { Err(changed_error(resolved)) }
         }
         Err(Errno::ACCESS) => Ok(None),
-        Err(Errno::NOENT | Errno::LOOP | Errno::NOTDIR | Errno::NXIO) => Err(replaced()),
+        Err(Errno::NOENT | Errno::LOOP | Errno::NOTDIR | Errno::NXIO) => {
+            Err(changed_error(resolved))
+        }
         Err(errno) => Err(resolved.failed("opening", errno)),
     }
 }

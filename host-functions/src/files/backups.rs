@@ -16,7 +16,7 @@ use rustix::fd::AsFd as _;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
 
-use super::atomic_replace::{remove_name, rename};
+use super::atomic_replace::{changed_error, remove_name, rename};
 use super::attributes::set_attributes_on_fd;
 use super::copy::copy_file;
 use super::extended::CAPABILITY;
@@ -126,21 +126,13 @@ impl HostContext {
         resolved: &ResolvedPath,
     ) -> Result<u32, HostCallError> {
         let count = backup_count(&self.permissions().effects, path.as_bytes());
-        let directory = |resolved: &ResolvedPath| {
-            FileIdentity::of_fd(&resolved.parent)
-                .map_err(|errno| resolved.failed("accessing the parent directory of", errno))
-        };
+
         for number in 0..=count {
             let path = NodePath::parse(backup_name(path.as_bytes(), number))?;
             let request = requests::commit(&path);
             let backup = self.locate(&request, &path)?.require_parent()?;
             self.record_resolved(path.as_bytes(), &backup, Extent::Whole)?;
-            if directory(&backup)? != directory(resolved)? {
-                return Err(HostCallError::Changed(format!(
-                    "the parent directory of `{}` was replaced since the file was staged",
-                    resolved.display_path
-                )));
-            }
+            resolved.require_same_parent(&backup)?;
             if backup
                 .stat()?
                 .is_some_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile)
@@ -186,19 +178,14 @@ impl PendingBackup {
             AtFlags::empty(),
         )
         .map_err(|errno| resolved.failed("creating a hard link for the backup of", errno))?;
-        let changed = |resolved: &ResolvedPath| {
-            HostCallError::Changed(format!(
-                "`{}` was changed since it was observed",
-                resolved.display_path
-            ))
-        };
-        let stat = resolved.stat_name(&second)?.ok_or_else(|| changed(&resolved))?;
+
+        let stat = resolved.stat_name(&second)?.ok_or_else(|| changed_error(&resolved))?;
         let backup =
             Self { resolved, count, observed: StatFingerprint::of(&stat), replaced: false };
         if observed.equals_ignoring_change_time(&backup.observed) {
             Ok(backup)
         } else {
-            Err(changed(&backup.resolved))
+            Err(changed_error(&backup.resolved))
         }
     }
 

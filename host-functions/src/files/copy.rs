@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 use super::observe::open_file;
 use super::resolved_path::ResolvedPath;
 use super::{CHUNK_BYTES, FileContent, MIN_CHUNK_BYTES};
-use crate::assets::AssetSource;
+use crate::assets::{AssetSource, read_error};
 use crate::context::check_deadline;
 use crate::error::HostCallError;
 
@@ -58,9 +58,7 @@ fn each_chunk_of_asset(
     assets: &dyn AssetSource,
     take: &mut dyn FnMut(&[u8]) -> Result<(), HostCallError>,
 ) -> Result<(), HostCallError> {
-    let failed = |error: std::io::Error| {
-        HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
-    };
+    let failed = |error| read_error(digest, error);
     let mut source = assets.open(digest).map_err(failed)?;
     let mut hash = Sha256::new();
     let mut buffer = vec![0; MIN_CHUNK_BYTES];

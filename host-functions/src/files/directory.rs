@@ -3,7 +3,7 @@
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, Attributes, NodePath};
 use rustix::fd::AsFd as _;
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::Mode;
 use rustix::io::Errno;
 
 use super::atomic_replace::{StagedObject, staging_name_taken_error};
@@ -15,8 +15,7 @@ use super::resolved_path::ResolvedPath;
 use super::takeover::{clear_access_lists, inherits_foreign_access_list};
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::tree::resolve;
-use crate::tree::resolve::PathTarget;
+use crate::tree::resolve::{self, OPEN_DIRECTORY_FLAGS, PathTarget};
 use crate::undo::Extent;
 
 /// Mode that programs pass to `mkdir`, before the umask applies.
@@ -65,8 +64,7 @@ impl HostContext {
             let doing = || format!("accessing `{}`", escape_bytes(directory));
             let stat =
                 rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, &doing()))?;
-            let others = Mode::from_raw_mode(stat.st_mode).intersects(Mode::WGRP | Mode::WOTH);
-            if others || (stat.st_uid != 0 && stat.st_uid != root.run_as().0) {
+            if !resolve::is_trusted_directory(root, &stat) {
                 return Err(HostCallError::UnsafePath(format!(
                     "`{}` can be changed by users other than root, who could make `{}` lead anywhere",
                     escape_bytes(directory),
@@ -119,9 +117,10 @@ impl HostContext {
         }
         let staging = StagedObject::new(resolved, name, &stat)?;
         let resolved = &staging.resolved;
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let directory = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty())
-            .map_err(|errno| resolved.failed("opening the staged directory next to", errno))?;
+
+        let directory =
+            rustix::fs::openat(&resolved.parent, name, OPEN_DIRECTORY_FLAGS, Mode::empty())
+                .map_err(|errno| resolved.failed("opening the staged directory next to", errno))?;
         if !staging.is_same_object(&directory) {
             return Err(replaced(resolved));
         }

@@ -85,14 +85,7 @@ impl HostContext {
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
-        let kind = FileKind::of(&stat)?;
-        if kind != FileKind::File {
-            let display_path = &resolved.display_path;
-            return Err(HostCallError::WrongKind(format!(
-                "`{display_path}` is {}, not a file",
-                kind.with_article()
-            )));
-        }
+        resolved.require_kind(&stat, FileKind::File)?;
         object.last_observation.get().expect(
             Some(&stat),
             MatchLevel::State,
@@ -101,7 +94,7 @@ impl HostContext {
         self.authorize_mode(request, with_defaults_from_stat(desired, &stat).mode)?;
         self.authorize_secret_readers(request, with_defaults_from_stat(desired, &stat))?;
         self.authorize_capabilities(request, &resolved, handle.as_fd())?;
-        self.refuse_hard_links(&resolved, kind, &stat)?;
+        self.refuse_hard_links(&resolved, FileKind::File, &stat)?;
         // The old content is still there while the attributes change.
         self.authorize_secret_exposure(
             request,

@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime};
 use host_access::digest::Digest;
 use host_access::{AccessRequest, AssetName};
 use rustix::fd::{AsFd as _, OwnedFd};
-use rustix::fs::{FileType, Mode, OFlags, Stat, StatxAttributes};
+use rustix::fs::{FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
@@ -14,6 +14,7 @@ use super::known_content::KnownContent;
 use super::locate::PathLookup;
 use super::object::{ContentName, FileHandle, FileKind, LastObservation, Observation, Obstacles};
 use super::resolved_path::ResolvedPath;
+use super::undo::open_existing_file;
 use super::{CHUNK_BYTES, Detail, MAX_READ_BYTES, MIN_CHUNK_BYTES};
 use crate::context::{HostContext, check_deadline};
 use crate::error::HostCallError;
@@ -66,8 +67,7 @@ impl HostContext {
     ) -> Result<Option<Observation>, HostCallError> {
         let kind = FileKind::of(stat)?;
         let mut found = observation(kind, stat);
-        found.obstacles.mounted =
-            resolved.has_attribute(&resolved.name, StatxAttributes::MOUNT_ROOT);
+        found.obstacles.mounted = resolved.is_mount_point();
         let handle =
             || resolved.handle().map(|opened| opened.filter(|(_, now)| is_same_object(now, stat)));
         if kind == FileKind::Symlink {
@@ -169,17 +169,8 @@ impl HostContext {
             self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         let (_handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
-        let kind = FileKind::of(&stat)?;
-        if kind != FileKind::File {
-            return Err(HostCallError::WrongKind(format!(
-                "`{}` is {}, not a file",
-                resolved.display_path,
-                kind.with_article()
-            )));
-        }
-        let file = open_file(&resolved, &stat)?.ok_or_else(|| {
-            HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path))
-        })?;
+        resolved.require_kind(&stat, FileKind::File)?;
+        let file = open_existing_file(&resolved, &stat)?;
         self.node().record_file_read(&stat);
         self.authorize_secret_read(request, &resolved, &stat)?;
         let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ_BYTES) as usize)?;
@@ -284,7 +275,7 @@ fn is_same_object(one: &Stat, other: &Stat) -> bool {
 
 fn read_at(
     resolved: &ResolvedPath,
-    file: &OwnedFd,
+    file: &std::fs::File,
     offset: u64,
     length: usize,
 ) -> Result<Vec<u8>, HostCallError> {

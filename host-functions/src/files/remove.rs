@@ -2,7 +2,7 @@
 
 use host_access::{AccessRequest, NodePath};
 use rustix::fd::{AsFd as _, OwnedFd};
-use rustix::fs::{AtFlags, FileType, Stat, StatxAttributes};
+use rustix::fs::{AtFlags, FileType, Stat};
 use rustix::io::Errno;
 
 use super::object::{FileHandle, FileKind, LastObservation, MatchLevel};
@@ -79,7 +79,7 @@ impl HostContext {
         let is_directory = FileKind::of(&stat)? == FileKind::Directory;
         let match_level = if is_directory { MatchLevel::Identity } else { MatchLevel::State };
         object.last_observation.get().expect(Some(&stat), match_level, &resolved.display_path)?;
-        if resolved.has_attribute(&resolved.name, StatxAttributes::MOUNT_ROOT) {
+        if resolved.is_mount_point() {
             return Err(resolved.failed("removing", Errno::BUSY));
         }
         if is_directory && recursive {

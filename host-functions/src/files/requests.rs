@@ -135,7 +135,7 @@ fn change_request(
     path_request(function, Operation::Change, path, operation)
 }
 
-fn path_request(
+pub(crate) fn path_request(
     function: &'static str,
     kind: Operation,
     path: &NodePath,

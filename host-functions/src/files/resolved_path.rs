@@ -6,7 +6,9 @@ use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, Stat, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
+use super::object::FileKind;
 use crate::error::HostCallError;
+use crate::tree::identity::FileIdentity;
 
 /// Open directory that lies in nothing that is protected or denied.
 #[derive(Debug)]
@@ -55,6 +57,39 @@ impl ResolvedPath {
         };
         let stat = rustix::fs::fstat(&handle).map_err(|errno| self.failed("accessing", errno))?;
         Ok(Some((handle, stat)))
+    }
+
+    /// Fails unless `stat` describes an object of the `expected` kind.
+    pub(crate) fn require_kind(
+        &self,
+        stat: &Stat,
+        expected: FileKind,
+    ) -> Result<(), HostCallError> {
+        let kind = FileKind::of(stat)?;
+        if kind == expected {
+            return Ok(());
+        }
+        Err(HostCallError::WrongKind(format!(
+            "`{}` is {}, not {}",
+            self.display_path,
+            kind.with_article(),
+            expected.with_article()
+        )))
+    }
+
+    /// Fails unless `other` lies in the same directory.
+    pub(crate) fn require_same_parent(&self, other: &Self) -> Result<(), HostCallError> {
+        let directory = |resolved: &Self| {
+            FileIdentity::of_fd(&resolved.parent)
+                .map_err(|errno| resolved.failed("accessing the parent directory of", errno))
+        };
+        if directory(self)? == directory(other)? {
+            return Ok(());
+        }
+        Err(HostCallError::Changed(format!(
+            "the parent directory of `{}` was replaced since the file was staged",
+            self.display_path
+        )))
     }
 
     /// Returns true if the path is the root itself.

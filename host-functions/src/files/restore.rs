@@ -60,10 +60,6 @@ impl AssetSource for OldContent {
     fn secret(&self, _: &str) -> Option<Zeroizing<Vec<u8>>> {
         std::fs::read(&self.0).ok().map(Zeroizing::new)
     }
-
-    fn has_secrets(&self) -> bool {
-        true
-    }
 }
 
 impl PathState {

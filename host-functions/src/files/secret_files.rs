@@ -9,7 +9,7 @@ use host_access::{
     Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, split,
 };
 use rustix::fd::BorrowedFd;
-use rustix::fs::{Dir, FileType, Mode, OFlags, Stat};
+use rustix::fs::{Dir, FileType, Mode, Stat};
 
 use super::attributes::ownership;
 use super::labels::Label;
@@ -19,7 +19,7 @@ use super::takeover::has_named_entries;
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::tree::resolve::{PathTarget, open_directory};
+use crate::tree::resolve::{OPEN_DIRECTORY_FLAGS, PathTarget, open_directory};
 use crate::tree::secret_files::SecretFile;
 
 /// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or
@@ -168,10 +168,14 @@ impl HostContext {
         /// Maximum depth of a secret that a manifest has put into the directory.
         const MAX_DEPTH: usize = 32;
         self.check_deadline()?;
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let Ok(parent) = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty())
-            .map(Arc::new)
-        else {
+
+        let Ok(parent) = rustix::fs::openat(
+            &resolved.parent,
+            &resolved.name,
+            OPEN_DIRECTORY_FLAGS,
+            Mode::empty(),
+        )
+        .map(Arc::new) else {
             return Ok(self
                 .node()
                 .secret_files()

@@ -20,7 +20,6 @@ use super::takeover::{clear_access_lists, inherits_foreign_access_list, is_takeo
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::log::Level;
-use crate::tree::identity::FileIdentity;
 use crate::undo::Extent;
 
 /// Mode that programs pass when they create a file, before the umask applies.
@@ -326,16 +325,7 @@ impl HostContext {
             return Err(HostCallError::invalid(format!("`{}` is already committed", staged.path)));
         }
         let resolved = self.locate(request, &staged.path)?.require_parent()?;
-        let directory = |resolved: &ResolvedPath| {
-            FileIdentity::of_fd(&resolved.parent)
-                .map_err(|errno| resolved.failed("accessing the parent directory of", errno))
-        };
-        if directory(&resolved)? != directory(&staged.staging.resolved)? {
-            return Err(HostCallError::Changed(format!(
-                "the parent directory of `{}` was replaced since the file was staged",
-                resolved.display_path
-            )));
-        }
+        resolved.require_same_parent(&staged.staging.resolved)?;
         Ok(resolved)
     }
 }

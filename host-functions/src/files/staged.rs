@@ -39,7 +39,7 @@ impl Staged {
         self.staging.is_in_place()
     }
 
-    /// Puts the file in place. `seen` is the current state of the target, if it differs from the
+    /// Puts the file in place. `observed` is the current state of the target, if it differs from the
     /// last observation.
     pub(super) fn replace(
         &mut self,

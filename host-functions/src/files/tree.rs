@@ -9,7 +9,7 @@ use std::ffi::CString;
 
 use host_access::{AccessRequest, DenialRule};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, ResolveFlags};
+use rustix::fs::{AtFlags, Dir, FileType, Mode, ResolveFlags};
 use rustix::io::Errno;
 
 use super::object::{FileHandle, FileKind};
@@ -18,6 +18,7 @@ use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::identity::FileIdentity;
 use crate::tree::protected::{ObjectImpact, is_on_kernel_file_system};
+use crate::tree::resolve::OPEN_DIRECTORY_FLAGS;
 
 /// Maximum depth of a directory tree to remove. Each level keeps one file descriptor open.
 const MAX_DEPTH: usize = 128;
@@ -36,14 +37,7 @@ impl HostContext {
             self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
-        let kind = FileKind::of(&stat)?;
-        if kind != FileKind::Directory {
-            return Err(HostCallError::WrongKind(format!(
-                "`{}` is {}, not a directory",
-                resolved.display_path,
-                kind.with_article()
-            )));
-        }
+        resolved.require_kind(&stat, FileKind::Directory)?;
         if is_on_kernel_file_system(handle.as_fd())
             .map_err(|errno| resolved.failed("accessing", errno))?
         {
@@ -117,9 +111,6 @@ fn open_top_directory(
     rustix::fs::openat(handle, ".", OPEN_DIRECTORY_FLAGS, Mode::empty())
         .map_err(|errno| resolved.failed("opening", errno))
 }
-
-const OPEN_DIRECTORY_FLAGS: OFlags =
-    OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 fn walk(
     context: &mut HostContext,

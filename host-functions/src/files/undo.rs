@@ -165,9 +165,7 @@ impl HostContext {
     /// Returns the real paths of the object at `path` and all beneath it, each directory before its
     /// contents.
     pub(crate) fn tree_paths(&self, path: &[u8]) -> Result<Vec<Vec<u8>>, HostCallError> {
-        let real = split(path).and_then(|(directory, name)| {
-            Some(join(&self.node().real_directory(directory)?, name))
-        });
+        let real = self.node().real_entry(path);
         let (mut found, mut next) = (Vec::from_iter(real), 0);
         while let Some(path) = found.get(next).cloned() {
             self.check_deadline()?;
@@ -187,10 +185,7 @@ impl HostContext {
         resolved: &ResolvedPath,
     ) -> Result<Option<Vec<u8>>, HostCallError> {
         let path = path.strip_suffix(b"/").unwrap_or(path);
-        let real = split(path).and_then(|(directory, name)| {
-            Some(join(&self.node().real_directory(directory)?, name))
-        });
-        let Some(real) = real else { return Ok(None) };
+        let Some(real) = self.node().real_entry(path) else { return Ok(None) };
         let directory_of = |candidate: &ResolvedPath| {
             rustix::fs::fstat(&candidate.parent).ok().map(|stat| identity(&stat))
         };
@@ -283,7 +278,10 @@ fn identity(stat: &Stat) -> (u64, u64) {
     (stat.st_dev, stat.st_ino)
 }
 
-fn open_existing_file(resolved: &ResolvedPath, stat: &Stat) -> Result<File, HostCallError> {
+pub(super) fn open_existing_file(
+    resolved: &ResolvedPath,
+    stat: &Stat,
+) -> Result<File, HostCallError> {
     let file = open_file(resolved, stat)?;
     file.map(File::from).ok_or_else(|| {
         HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path))

@@ -2,7 +2,8 @@
 
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::packages::tools::{NodeTools, ToolInvocation, ToolMode, ToolOutput, Tools as _};
+use crate::packages::host::tools;
+use crate::packages::tools::{ToolInvocation, ToolMode, ToolOutput, Tools as _};
 
 /// Maximum size of the rules, in bytes.
 const MAX_RULES_BYTES: usize = 100 << 10;
@@ -107,10 +108,8 @@ impl HostContext {
         arguments: &[&str],
     ) -> Result<String, HostCallError> {
         let finished = self.nft(&ToolInvocation::new(ToolMode::Fetch, program, arguments))?;
-        match finished.code {
-            Some(0) => Ok(finished.text().to_string()),
-            _ => Err(finished.failure(program[0])),
-        }
+        finished.require_success(program[0])?;
+        Ok(finished.text().into_owned())
     }
 
     /// Returns the rules as the kernel lists them. Tries them in a network of its own. The caller
@@ -150,19 +149,11 @@ impl HostContext {
             NFT,
             &[&replace_table_script(name, rules)],
         ))?;
-        if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("nft")) }
+        finished.require_success("nft")
     }
 
     fn nft(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
-        let node = self.node();
-        NodeTools {
-            root: node.root(),
-            systemd: node.systemd(),
-            interrupt: node.interrupt(),
-            deadline: self.deadline(),
-            input: None,
-        }
-        .run(invocation)
+        tools(self.node(), self.deadline()).run(invocation)
     }
 }
 

@@ -107,10 +107,7 @@ impl HostContext {
     /// Returns `path` without symbolic links. Fails if another user can write to a directory above
     /// it.
     fn resolve_trusted_path(&self, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
-        let root = self.node().root();
-        let (PathTarget::Opened { path: real, .. }
-        | PathTarget::Missing { path: real }
-        | PathTarget::NotDirectory { path: real, .. }) = resolve::open(root, path, OFlags::PATH)?;
+        let real = resolve::open(self.node().root(), path, OFlags::PATH)?.path().to_vec();
         self.check_directories_above(path)?;
         self.check_directories_above(&real).map(|()| real)
     }

@@ -7,7 +7,6 @@ use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::facts::mounts::{self, Mount};
 use crate::processes::native::ProcessStatus;
-use crate::processes::own::run_tool;
 use crate::undo::ObjectState;
 
 /// Flags that a remount keeps unless it names their opposite.
@@ -115,9 +114,7 @@ impl HostContext {
     }
 
     fn mount_tool(&self, command: &[&str]) -> Result<(), HostCallError> {
-        let words: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
-        let report = run_tool(self.node().root(), self.node().runner(), &words, self.remaining());
-        let report = report.map_err(|error| {
+        let report = self.run_tool(command).map_err(|error| {
             HostCallError::Other(format!("cannot run `{}`: {error}", command[0]))
         })?;
         if report.ended == ProcessStatus::Exited(0) {

@@ -96,16 +96,10 @@ impl LogBook {
 
 /// Escapes the message and truncates it to [`MAX_MESSAGE_BYTES`] bytes.
 fn escape_and_truncate(message: &str) -> String {
-    let mut end = message.len().min(MAX_MESSAGE_BYTES);
-    while !message.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = message.floor_char_boundary(MAX_MESSAGE_BYTES);
     // Escaping makes text longer, so the limit applies again to the result.
     let escaped = escape(&message[..end]);
-    let mut length = escaped.len().min(MAX_MESSAGE_BYTES);
-    while !escaped.is_char_boundary(length) {
-        length -= 1;
-    }
+    let length = escaped.floor_char_boundary(MAX_MESSAGE_BYTES);
     if end == message.len() && length == escaped.len() {
         return escaped;
     }

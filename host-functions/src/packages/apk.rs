@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::driver::{Driver, PackageFile};
+use super::driver::{Driver, PackageFile, name_and_version};
 use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
@@ -97,11 +97,7 @@ impl Driver for Apk {
         transaction: &Transaction,
         steps: &[TransactionStep],
     ) -> Result<(), HostCallError> {
-        if transaction
-            .changes
-            .iter()
-            .any(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold))
-        {
+        if transaction.has(PackageVerb::Hold) || transaction.has(PackageVerb::Unhold) {
             return Err(HostCallError::Unsupported("apk does not support holding packages".into()));
         }
         let change = |arguments: Vec<&str>| {
@@ -213,7 +209,12 @@ fn world_entry_name(word: &str) -> &str {
 /// not support `--`, but no valid argument starts with `-`.
 fn commands(transaction: &Transaction) -> Vec<(Vec<&'static str>, Vec<String>)> {
     let of = |predicate: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
-        transaction.changes.iter().filter(|change| predicate(change)).map(change_argument).collect()
+        transaction
+            .changes
+            .iter()
+            .filter(|change| predicate(change))
+            .map(name_and_version)
+            .collect()
     };
     let commands = [
         (vec!["del"], of(&|change| change.verb == PackageVerb::Remove)),
@@ -231,11 +232,6 @@ fn commands(transaction: &Transaction) -> Vec<(Vec<&'static str>, Vec<String>)> 
         ),
     ];
     commands.into_iter().filter(|(_, words)| !words.is_empty()).collect()
-}
-
-fn change_argument(change: &PackageChange) -> String {
-    let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
-    format!("{}{version}", change.subject.name)
 }
 
 /// Parses apk's database, with one paragraph for each package. `P:` is the name, `V:` the version

@@ -4,6 +4,7 @@
 use super::index::PackageIndex;
 use super::table::PackageTable;
 use super::tools::Tools;
+use super::transaction::changes_versions;
 use super::verify_transaction::TransactionStep;
 use super::{
     PackageChange, PackageManager, PackageName, PackageOffer, Transaction, apk, apt, dnf, pacman,
@@ -144,6 +145,21 @@ pub(super) trait Driver: Sync {
     fn replaces_configuration(&self) -> bool {
         false
     }
+}
+
+/// Formats a change as `NAME=VERSION`, or as `NAME` if it has no version.
+pub(super) fn name_and_version(change: &PackageChange) -> String {
+    let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
+    format!("{}{version}", change.subject.name)
+}
+
+/// Returns `--`, and the `argument` of each change that affects a version.
+pub(super) fn package_arguments(
+    transaction: &Transaction,
+    argument: fn(&PackageChange) -> String,
+) -> Vec<String> {
+    let changes = transaction.changes.iter().filter(|change| changes_versions(change));
+    std::iter::once("--".to_owned()).chain(changes.map(argument)).collect()
 }
 
 impl PackageManager {

@@ -4,15 +4,16 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
-use host_access::{AccessRequest, AssetName, AssetNameError, DenialRule, Phase};
+use host_access::{AccessRequest, AssetName, DenialRule, Phase};
 
 use super::batch::BatchTicket;
 use super::cache::{LockOutcome, PackageReading};
 use super::declared::transaction_of;
 use super::driver::PackageFile;
 use super::files::StagedPackageFile;
+use super::table::architecture_matches;
 use super::tools::NodeTools;
-use super::transaction::{self, TransactionJob};
+use super::transaction::{self, TransactionJob, check_subject};
 use super::{
     Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
     Transaction, batch, requests,
@@ -55,7 +56,7 @@ impl packages::Host for HostContext {
         let (manager, subject) = (PackageManager::try_from(manager)?, PackageName::from(subject));
         let node = Arc::clone(self.node());
         let asset = match &origin {
-            packages::Origin::File(asset) => Some(parse_asset(asset)?),
+            packages::Origin::File(asset) => Some(asset.parse::<AssetName>()?),
             packages::Origin::Release(_) => None,
         };
         self.authorize(&requests::version_from(&subject, asset.as_ref()))?;
@@ -136,7 +137,7 @@ impl packages::Host for HostContext {
         start_services: bool,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
         let manager = PackageManager::try_from(manager)?;
-        let asset = parse_asset(&asset)?;
+        let asset: AssetName = asset.parse()?;
         let change = PackageChange::from(change);
         let request = requests::install_file(&asset, &change);
         self.authorize(&request)?;
@@ -285,6 +286,19 @@ impl HostContext {
         Ok(providers.iter().find(|it| is_installed(it)).or(only).unwrap_or(subject).clone())
     }
 
+    /// Notes that `work` may have changed packages, and converts its result.
+    pub(super) fn end_transaction(
+        &mut self,
+        work: &TransactionJob<'_>,
+        changed: Result<Vec<Changed>, HostCallError>,
+    ) -> Result<Vec<packages::Changed>, HostCallError> {
+        self.node().packages().invalidate();
+        if work.begun.get() {
+            self.mark_change();
+        }
+        Ok(changed?.into_iter().map(Into::into).collect())
+    }
+
     /// Records if the package manager continues after the deadline.
     pub(super) fn note_still_at_work<T>(
         &mut self,
@@ -396,15 +410,11 @@ impl HostContext {
             let surprises = surprises.into_iter().map(|extra| (extra.name.as_str(), extra.verb));
             self.authorize(&requests::apply(&transaction_of(surprises)))
         });
-        node.packages().invalidate();
-        if work.begun.get() {
-            self.mark_change();
-        }
-        Ok(changed?.into_iter().map(Into::into).collect())
+        self.end_transaction(work, changed)
     }
 }
 
-pub(super) fn tools(node: &Node, deadline: Instant) -> NodeTools<'_> {
+pub(crate) fn tools(node: &Node, deadline: Instant) -> NodeTools<'_> {
     NodeTools {
         root: node.root(),
         systemd: node.systemd(),
@@ -428,10 +438,6 @@ fn most_similar(name: &str, names: &str) -> Option<String> {
     best.map(|(_, name)| name.to_owned())
 }
 
-fn parse_asset(name: &str) -> Result<AssetName, HostCallError> {
-    name.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))
-}
-
 fn check_count(what: &str, count: usize) -> Result<(), HostCallError> {
     if count <= MAX_PACKAGES {
         return Ok(());
@@ -439,14 +445,6 @@ fn check_count(what: &str, count: usize) -> Result<(), HostCallError> {
     Err(HostCallError::TooLarge(format!(
         "{count} packages exceed the limit of {MAX_PACKAGES} for a {what}"
     )))
-}
-
-fn check_subject(manager: PackageManager, subject: &PackageName) -> Result<(), HostCallError> {
-    manager.check_name(&subject.name)?;
-    subject
-        .architecture
-        .iter()
-        .try_for_each(|architecture| manager.check_architecture(architecture))
 }
 
 /// Checks that a package file has the name, version and architecture that the change declares.
@@ -463,10 +461,11 @@ fn check_file(
         .version
         .as_ref()
         .is_none_or(|requested| manager.compare(requested, &file.version).is_eq());
-    let architecture = change.subject.architecture.as_ref().is_none_or(|requested| {
-        *requested == file.architecture
-            || matches!(file.architecture.as_str(), "all" | "noarch" | "any")
-    });
+    let architecture = change
+        .subject
+        .architecture
+        .as_ref()
+        .is_none_or(|requested| architecture_matches(requested, &file.architecture));
     if file.name == change.subject.name && version && architecture {
         return Ok(());
     }

@@ -12,7 +12,7 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps};
 use rustix::io::Errno;
 
 use crate::error::HostCallError;
-use crate::tree::resolve::{PathTarget, open};
+use crate::tree::resolve::{OPEN_DIRECTORY_FLAGS, PathTarget, open};
 use crate::tree::root::Root;
 
 /// Maximum number of entries read from an index. Further entries would hardly change its age.
@@ -221,9 +221,8 @@ impl NewestFileSearch {
                     self.record(&stat);
                 }
                 FileType::Directory if is_deep && depth < MAX_DEPTH => {
-                    let flags =
-                        OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-                    let inner = rustix::fs::openat(&directory, name, flags, Mode::empty())?;
+                    let inner =
+                        rustix::fs::openat(&directory, name, OPEN_DIRECTORY_FLAGS, Mode::empty())?;
                     self.scan(inner, depth + 1)?;
                 }
                 _ => {}

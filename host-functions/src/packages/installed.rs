@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::tools::NodeTools;
+use super::host::tools;
 use super::{Package, PackageManager, PackageState};
 use crate::error::HostCallError;
 use crate::node::Node;
@@ -25,13 +25,7 @@ impl Node {
         let unsupported =
             || HostCallError::Unsupported("the node has no supported package manager".to_owned());
         let manager = PackageManager::ALL.into_iter().find(is_there).ok_or_else(unsupported)?;
-        let tools = NodeTools {
-            root: self.root(),
-            systemd: self.systemd(),
-            interrupt: self.interrupt(),
-            deadline,
-            input: None,
-        };
+        let tools = tools(self, deadline);
         Ok(manager
             .driver()
             .read(&tools)?

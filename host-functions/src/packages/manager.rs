@@ -78,7 +78,7 @@ impl PackageManager {
                 b"+-.",
                 "lower-case letters, digits, `+`, `-` and `.`, starting with a letter or digit",
             ),
-            PackageManager::Dnf | PackageManager::Zypper => (
+            PackageManager::Dnf | PackageManager::Zypper | PackageManager::Apk => (
                 letter_or_digit,
                 b"+-._",
                 "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit",
@@ -88,16 +88,8 @@ impl PackageManager {
                 b"@._+-",
                 "lower-case letters, digits, `@`, `.`, `_`, `+` and `-`, starting with a letter or digit",
             ),
-            PackageManager::Apk => (
-                letter_or_digit,
-                b"+-._",
-                "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit",
-            ),
         };
-        let lower_only = matches!(self, PackageManager::Apt | PackageManager::Pacman);
-        let allowed = |byte: u8| {
-            first(byte) || (!lower_only && byte.is_ascii_uppercase()) || rest.contains(&byte)
-        };
+        let allowed = |byte: u8| first(byte) || rest.contains(&byte);
         self.check("package name", name, MAX_NAME_BYTES, first, allowed, what)
     }
 
@@ -124,14 +116,7 @@ impl PackageManager {
             }
         };
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || rest.contains(&byte);
-        self.check(
-            "version",
-            version,
-            MAX_VERSION_BYTES,
-            |byte| byte.is_ascii_alphanumeric(),
-            allowed,
-            what,
-        )
+        self.check("version", version, MAX_VERSION_BYTES, letter_or_digit, allowed, what)
     }
 
     /// Checks the syntax of an architecture name.

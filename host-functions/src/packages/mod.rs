@@ -20,7 +20,7 @@ pub(crate) mod declared;
 mod dnf;
 mod driver;
 mod files;
-mod host;
+pub(crate) mod host;
 mod index;
 mod installed;
 mod lock;
@@ -182,6 +182,18 @@ pub struct Transaction {
     pub start_services: bool,
     /// Release to prefer, such as `bookworm-backports`.
     pub release: Option<String>,
+}
+
+impl Transaction {
+    /// Returns the packages to which it applies this verb.
+    fn subjects_with(&self, verb: PackageVerb) -> impl Iterator<Item = &PackageName> {
+        self.changes.iter().filter(move |change| change.verb == verb).map(|change| &change.subject)
+    }
+
+    /// Returns true if a change has this verb.
+    fn has(&self, verb: PackageVerb) -> bool {
+        self.subjects_with(verb).next().is_some()
+    }
 }
 
 /// Package whose installed version has changed.

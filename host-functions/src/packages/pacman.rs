@@ -7,14 +7,12 @@
 
 use std::collections::BTreeMap;
 
-use super::driver::{Driver, PackageFile};
+use super::driver::{Driver, PackageFile, name_and_version};
 use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::verify_transaction::{TransactionStep, removals_before_install};
-use super::{
-    Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction,
-};
+use super::{Package, PackageName, PackageOffer, PackageState, PackageVerb, Transaction};
 use crate::error::HostCallError;
 
 const PACMAN: &[&str] = &["/usr/bin/pacman"];
@@ -217,36 +215,25 @@ fn packages_to_install(transaction: &Transaction) -> Option<Vec<String>> {
         .changes
         .iter()
         .filter(|change| change.verb.installs())
-        .map(change_argument)
+        .map(name_and_version)
         .collect();
     (!words.is_empty()).then_some(words)
 }
 
-fn change_argument(change: &PackageChange) -> String {
-    let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
-    format!("{}{version}", change.subject.name)
-}
-
 fn refuse_holds(transaction: &Transaction) -> Result<(), HostCallError> {
-    match transaction
-        .changes
-        .iter()
-        .find(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold))
-    {
-        Some(_) => Err(HostCallError::Unsupported(
+    if transaction.has(PackageVerb::Hold) || transaction.has(PackageVerb::Unhold) {
+        return Err(HostCallError::Unsupported(
             "pacman holds only the packages in `IgnorePkg`: edit `/etc/pacman.conf`".into(),
-        )),
-        None => Ok(()),
+        ));
     }
+    Ok(())
 }
 
 /// Returns the entries of `IgnorePkg`. Patterns are not expanded, so a package that only matches a
 /// pattern is not reported as held.
 fn ignored_packages(tools: &dyn Tools) -> Result<Vec<String>, HostCallError> {
     let finished = tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN_CONF, &["IgnorePkg"]))?;
-    if finished.code != Some(0) {
-        return Err(finished.failure("pacman-conf"));
-    }
+    finished.require_success("pacman-conf")?;
     Ok(finished.text().lines().map(|line| line.trim().to_owned()).collect())
 }
 

@@ -22,9 +22,7 @@ pub(super) fn read(tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         &ToolInvocation::new(ToolMode::Read, RPM, &["-qa", "--qf", QUERY_FORMAT])
             .scratch(SCRATCH_DIRECTORIES),
     )?;
-    if finished.code != Some(0) {
-        return Err(finished.failure("rpm"));
-    }
+    finished.require_success("rpm")?;
     parse_table(&finished.text())
 }
 
@@ -32,7 +30,7 @@ pub(super) fn read(tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
 pub(super) fn import_keys(tools: &dyn Tools, files: BTreeSet<String>) -> Result<(), HostCallError> {
     let finished =
         tools.run(&ToolInvocation::new(ToolMode::Change, RPM, &["--import", "--"]).and(files))?;
-    if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("rpm")) }
+    finished.require_success("rpm")
 }
 
 fn parse_table(text: &str) -> Result<PackageTable, HostCallError> {

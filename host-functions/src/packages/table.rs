@@ -114,7 +114,7 @@ impl PackageTable {
 
 /// Returns true if a package of `architecture` matches the architecture `requested`. A package for
 /// all architectures always matches.
-fn architecture_matches(requested: &str, architecture: &str) -> bool {
+pub(super) fn architecture_matches(requested: &str, architecture: &str) -> bool {
     requested == architecture || matches!(architecture, "all" | "noarch" | "any")
 }
 

@@ -7,7 +7,9 @@ use std::time::SystemTime;
 use super::driver::Driver;
 use super::table::PackageTable;
 use super::tools::Tools;
-use super::verify_transaction::{ExtraStep, TransactionStep, check_preconditions, check_steps};
+use super::verify_transaction::{
+    ExtraStep, TransactionStep, check_preconditions, check_steps, unholds_package,
+};
 use super::{
     Changed, ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState,
     PackageVerb, Transaction, lock,
@@ -190,10 +192,7 @@ fn restore_holds(
 ) -> Result<(), HostCallError> {
     let let_go = |change: &PackageChange| {
         let name = &change.subject.name;
-        let unheld = transaction
-            .changes
-            .iter()
-            .any(|other| other.verb == PackageVerb::Unhold && other.subject.name == *name);
+        let unheld = unholds_package(transaction, name);
         change.verb.installs() && before.is_held(name) && !after.is_held(name) && !unheld
     };
     let lost = transaction.changes.iter().filter(|change| let_go(change));
@@ -290,17 +289,24 @@ pub(super) fn check_release(manager: PackageManager, release: &str) -> Result<()
     })
 }
 
+/// Checks the name and the architecture of a package.
+pub(super) fn check_subject(
+    manager: PackageManager,
+    subject: &PackageName,
+) -> Result<(), HostCallError> {
+    manager.check_name(&subject.name)?;
+    subject
+        .architecture
+        .iter()
+        .try_for_each(|architecture| manager.check_architecture(architecture))
+}
+
 /// Checks the names and the version in one change.
 pub(super) fn check_change(
     manager: PackageManager,
     change: &PackageChange,
 ) -> Result<(), HostCallError> {
-    manager.check_name(&change.subject.name)?;
-    change
-        .subject
-        .architecture
-        .iter()
-        .try_for_each(|architecture| manager.check_architecture(architecture))?;
+    check_subject(manager, &change.subject)?;
     change.version.iter().try_for_each(|version| manager.check_version(version))?;
     if change.version.is_some() && !change.verb.installs() {
         return Err(HostCallError::invalid(format!("`{}` does not accept a version", change.verb)));

@@ -3,12 +3,10 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use super::declared::transaction_of;
 use super::host::tools;
 use super::transaction::{self, TransactionJob};
-use super::{
-    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
-    Transaction,
-};
+use super::{PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -78,15 +76,7 @@ impl HostContext {
         manager: PackageManager,
         changes: Vec<PackageChange>,
     ) -> Result<(), HostCallError> {
-        let configuration_files = ConfigurationFiles::Keep;
-        let transaction = Transaction {
-            changes,
-            configuration_files,
-            change_held: true,
-            recommends: None,
-            release: None,
-            start_services: true,
-        };
+        let transaction = Transaction { changes, change_held: true, ..transaction_of([]) };
         let restored = self.record_package_changes(manager, &transaction.changes, |context| {
             let node = Arc::clone(context.node());
             let work = TransactionJob {
@@ -105,11 +95,7 @@ impl HostContext {
                         )))
                     })
                 });
-            node.packages().invalidate();
-            if work.begun.get() {
-                context.mark_change();
-            }
-            Ok(changed?.into_iter().map(Into::into).collect())
+            context.end_transaction(&work, changed)
         });
         restored.map(drop)
     }

@@ -60,11 +60,7 @@ impl upgrades::Host for HostContext {
                     None => Ok(()),
                 }
             });
-            node.packages().invalidate();
-            if work.begun.get() {
-                context.mark_change();
-            }
-            Ok(changed?.into_iter().map(Into::into).collect())
+            context.end_transaction(&work, changed)
         });
         self.note_still_at_work(changed)
     }

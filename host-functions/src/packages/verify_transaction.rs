@@ -9,7 +9,7 @@
 
 use std::cmp::Ordering;
 
-use super::table::PackageTable;
+use super::table::{PackageTable, architecture_matches};
 use super::{PackageChange, PackageManager, PackageState, PackageVerb, Transaction};
 use crate::error::HostCallError;
 
@@ -64,6 +64,8 @@ fn check_precondition(
         Err(HostCallError::Changed(format!("cannot {} package `{name}`: {what}", change.verb)))
     };
     let installed = found.map(|package| package.version.as_str());
+    let already_installed =
+        || changed(format!("already installed at version {}", installed.unwrap_or_default()));
     let order = match (&change.version, installed) {
         (Some(requested), Some(installed)) => Some(manager.compare(requested, installed)),
         _ => None,
@@ -76,19 +78,13 @@ fn check_precondition(
         return changed("held at its installed version".to_owned());
     }
     match (change.verb, state) {
-        (PackageVerb::Install, PackageState::Installed) => {
-            changed(format!("already installed at version {}", installed.unwrap_or_default()))
-        }
+        (PackageVerb::Install, PackageState::Installed) => already_installed(),
         (
             PackageVerb::Upgrade | PackageVerb::Downgrade,
             PackageState::NotInstalled | PackageState::ConfigurationFiles,
         ) => changed("not installed".to_owned()),
-        (PackageVerb::Upgrade, _) if order.is_some_and(Ordering::is_le) => {
-            changed(format!("already installed at version {}", installed.unwrap_or_default()))
-        }
-        (PackageVerb::Downgrade, _) if order.is_some_and(Ordering::is_ge) => {
-            changed(format!("already installed at version {}", installed.unwrap_or_default()))
-        }
+        (PackageVerb::Upgrade, _) if order.is_some_and(Ordering::is_le) => already_installed(),
+        (PackageVerb::Downgrade, _) if order.is_some_and(Ordering::is_ge) => already_installed(),
         (PackageVerb::Remove, PackageState::NotInstalled | PackageState::ConfigurationFiles) => {
             changed("not installed".to_owned())
         }
@@ -101,11 +97,8 @@ fn check_precondition(
 }
 
 /// Returns true if the transaction also unholds the package.
-fn unholds_package(transaction: &Transaction, name: &str) -> bool {
-    transaction
-        .changes
-        .iter()
-        .any(|change| change.verb == PackageVerb::Unhold && change.subject.name == name)
+pub(super) fn unholds_package(transaction: &Transaction, name: &str) -> bool {
+    transaction.subjects_with(PackageVerb::Unhold).any(|subject| subject.name == name)
 }
 
 /// Checks the planned steps against the transaction. Returns the extra steps that need a
@@ -214,9 +207,7 @@ fn is_requested(
 
 fn is_same_package(change: &PackageChange, step: &TransactionStep) -> bool {
     let architectures = match (&change.subject.architecture, &step.architecture) {
-        (Some(requested), Some(found)) => {
-            requested == found || matches!(found.as_str(), "all" | "noarch" | "any")
-        }
+        (Some(requested), Some(found)) => architecture_matches(requested, found),
         _ => true,
     };
     change.subject.name == step.name && architectures

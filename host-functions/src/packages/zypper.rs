@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::driver::{Driver, PackageFile};
+use super::driver::{Driver, PackageFile, package_arguments};
 use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
@@ -131,12 +131,12 @@ impl Driver for Zypper {
         transaction: &Transaction,
         _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        // The simulation may remove conflicting packages. `judge` checks these removals
+        // The simulation may remove conflicting packages. `check_steps` checks these removals
         // afterwards.
         run_simulation(
             tools,
             install_command(transaction, &["--force-resolution", "--dry-run"])
-                .and(package_arguments(transaction)),
+                .and(package_arguments(transaction, change_argument)),
         )
     }
 
@@ -155,7 +155,7 @@ impl Driver for Zypper {
                 ToolInvocation {
                     mode: ToolMode::Change,
                     ..install_command(transaction, &[resolution])
-                        .and(package_arguments(transaction))
+                        .and(package_arguments(transaction, change_argument))
                 },
             )?;
         }
@@ -173,7 +173,7 @@ impl Driver for Zypper {
             .and(subjects.iter().map(line))
             .and([AUTO_INSTALLED_FILE]);
         let finished = tools.run(&invocation)?;
-        if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("sed")) }
+        finished.require_success("sed")
     }
 
     /// Also trusts the keys that repositories declare. Without a user to ask, zypper would reject
@@ -243,7 +243,7 @@ impl Driver for Zypper {
 }
 
 fn install_command(transaction: &Transaction, more: &[&str]) -> ToolInvocation {
-    let downgrades = transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade);
+    let downgrades = transaction.has(PackageVerb::Downgrade);
     let recommends = transaction
         .recommends
         .map(|enabled| if enabled { "--recommends" } else { "--no-recommends" });
@@ -256,12 +256,7 @@ fn install_command(transaction: &Transaction, more: &[&str]) -> ToolInvocation {
         .scratch(SCRATCH_DIRECTORIES)
 }
 
-/// Returns `--` and one argument for each change. A `!` before the name means removal.
-fn package_arguments(transaction: &Transaction) -> Vec<String> {
-    let changes = transaction.changes.iter().filter(|change| changes_versions(change));
-    std::iter::once("--".to_owned()).chain(changes.map(change_argument)).collect()
-}
-
+/// A `!` before the name means removal.
 fn change_argument(change: &PackageChange) -> String {
     let architecture = change
         .subject
@@ -415,12 +410,8 @@ fn lock(
     verb: PackageVerb,
     command: &str,
 ) -> Result<(), HostCallError> {
-    let named: Vec<String> = transaction
-        .changes
-        .iter()
-        .filter(|change| change.verb == verb)
-        .map(|change| change.subject.name.clone())
-        .collect();
+    let named: Vec<String> =
+        transaction.subjects_with(verb).map(|subject| subject.name.clone()).collect();
     if named.is_empty() {
         return Ok(());
     }

@@ -125,9 +125,7 @@ impl Command {
             display_line.push(' ');
             match argument {
                 GuestText::Plain(text) if text.is_empty() => display_line.push_str("''"),
-                GuestText::Plain(text) => {
-                    display_line.push_str(&escape(&truncate(text.clone(), 200)))
-                }
+                GuestText::Plain(text) => display_line.push_str(&escape(&truncate(text, 200))),
                 GuestText::Sensitive(..) => display_line.push_str("(sensitive)"),
             }
             if display_line.len() > 512 {
@@ -157,7 +155,7 @@ impl Command {
             if name.is_empty() || name.contains(['=', '\0']) || !names.insert(name) {
                 return Err(HostCallError::invalid(format!(
                     "invalid or duplicate environment variable `{}`",
-                    escape(&truncate(name.clone(), 80))
+                    escape(&truncate(name, 80))
                 )));
             }
         }

@@ -7,6 +7,7 @@ use super::command::{DEFAULT_UMASK, MAX_OUTPUT_BYTES};
 use super::native::{
     Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, RunError, Runner,
 };
+use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::root::Root;
 
@@ -16,14 +17,18 @@ const TOOL_SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bi
 /// Default directories of secrets and state. Facts are public, so their programs see neither.
 const PRIVATE_DIRECTORIES: [&str; 2] = ["/etc/runtime/secrets", "/var/lib/runtime"];
 
-/// Runs a system tool that a host function needs, with the rights of the run.
-pub(crate) fn run_tool(
-    root: &Root,
-    runner: &Runner,
-    command: &[String],
-    timeout: Duration,
-) -> Result<ProcessReport, RunError> {
-    runner.run(&own_spec(root, command, timeout, ProcessIsolation::Free)?)
+impl HostContext {
+    /// Runs a system tool that a host function needs, with the rights of the run.
+    pub(crate) fn run_tool(&self, command: &[&str]) -> Result<ProcessReport, RunError> {
+        let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
+        let node = self.node();
+        node.runner().run(&own_spec(
+            node.root(),
+            &command,
+            self.remaining(),
+            ProcessIsolation::Free,
+        )?)
+    }
 }
 
 /// Runs a program of the node's owner, which cannot change anything. No module is involved.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, DenialRule, NodePath, join, split};
-use rustix::fs::{Dir, FileType, Mode, OFlags, Stat, lgetxattr, openat};
+use rustix::fs::{Dir, FileType, Mode, Stat, lgetxattr, openat};
 
 use super::Command;
 use crate::context::HostContext;
@@ -16,7 +16,7 @@ use crate::error::HostCallError;
 use crate::files::resolved_path::ResolvedPath;
 use crate::files::takeover::has_named_entries;
 use crate::tree::protected::is_on_kernel_file_system;
-use crate::tree::resolve::{PathTarget, is_trusted_owner, open_directory};
+use crate::tree::resolve::{OPEN_DIRECTORY_FLAGS, PathTarget, is_trusted_owner, open_directory};
 
 /// Maximum depth of the tree. Each level holds a descriptor.
 const MAX_DEPTH: usize = 128;
@@ -119,9 +119,11 @@ impl HostContext {
             _ => return Err(refusal(path, "is a socket, pipe or device")),
         }
         let failed = |errno| entry.failed("listing", errno);
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let parent =
-            Arc::new(openat(&entry.parent, &entry.name, flags, Mode::empty()).map_err(failed)?);
+
+        let parent = Arc::new(
+            openat(&entry.parent, &entry.name, OPEN_DIRECTORY_FLAGS, Mode::empty())
+                .map_err(failed)?,
+        );
         for found in Dir::read_from(&parent).map_err(failed)? {
             let name = found.map_err(failed)?.file_name().to_bytes().to_vec();
             if name != b"." && name != b".." {

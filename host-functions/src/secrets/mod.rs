@@ -49,10 +49,6 @@ impl AssetSource for WithDerivedSlot {
     fn secret(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>> {
         if slot == self.slot { Some(self.value.clone()) } else { self.others.secret(slot) }
     }
-
-    fn has_secrets(&self) -> bool {
-        true
-    }
 }
 
 impl HostContext {

@@ -28,6 +28,7 @@ use bus::{Bus, with_deadline};
 use definitions::InstallSection;
 pub use definitions::is_read_at_reload;
 pub use error::SystemdError;
+use manager::SystemdManager;
 pub use name::{MAX_UNIT_NAME_BYTES, UnitName, UnitNameError};
 pub use unit::Unit;
 pub use wait::Wait;
@@ -117,6 +118,21 @@ impl Systemd {
         Ok(())
     }
 
+    /// Runs `work` with the manager, if systemd is the init system. Gives up at `deadline`.
+    fn request<F, T>(
+        &self,
+        deadline: Instant,
+        work: impl FnOnce(SystemdManager) -> F + Send + 'static,
+    ) -> Result<T, SystemdError>
+    where
+        F: Future<Output = Result<T, SystemdError>> + Send + 'static,
+        T: Send + 'static,
+    {
+        self.require_init()?;
+        self.bus
+            .with_manager(deadline, move |manager, deadline| with_deadline(deadline, work(manager)))
+    }
+
     /// Moves a process to a scope of its own, with the children that it starts from now on.
     pub(crate) fn start_scope(
         &self,
@@ -124,11 +140,11 @@ impl Systemd {
         process: u32,
         deadline: Instant,
     ) -> Result<(), SystemdError> {
-        self.require_init()?;
         let name = name.to_owned();
-        self.bus.with_manager(deadline, move |manager, deadline| async move {
-            with_deadline(deadline, manager.start_scope(&name, process)).await
-        })
+        self.request(
+            deadline,
+            move |manager| async move { manager.start_scope(&name, process).await },
+        )
     }
 
     /// Returns the canonical name and all names of a unit, or `None` if it does not exist.
@@ -137,11 +153,8 @@ impl Systemd {
         name: &UnitName,
         deadline: Instant,
     ) -> Result<Option<(String, Vec<String>)>, SystemdError> {
-        self.require_init()?;
         let name = name.clone();
-        self.bus.with_manager(deadline, move |manager, deadline| async move {
-            with_deadline(deadline, unit::identity(&manager, &name)).await
-        })
+        self.request(deadline, move |manager| async move { unit::identity(&manager, &name).await })
     }
 
     /// Returns the current state of a unit. For a missing unit, its load state is `not-found`.
@@ -158,10 +171,9 @@ impl Systemd {
         wait: Wait,
         deadline: Instant,
     ) -> Result<Unit, SystemdError> {
-        self.require_init()?;
         let name = name.clone();
-        let mut unit = self.bus.with_manager(deadline, move |manager, deadline| async move {
-            with_deadline(deadline, wait::settled(&manager, &name, wait)).await
+        let mut unit = self.request(deadline, move |manager| async move {
+            wait::settled(&manager, &name, wait).await
         })?;
         if let Some(base) = &self.base {
             unit.need_daemon_reload |= definitions::has_unread_drop_in(base, &unit);
@@ -234,10 +246,9 @@ impl Systemd {
 
     /// Clears the failed state of a unit, and its count of recent starts.
     pub fn reset_failed(&self, name: &UnitName, deadline: Instant) -> Result<(), SystemdError> {
-        self.require_init()?;
         let name = name.clone();
-        self.bus.with_manager(deadline, move |manager, deadline| async move {
-            with_deadline(deadline, manager.call("ResetFailedUnit", &name.as_str())).await
+        self.request(deadline, move |manager| async move {
+            manager.call("ResetFailedUnit", &name.as_str()).await
         })
     }
 
@@ -290,9 +301,8 @@ impl Systemd {
         period: Duration,
         deadline: Instant,
     ) -> Result<Vec<(String, Vec<String>)>, SystemdError> {
-        self.require_init()?;
-        self.bus.with_manager(deadline, move |manager, deadline| async move {
-            with_deadline(deadline, unit::recent_failures(&manager, period)).await
+        self.request(deadline, move |manager| async move {
+            unit::recent_failures(&manager, period).await
         })
     }
 
@@ -344,7 +354,7 @@ impl Systemd {
 type LinkChanges = Vec<(String, String, String)>;
 
 async fn change_file(
-    manager: &manager::SystemdManager,
+    manager: &SystemdManager,
     change: FileChange,
     name: &UnitName,
 ) -> Result<bool, SystemdError> {

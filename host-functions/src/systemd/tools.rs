@@ -7,7 +7,6 @@ use super::{FileChange, UnitName};
 use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::processes::native::{ProcessReport, ProcessStatus};
-use crate::processes::own::run_tool;
 
 const JOURNALCTL: &str = "/usr/bin/journalctl";
 
@@ -52,14 +51,11 @@ impl HostContext {
     }
 
     fn run_systemd_tool(&self, command: &[&str]) -> Result<ProcessReport, HostCallError> {
-        let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
-        run_tool(self.node().root(), self.node().runner(), &command, self.remaining()).map_err(
-            |error| {
-                HostCallError::Other(truncate(
-                    format!("cannot run `{}`: {error}", command[0]),
-                    MAX_ERROR_TEXT_BYTES,
-                ))
-            },
-        )
+        self.run_tool(command).map_err(|error| {
+            HostCallError::Other(truncate(
+                format!("cannot run `{}`: {error}", command[0]),
+                MAX_ERROR_TEXT_BYTES,
+            ))
+        })
     }
 }

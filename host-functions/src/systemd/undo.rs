@@ -6,7 +6,6 @@ use super::host::to_host_error;
 use super::{FileChange, SystemdJob, Unit, UnitName};
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::processes::own::run_tool;
 use crate::undo::{Extent, ObjectName, ServiceState};
 
 const ENABLED: &str = "enabled";
@@ -58,10 +57,7 @@ impl HostContext {
 
     /// Returns the output of `systemctl`, or nothing if it cannot run.
     fn systemctl(&self, arguments: &[&str]) -> String {
-        let command: Vec<String> =
-            ["/usr/bin/systemctl"].iter().chain(arguments).map(|word| (*word).to_owned()).collect();
-        let report = run_tool(self.node().root(), self.node().runner(), &command, self.remaining());
-        report
+        self.run_tool(&[&["/usr/bin/systemctl"], arguments].concat())
             .map(|report| String::from_utf8_lossy(&report.stdout).into_owned())
             .unwrap_or_default()
     }

@@ -7,8 +7,9 @@
 //! between can make the call fail, but cannot redirect it. The caller also gets the full path of
 //! the opened object, and checks it against policy before touching anything.
 
+use host_access::path::lexical_target;
 use host_access::text::{escape_bytes, truncate};
-use host_access::{PathPattern, is_beneath, join, split};
+use host_access::{PathPattern, is_beneath, join};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{Dir, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
@@ -29,6 +30,10 @@ const MAX_EXPANDED_PATH_BYTES: usize = 16 * 1024;
 pub(crate) const PROC_MAGIC: u64 = 0x9fa0;
 
 const NO_LINKS: ResolveFlags = ResolveFlags::NO_SYMLINKS.union(ResolveFlags::NO_MAGICLINKS);
+
+/// Flags that open a directory for reading, and follow no link to it.
+pub(crate) const OPEN_DIRECTORY_FLAGS: OFlags =
+    OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 /// Result of resolving a path.
 #[derive(Debug)]
@@ -207,8 +212,7 @@ impl<'r> Walk<'r> {
             match part.as_slice() {
                 b"." => {}
                 b".." => {
-                    self.at = split(&self.at)
-                        .map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec());
+                    self.at = lexical_target(&self.at, b"..");
                     directory = self.open_current_directory()?;
                 }
                 name => match self.step(directory.as_fd(), name)? {
@@ -331,13 +335,7 @@ impl<'r> Walk<'r> {
     /// Appends the remaining parts to `path`, beyond the part that exists.
     fn append_remaining(&mut self, mut path: Vec<u8>) -> Vec<u8> {
         while let Some(part) = self.rest.pop() {
-            match part.as_slice() {
-                b"." => {}
-                b".." => {
-                    path = split(&path).map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec())
-                }
-                name => path = join(&path, name),
-            }
+            path = lexical_target(&path, &part);
         }
         path
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{OnceLock, PoisonError, RwLock};
+use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::{fmt, io};
 
 use host_access::{SecretLimit, is_beneath, split};
@@ -103,11 +103,12 @@ impl SecretFiles {
 
     /// Saves the marks through `save` from now on. `saved` are those that it has stored last.
     pub fn save_with(&self, saved: &[SecretFile], save: SaveSecretFiles) -> io::Result<()> {
-        let (save, current) = (
-            self.save.get_or_init(|| save),
-            marks_to_save(&self.marks.read().unwrap_or_else(PoisonError::into_inner)),
-        );
+        let (save, current) = (self.save.get_or_init(|| save), marks_to_save(&self.marks()));
         if current == saved { Ok(()) } else { save(&current) }
+    }
+
+    fn marks(&self) -> RwLockReadGuard<'_, BTreeMap<Vec<u8>, Vec<Mark>>> {
+        self.marks.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn update(&self, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<Mark>>)) -> io::Result<()> {
@@ -120,10 +121,7 @@ impl SecretFiles {
 
     /// Returns the marked paths, also those without a file.
     pub(crate) fn paths(&self) -> Vec<Vec<u8>> {
-        marks_to_save(&self.marks.read().unwrap_or_else(PoisonError::into_inner))
-            .into_iter()
-            .map(|file| file.path)
-            .collect()
+        marks_to_save(&self.marks()).into_iter().map(|file| file.path).collect()
     }
 
     /// Returns the marked paths and password files at which a regular file exists.
@@ -148,8 +146,7 @@ impl SecretFiles {
             .or_else(|| {
                 // On a node without marks, a file that everybody can read is not worth the system
                 // calls.
-                let may_have_label = stat.st_mode & 0o004 == 0
-                    || !self.marks.read().unwrap_or_else(PoisonError::into_inner).is_empty();
+                let may_have_label = stat.st_mode & 0o004 == 0 || !self.marks().is_empty();
                 let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
                 Some(SecretFile {
                     widest_mode,
@@ -162,7 +159,7 @@ impl SecretFiles {
     /// any other file.
     pub(crate) fn moved_secret_mode(&self, root: &Root, resolved: &ResolvedPath) -> Option<u32> {
         let (widest_mode, digest) = read_label(resolved)?;
-        let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
+        let marks = self.marks();
         let is_own =
             |mark: &Mark| path_digest(&mark.file.path) == digest && mark.is_at(root, resolved);
         (!marks.get(&resolved.name).into_iter().flatten().any(is_own))
@@ -170,7 +167,7 @@ impl SecretFiles {
     }
 
     fn find_marked(&self, root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
-        let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
+        let marks = self.marks();
         if marks.is_empty() {
             return None;
         }
@@ -197,7 +194,7 @@ impl SecretFiles {
 
     /// Returns the lasting mark of the entry at `resolved` itself.
     pub(crate) fn at(&self, root: &Root, resolved: &ResolvedPath) -> Option<SecretFile> {
-        let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
+        let marks = self.marks();
         let is_own = |mark: &&Mark| mark.state == MarkState::Secret && mark.is_at(root, resolved);
         marks.get(&resolved.name)?.iter().find(is_own).map(|mark| mark.file.clone())
     }
@@ -218,14 +215,7 @@ impl SecretFiles {
     }
 
     fn set_state(&self, state: MarkState, is_selected: impl Fn(&Mark) -> bool) {
-        if !self
-            .marks
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .values()
-            .flatten()
-            .any(&is_selected)
-        {
+        if !self.marks().values().flatten().any(&is_selected) {
             return;
         }
         let saved = self.update(|marks| {

@@ -46,10 +46,6 @@ impl AssetSource for Secrets {
     fn secret(&self, _: &str) -> Option<Zeroizing<Vec<u8>>> {
         Some(Zeroizing::new(b"hunter2".to_vec()))
     }
-
-    fn has_secrets(&self) -> bool {
-        true
-    }
 }
 
 /// Returns an attempt at `exec.a` on the running system. It has all rights, except those that

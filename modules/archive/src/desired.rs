@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    Asset, DefinitionResult, Diagnostic, Effect, Ensure as _, Footprint, Presence, Principal,
-    Semantics, TestedState, path,
+    Asset, DefinitionResult, Diagnostic, Effect, Ensure as _, Footprint, Ownership, Presence,
+    Principal, Semantics, TestedState, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -76,14 +76,8 @@ impl Desired {
             )
             .into());
         }
-        let principals = [("owner", owner), ("group", group)].into_iter();
-        match principals
-            .flat_map(|(name, value)| Some((name, value.as_ref()?)))
-            .find(|(_, principal)| !principal.is_valid())
-        {
-            Some((name, _)) => Err(Principal::refusal(name).into()),
-            None => Ok(()),
-        }
+        Principal::check("owner", owner.as_ref())?;
+        Principal::check("group", group.as_ref())
     }
 
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
@@ -95,15 +89,8 @@ impl Desired {
         let Some(asset) = source.asset.name() else {
             return Err(Diagnostic::at(crate::SOURCE_SLOT, "the archive has no asset").into());
         };
-        let has_names = [&source.owner, &source.group]
-            .into_iter()
-            .any(|account| matches!(account, Some(Principal::Name(_))));
-        let semantics = if has_names { semantics.capability("accounts.read") } else { semantics };
-        Ok(semantics.asset(asset).file_attributes(
-            source.owner.as_ref(),
-            source.group.as_ref(),
-            None,
-        ))
+        let (owner, group) = (source.owner.as_ref(), source.group.as_ref());
+        Ownership { owner, group, mode: None }.semantics(semantics.asset(asset))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {

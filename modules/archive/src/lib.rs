@@ -11,7 +11,7 @@ mod work;
 use attributes::Attributes;
 pub use desired::{Desired, Source};
 use runtime_sdk::{
-    AssetRef, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionError,
+    Asset, AssetRef, Capability, Catalog, CheckResult, Compiled, Context, Definition,
     DefinitionResult, Diagnostic, Edge, Footprint, InterruptedOperation, NodeResult, Outcome,
     Parameters, Presence, ResourceId, ResourceType, Semantics, TestedState, Verification,
 };
@@ -65,7 +65,7 @@ impl Definition for Archive {
             || Diagnostic::at(SOURCE_SLOT, "the archive needs `source`, or `ensure = \"absent\"`");
         let file = Attributes::source(parameters)?.ok_or_else(missing)?;
         let source = Source {
-            asset: runtime_sdk::Asset::pending(),
+            asset: Asset::pending(),
             strip: Attributes::strip(parameters)?,
             include: Attributes::include(parameters)?,
             owner: Attributes::owner(parameters)?,
@@ -77,15 +77,8 @@ impl Definition for Archive {
     }
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-        match (slot, &mut desired.source) {
-            (SOURCE_SLOT, Some(source)) => {
-                source.asset.assign(asset);
-                Ok(())
-            }
-            _ => {
-                Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))
-            }
-        }
+        let requested = desired.source.as_mut().map(|source| &mut source.asset);
+        Asset::assign_slot(requested, SOURCE_SLOT, slot, asset)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -107,10 +100,7 @@ impl Definition for Archive {
 
 /// Rejects attributes that have no effect if the files must be absent.
 fn reject_inapplicable_attributes(parameters: &Parameters) -> DefinitionResult<()> {
-    let refusal = |name: &str| {
-        let message = format!("`{name}` has no effect when `ensure` is `absent`");
-        Diagnostic::at(name, message).hint(format!("remove `{name}`, or change `ensure`"))
-    };
+    let refusal = |name: &str| Diagnostic::inapplicable(name, Presence::Absent);
     for name in [SOURCE_SLOT, "checksum", "include", "owner", "group"] {
         if parameters.has(name)? {
             return Err(refusal(name).into());

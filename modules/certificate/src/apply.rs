@@ -1,6 +1,6 @@
 //! Applies the desired state: writes the key if there is none, then the certificate.
 
-use runtime_sdk::files::{Attributes, Content, Detail, Object};
+use runtime_sdk::files::{Attributes, Content};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{Diagnostic, NodeResult, Outcome, Presence, Progress};
 
@@ -64,12 +64,6 @@ fn error_after_progress(
     }
 }
 
-fn open(path: &str, progress: &Progress) -> NodeResult<Object> {
-    let handle = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-    progress.harmless(&format!("look at `{path}`"), handle.observe(Detail::empty()))?;
-    Ok(handle)
-}
-
 fn write(
     path: &str,
     text: String,
@@ -79,7 +73,7 @@ fn write(
     if !text.starts_with("-----BEGIN ") {
         return Err(unchanged(Diagnostic::new("`openssl` printed no PEM text")));
     }
-    let handle = open(path, progress)?;
+    let (handle, _) = progress.open(path)?;
     let staged = progress.harmless(
         &format!("write `{path}`"),
         handle.stage(&Content::Inline(text.into_bytes()), attributes),
@@ -88,12 +82,12 @@ fn write(
 }
 
 fn set(path: &str, attributes: Attributes, progress: &mut Progress) -> NodeResult<()> {
-    let handle = open(path, progress)?;
+    let (handle, _) = progress.open(path)?;
     progress
         .stepwise(&format!("set the owner and mode of `{path}`"), handle.set_attributes(attributes))
 }
 
 fn remove(path: &str, progress: &mut Progress) -> NodeResult<()> {
-    let handle = open(path, progress)?;
+    let (handle, _) = progress.open(path)?;
     progress.whole(&format!("remove `{path}`"), handle.remove(false))
 }

@@ -151,24 +151,18 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
             "`renew_before` must be less than `days`, or every run renews the certificate";
         return Err(Diagnostic::at("renew_before", message).into());
     }
-    if owner.iter().any(|owner| !owner.is_valid()) {
-        return Err(Principal::refusal("owner").into());
-    }
-    if group.iter().any(|group| !group.is_valid()) {
-        return Err(Principal::refusal("group").into());
-    }
+    Principal::check("owner", owner.as_ref())?;
+    Principal::check("group", group.as_ref())?;
     let semantics = Semantics::new(
         footprint_of(path, key, issuer.as_ref().map(|issuer| &*issuer.path)),
         TIMEOUT,
     );
     let semantics =
         ["accounts.read", "files.read", "files.write", "files.secrets", "processes.query"]
-            .iter()
-            .fold(semantics, |semantics, name| semantics.capability(name))
+            .into_iter()
+            .fold(semantics, Semantics::capability)
             .file_attributes(owner.as_ref(), group.as_ref(), None);
-    Ok(openssl::all_commands(desired)
-        .iter()
-        .fold(semantics, |semantics, command| semantics.query(command.clone())))
+    Ok(openssl::all_commands(desired).into_iter().fold(semantics, Semantics::query))
 }
 
 /// Returns the desired state as manifest tests see it.

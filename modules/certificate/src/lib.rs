@@ -21,7 +21,7 @@ pub use desired::Desired;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Footprint,
     InterruptedOperation, NodeResult, Outcome, Output, Parameters, Presence, Prior, Rules,
-    Semantics, StateType, TestedState, Value, json,
+    Semantics, StateType, TestedState, Value, json, owned_files,
 };
 pub use state::State;
 
@@ -107,10 +107,10 @@ impl StateType for Certificate {
     /// Both files are written in one step each. The next check finds a certificate that does not
     /// belong to its key.
     fn recover(
-        _desired: &Desired,
-        _operation: &InterruptedOperation,
+        desired: &Desired,
+        operation: &InterruptedOperation,
         _context: &Context,
     ) -> NodeResult<()> {
-        Ok(())
+        owned_files::recover([&desired.key, &desired.path], operation)
     }
 }

@@ -120,7 +120,7 @@ fn configuration(desired: &Desired) -> String {
     )
 }
 
-/// Runs a command. Returns `None` if it fails.
+/// Runs a command. Returns its output, or the whole result if it does not exit with 0.
 pub fn try_run(command: &Command) -> NodeResult<Result<String, Finished>> {
     let finished = processes::query(command)
         .before_change("run `openssl`, which the package `openssl` installs")?;

@@ -1,11 +1,9 @@
 //! Observed state of the certificate and its key, and the comparison with the desired state.
 
-use runtime_sdk::files::{Detail, Kind, Object, Observation};
+use runtime_sdk::files::{Kind, Observation};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{
-    Change, Diagnostic, Ensure as _, HostCall as _, NodeResult, Presence, Principal, Prior, Value,
-    json,
-};
+use runtime_sdk::text_file::observe;
+use runtime_sdk::{Change, Diagnostic, Ensure as _, NodeResult, Presence, Prior, Value, json};
 use serde::Serialize;
 use serde_json::json;
 
@@ -80,11 +78,6 @@ pub fn read_certificate(path: &str, renew_before: u16) -> NodeResult<Option<Obse
         )
     })?;
     Ok(Some(ObservedCertificate { fingerprint: details.fingerprint.clone(), details, is_due }))
-}
-
-fn observe(path: &str) -> NodeResult<Option<Observation>> {
-    let handle = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    handle.observe(Detail::empty()).before_change(&format!("look at `{path}`"))
 }
 
 /// Returns the outputs that the last run recorded, or null.
@@ -171,7 +164,7 @@ fn ownership_changes(
             changes.push(Change::new(
                 name,
                 Some(before.into()),
-                Some(principal_to_json(declared)),
+                Some(json!(declared)),
                 format!("the {name} of `{file}` differs"),
             )?);
         }
@@ -187,13 +180,6 @@ fn ownership_changes(
         )?);
     }
     Ok(changes)
-}
-
-fn principal_to_json(principal: &Principal) -> Value {
-    match principal {
-        Principal::Id(id) => (*id).into(),
-        Principal::Name(name) => name.as_str().into(),
-    }
 }
 
 /// Returns true if a new certificate is needed.

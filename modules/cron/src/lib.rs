@@ -8,6 +8,7 @@ use std::time::Duration;
 use jiff::civil::DateTime;
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
+use runtime_sdk::simple::shell_quoted;
 use runtime_sdk::text_file::{self, Lines, observe, read_text, reveal};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
@@ -171,10 +172,9 @@ impl Desired {
 
     /// Returns the line for root's table of busybox, which has neither users nor variables.
     fn busybox_line(&self) -> String {
-        let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
         let variables = self.environment.iter().flatten();
-        let variables =
-            variables.map(|(name, value)| format!("export {name}={}; ", quoted(value.as_str())));
+        let variables = variables
+            .map(|(name, value)| format!("export {name}={}; ", shell_quoted(value.as_str())));
         let command: String = variables.chain([self.command_text().trim().to_owned()]).collect();
         match self.user.0.as_str() {
             "root" => format!("{} {command}", self.schedule_text()),
@@ -182,7 +182,7 @@ impl Desired {
                 format!(
                     "{} su -s /bin/sh -c {} {user}",
                     self.schedule_text(),
-                    quoted(&format!("cd; {command}"))
+                    shell_quoted(&format!("cd; {command}"))
                 )
             }
         }
@@ -393,13 +393,9 @@ impl StateType for Cron {
                 "when cron runs the command",
             )?);
         }
-        changes.extend(
-            state
-                .ignored
-                .as_deref()
-                .map(|reason| Change::new("name", None, None, reason))
-                .transpose()?,
-        );
+        if let Some(reason) = &state.ignored {
+            changes.push(Change::new("name", None, None, reason)?);
+        }
         Ok(changes)
     }
 

@@ -84,7 +84,8 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_sockets(desired)?;
     check_trigger(desired)?;
     check_environment(desired)?;
-    check_accounts(desired)?;
+    Principal::check("user", desired.user.as_ref())?;
+    Principal::check("group", desired.group.as_ref())?;
     check_output_conditions(desired)?;
     check_numbers(desired)
 }
@@ -163,15 +164,6 @@ fn check_environment(desired: &Desired) -> DefinitionResult<()> {
             "a variable name is empty or contains `=`, or a name or value contains a NUL character",
         )
         .into());
-    }
-    Ok(())
-}
-
-fn check_accounts(desired: &Desired) -> DefinitionResult<()> {
-    for (attribute, account) in [("user", &desired.user), ("group", &desired.group)] {
-        if account.as_ref().is_some_and(|account| !account.is_valid()) {
-            return Err(Principal::refusal(attribute).into());
-        }
     }
     Ok(())
 }

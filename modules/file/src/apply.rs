@@ -180,7 +180,8 @@ fn write(
         None => Content::Inline(Vec::new()),
     };
     if in_place {
-        return write_in_place(handle, &content, attributes, progress);
+        let written = handle.write_in_place(&content, *attributes);
+        return progress.stepwise("overwrite the file in place", written);
     }
     let result = map_missing_parent(handle.stage(&content, *attributes), progress)?;
     let staged = progress.harmless("write the new file", result)?;
@@ -190,15 +191,6 @@ fn write(
         staged.commit()
     };
     progress.whole("rename the new file to its path", committed)
-}
-
-fn write_in_place(
-    handle: &files::Object,
-    content: &Content,
-    attributes: &Attributes,
-    progress: &mut Progress,
-) -> NodeResult<()> {
-    progress.stepwise("overwrite the file in place", handle.write_in_place(content, *attributes))
 }
 
 /// Removes the object, and observes the path again so that the handle expects nothing there.

@@ -30,7 +30,7 @@ fn object_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         None if expected_kind.is_none() || desired.if_exists => Ok(Vec::new()),
         None => creation_changes(desired, state, None, "does not exist"),
         Some(object) if Some(object.kind) == expected_kind => {
-            existing_object_changes(desired, state, object)
+            differences(desired, state, Some(object))
         }
         Some(object) if expected_kind.is_none() => {
             Ok(vec![ensure_change(desired, Some(object.kind), "exists")?])
@@ -98,15 +98,6 @@ fn creation_changes(
 fn parent_change(directory: &str) -> NodeResult<Change> {
     let reason = "does not exist; it is created first, unless another resource creates it";
     Change::new("parents", None, Some(json!(directory)), reason)
-}
-
-/// Returns the changes for an existing object of the right type.
-fn existing_object_changes(
-    desired: &Desired,
-    state: &State,
-    object: &Object,
-) -> NodeResult<Vec<Change>> {
-    differences(desired, state, Some(object))
 }
 
 /// Returns each managed attribute that differs from `object`, or all of them if there is no

@@ -1,7 +1,7 @@
 //! Compiles attributes to the desired state.
 
 use runtime_sdk::{
-    Asset, AssetRef, Compiled, DefinitionError, DefinitionResult, Parameters, TestedState,
+    Asset, AssetRef, Compiled, DefinitionResult, Diagnostic, Parameters, TestedState,
     ValidationProgram,
 };
 use serde_json::json;
@@ -91,20 +91,14 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         && !text.is_empty()
         && !text.ends_with('\n')
     {
-        let error = runtime_sdk::Diagnostic::at(
-            "content",
-            "cron ignores a file without a final line break",
-        );
+        let error = Diagnostic::at("content", "cron ignores a file without a final line break");
         return Err(error.hint("add `\\n` to the end, or use the type `cron`").into());
     }
     let is_unrendered = !desired.path.ends_with(".j2")
         && matches!(Attributes::source(parameters), Ok(Some(source)) if source.ends_with(".j2"));
     let mut compiled = Compiled::new(desired);
     if is_unrendered {
-        let warning = runtime_sdk::Diagnostic::at(
-            "source",
-            "`source` copies a template without rendering it",
-        );
+        let warning = Diagnostic::at("source", "`source` copies a template without rendering it");
         compiled = compiled
             .warning(warning.hint("write `content = jinjafile(\"PATH\", { NAME = var.NAME })`"));
     }
@@ -129,7 +123,7 @@ fn reject_inapplicable_attributes(parameters: &Parameters, ensure: Ensure) -> De
         .filter(|name| !matches!(**name, "links" | "parents" | "if_exists" | "write" | "backup"))
     {
         if parameters.has(name)? {
-            return Err(validate::inapplicable_attribute_error(name, ensure).into());
+            return Err(Diagnostic::inapplicable(name, ensure).into());
         }
     }
     Ok(())
@@ -137,13 +131,7 @@ fn reject_inapplicable_attributes(parameters: &Parameters, ensure: Ensure) -> De
 
 /// Stores the name of the content.
 pub fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-    match (slot, &mut desired.content) {
-        (CONTENT_SLOT, Some(content)) => {
-            content.assign(asset);
-            Ok(())
-        }
-        _ => Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"))),
-    }
+    Asset::assign_slot(desired.content.as_mut(), CONTENT_SLOT, slot, asset)
 }
 
 /// Returns the desired state as manifest tests see it.
@@ -164,10 +152,12 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
 #[cfg(test)]
 mod tests {
     use runtime_sdk::testing::{self, Declaration};
-    use runtime_sdk::{AssetSource, Definition as _, Diagnostic, Effect, Value, json};
+    use runtime_sdk::{
+        AssetSource, Definition as _, DefinitionError, Diagnostic, Effect, Value, json,
+    };
     use serde_json::json;
 
-    use super::{CONTENT_SLOT, DefinitionError};
+    use super::CONTENT_SLOT;
     use crate::File;
 
     fn file() -> Declaration {

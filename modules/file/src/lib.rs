@@ -1,9 +1,9 @@
 //! Resource type `file`: a file, a directory or a symbolic link at a path, or its absence.
 //!
-//! Omitted attributes keep their value on the node. File contents never enter this module: it
-//! names them by digest, and the host fetches, hashes and writes them. Unsupported on purpose:
-//! recursion into directories, templates (the manifest language has them), access control lists
-//! and extended attributes.
+//! Omitted attributes keep their value on the node. The module names file contents by digest, and
+//! the host fetches, hashes and writes them. Only `reader` reads the content of well-known files.
+//! Unsupported on purpose: recursion into directories, templates (the manifest language has them),
+//! access control lists and extended attributes.
 
 mod attributes;
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    Access, DefinitionResult, Diagnostic, Ensure as _, Principal, Semantics, path, readers,
+    Access, DefinitionResult, Diagnostic, Ownership, Principal, Semantics, path, readers,
 };
 
 use crate::desired::{Desired, Ensure};
@@ -25,14 +25,8 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     let mut semantics = Semantics::new(desired.identity().footprint(), TIMEOUT)
         .capability("files.read")
         .capability("files.write");
-    if [&desired.owner, &desired.group]
-        .into_iter()
-        .any(|account| matches!(account, Some(Principal::Name(_))))
-    {
-        semantics = semantics.capability("accounts.read");
-    }
-    semantics =
-        semantics.file_attributes(desired.owner.as_ref(), desired.group.as_ref(), desired.mode);
+    let (owner, group) = (desired.owner.as_ref(), desired.group.as_ref());
+    semantics = Ownership { owner, group, mode: desired.mode }.semantics(semantics)?;
     if desired.ensure == Ensure::Symlink {
         semantics = semantics.capability("files.links");
     }
@@ -67,9 +61,9 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_target(desired)?;
     links::check(desired.links, &desired.leads_to, &desired.path)?;
     check_backup(desired)?;
-    check_validation(desired)?;
-    check_principal("owner", desired.owner.as_ref())?;
-    check_principal("group", desired.group.as_ref())
+    desired.validate.iter().try_for_each(|program| program.check("validate"))?;
+    Principal::check("owner", desired.owner.as_ref())?;
+    Principal::check("group", desired.group.as_ref())
 }
 
 fn check_path(desired: &Desired) -> DefinitionResult<()> {
@@ -106,12 +100,6 @@ pub fn inapplicable_attributes(ensure: Ensure) -> &'static [&'static str] {
     }
 }
 
-/// Returns the error for an attribute that has no effect.
-pub fn inapplicable_attribute_error(name: &str, ensure: Ensure) -> Diagnostic {
-    Diagnostic::at(name, format!("`{name}` has no effect when `ensure` is `{}`", ensure.as_str()))
-        .hint(format!("remove `{name}`, or change `ensure`"))
-}
-
 fn check_attributes_apply(desired: &Desired) -> DefinitionResult<()> {
     let Desired {
         path: _,
@@ -143,7 +131,7 @@ fn check_attributes_apply(desired: &Desired) -> DefinitionResult<()> {
         .iter()
         .find(|(name, is_set)| *is_set && inapplicable_attributes(*ensure).contains(name))
     {
-        Some((name, _)) => Err(inapplicable_attribute_error(name, *ensure).into()),
+        Some((name, _)) => Err(Diagnostic::inapplicable(name, *ensure).into()),
         None => Ok(()),
     }
 }
@@ -180,20 +168,6 @@ fn check_backup(desired: &Desired) -> DefinitionResult<()> {
         .hint("remove `backup`")
     })?;
     Ok(())
-}
-
-fn check_validation(desired: &Desired) -> DefinitionResult<()> {
-    match &desired.validate {
-        Some(validation) => Ok(validation.check("validate")?),
-        None => Ok(()),
-    }
-}
-
-fn check_principal(attribute: &str, principal: Option<&Principal>) -> DefinitionResult<()> {
-    match principal {
-        Some(principal) if !principal.is_valid() => Err(Principal::refusal(attribute).into()),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

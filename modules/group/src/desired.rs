@@ -90,15 +90,10 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let parameters =
             [("gid", parameters.has("gid")?), ("system", system), ("members", members.is_some())];
         if let Some((name, _)) = parameters.iter().find(|(_, is_set)| *is_set) {
-            return Err(inapplicable_attribute_error(name).into());
+            return Err(Diagnostic::inapplicable(name, Presence::Absent).into());
         }
     }
     Ok(Compiled::new(Desired { name, ensure, gid: Attributes::gid(parameters)?, system, members }))
-}
-
-fn inapplicable_attribute_error(name: &str) -> Diagnostic {
-    Diagnostic::at(name, format!("`{name}` has no effect when `ensure` is `absent`"))
-        .hint(format!("remove `{name}`, or change `ensure`"))
 }
 
 /// Checks a complete desired state and returns its semantics.
@@ -126,7 +121,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if let (Presence::Absent, Some((name, _))) =
         (ensure, parameters.iter().find(|(_, is_set)| *is_set))
     {
-        return Err(inapplicable_attribute_error(name).into());
+        return Err(Diagnostic::inapplicable(name, Presence::Absent).into());
     }
     let semantics =
         Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");

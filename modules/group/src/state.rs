@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
-    AccountName, Change, Diagnostic, Ensure as _, HostCall as _, NodeResult, Presence, Value,
-    accounts,
+    AccountName, Change, Diagnostic, HostCall as _, NodeResult, Presence, Value, accounts,
 };
 use serde::Serialize;
 use serde_json::json;
@@ -68,9 +67,9 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     }
     let changes = match (desired.ensure, &state.group) {
         (Presence::Absent, None) => Vec::new(),
-        (Presence::Absent, Some(_)) => vec![ensure_change(desired, "exists")?],
+        (Presence::Absent, Some(_)) => vec![desired.ensure.change("exists")?],
         (Presence::Present, None) => {
-            let mut changes = vec![ensure_change(desired, "does not exist")?];
+            let mut changes = vec![desired.ensure.change("does not exist")?];
             changes.extend(differences(desired, None)?);
             changes
         }
@@ -98,14 +97,6 @@ fn protect_root_group(desired: &Desired) -> NodeResult<()> {
         Diagnostic::at(attribute, message)
             .hint(format!("remove `{attribute}`, or use another group")),
     ))
-}
-
-fn ensure_change(desired: &Desired, reason: &str) -> NodeResult<Change> {
-    let other = match desired.ensure {
-        Presence::Present => Presence::Absent,
-        Presence::Absent => Presence::Present,
-    };
-    Change::new("ensure", Some(json!(other.as_str())), Some(json!(desired.ensure.as_str())), reason)
 }
 
 const CREATION_REASON: &str = "set on creation";

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use desired::{Desired, HOSTNAME_SYSCTL, HostFile, LOCALE_FILES, LOCALTIME, ZONEINFO_DIRECTORY};
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::text_file::UNCHANGED;
+use runtime_sdk::text_file::{UNCHANGED, observe, read_text};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
@@ -125,28 +125,19 @@ fn text_file(path: &str) -> TextFile<'_> {
     TextFile { path, create: true, validate: None }
 }
 
-fn exists(path: &str) -> NodeResult<bool> {
-    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    Ok(object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?.is_some())
-}
-
 /// Returns the files with the declared parts.
 fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
     let mut paths = Vec::new();
     paths.extend(desired.hostname.as_ref().map(|_| (HostFile::Hostname, "/etc/hostname")));
     // Only Debian has this file.
-    if desired.timezone.is_some() && exists("/etc/timezone")? {
+    if desired.timezone.is_some() && observe("/etc/timezone")?.is_some() {
         paths.push((HostFile::Timezone, "/etc/timezone"));
     }
     if desired.locale.is_some() {
         let [new, old] = LOCALE_FILES;
         paths.push((
             HostFile::Locale,
-            if !exists(new)? && runtime_sdk::text_file::read_text(old)?.is_some() {
-                old
-            } else {
-                new
-            },
+            if observe(new)?.is_none() && read_text(old)?.is_some() { old } else { new },
         ));
     }
     paths.extend(desired.entries.as_ref().map(|_| (HostFile::Entries, "/etc/hosts")));
@@ -155,7 +146,7 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
 
 /// Returns true if the clock shows the time zone.
 fn has_timezone(zone: &str) -> NodeResult<bool> {
-    let file = runtime_sdk::text_file::observe(&format!("{ZONEINFO_DIRECTORY}/{zone}"))?;
+    let file = observe(&format!("{ZONEINFO_DIRECTORY}/{zone}"))?;
     if file.is_none_or(|file| file.kind == runtime_sdk::files::Kind::Directory) {
         let hint = "`timedatectl list-timezones` lists all; they may need the package `tzdata`";
         return Err(unchanged(
@@ -205,8 +196,7 @@ impl StateType for Host {
             Ok(Text { part, is_desired: after == before, path, before, after })
         };
         if desired.locale.is_some() {
-            let environment =
-                runtime_sdk::text_file::read_text(desired::ENVIRONMENT_FILE)?.unwrap_or_default();
+            let environment = read_text(desired::ENVIRONMENT_FILE)?.unwrap_or_default();
             desired.check_locale_override(&environment, "`/etc/environment`").map_err(unchanged)?;
         }
         Ok(State {

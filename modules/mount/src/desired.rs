@@ -129,7 +129,7 @@ impl Entry {
         let is_for_users =
             self.options.iter().any(|option| USER_MOUNT_OPTIONS.contains(&option.as_str()));
         // A bind mount inherits the restrictions of its source.
-        let is_bind = self.options.iter().any(|option| option == "bind" || option == "rbind");
+        let is_bind = self.is_bind();
         let last = move |(flag, opposite): (&'static str, &'static str)| {
             let named = self
                 .options
@@ -357,7 +357,7 @@ impl Desired {
         };
         let semantics =
             Semantics { needs: self.facilities(), ..semantics.capability("processes.run") };
-        Ok(commands.iter().fold(semantics, |semantics, command| semantics.run(command.clone())))
+        Ok(commands.into_iter().fold(semantics, Semantics::run))
     }
 
     fn facilities(&self) -> Facilities {

@@ -206,7 +206,9 @@ impl Simple for User {
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         // The anonymous account has an empty name.
-        check_name("name", &format!("{}.", self.name), 81)?;
+        if !self.name.is_empty() {
+            check_name("name", &self.name, 80)?;
+        }
         check_name("host", &self.host, 255)?;
         for (key, privileges) in self.grants.iter().flatten() {
             check_name("grants", key, 129)?;

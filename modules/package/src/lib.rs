@@ -3,8 +3,8 @@
 //!
 //! The selected provider reads and changes the package. Everything else is here and the same for
 //! all providers: what counts as a difference, the handling of held packages, the plan and the
-//! verification. No code here depends on a provider's name. Unsupported on purpose: repositories
-//! and their keys, which are files, and groups of packages.
+//! verification. No code here depends on a provider's name. Repositories and their keys belong to
+//! the type `repository`. Unsupported on purpose: groups of packages.
 
 mod attributes;
 mod compare;

@@ -15,7 +15,6 @@ runtime_sdk::export_provider!(Provider<Apk>);
 impl NativeManager for Apk {
     const NAME: &'static str = "apk";
     const SUMMARY: &'static str = "Packages of apk-tools, on Alpine and derived systems.";
-    const MANAGER: &str = "apk";
     const SYSTEMS: &'static [&'static str] = &["alpine"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch")];

@@ -16,7 +16,6 @@ runtime_sdk::export_provider!(Provider<Apt>);
 impl NativeManager for Apt {
     const NAME: &'static str = "apt";
     const SUMMARY: &'static str = "Packages of dpkg and apt-get, on Debian and derived systems.";
-    const MANAGER: &str = "apt";
     const SYSTEMS: &'static [&'static str] = &["debian", "ubuntu"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("aarch64", "arm64"), ("noarch", "all"), ("i686", "i386")];

@@ -17,7 +17,6 @@ impl NativeManager for Dnf {
     const NAME: &'static str = "dnf";
     const SUMMARY: &'static str =
         "Packages of rpm and dnf, on Fedora, Red Hat and derived systems.";
-    const MANAGER: &str = "dnf";
     const SYSTEMS: &'static [&'static str] =
         &["fedora", "rhel", "centos", "rocky", "almalinux", "amzn"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =

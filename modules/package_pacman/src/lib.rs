@@ -15,7 +15,6 @@ runtime_sdk::export_provider!(Provider<Pacman>);
 impl NativeManager for Pacman {
     const NAME: &'static str = "pacman";
     const SUMMARY: &'static str = "Packages of pacman, on Arch and derived systems.";
-    const MANAGER: &str = "pacman";
     const SYSTEMS: &'static [&'static str] = &["arch"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "any"), ("noarch", "any")];

@@ -135,20 +135,11 @@ impl Desired {
             ("hold", self.hold.is_some() && !self.ensure.installs()),
         ] {
             if is_set {
-                return Err(meaningless_attribute(attribute, self.ensure));
+                return Err(Diagnostic::inapplicable(attribute, self.ensure));
             }
         }
         Ok(())
     }
-}
-
-fn meaningless_attribute(attribute: &str, ensure: Ensure) -> Diagnostic {
-    use runtime_sdk::Ensure as _;
-    Diagnostic::at(
-        attribute,
-        format!("`{attribute}` has no effect when `ensure` is `{}`", ensure.as_str()),
-    )
-    .hint(format!("remove `{attribute}`, or change `ensure`"))
 }
 
 /// Rejects text that no package manager accepts as a name or version. The provider checks the

@@ -18,7 +18,7 @@ pub use native::{NativeManager, Provider};
 pub use observation::{Observation, State, VersionOrder};
 pub use operations::{PackageOperations, capabilities, perform};
 pub use options::{OfferedOptions, Options};
-pub use plan::{PackageStep, steps};
+pub use plan::steps;
 
 /// Key of the shared action that fetches the package index.
 pub const REFRESH_INDEX: &str = "package.refresh_index.v1";

@@ -21,13 +21,11 @@ use crate::options::{OfferedOptions, Options};
 
 /// Specific part of a provider.
 pub trait NativeManager: 'static {
-    /// Name of the provider and of its options block.
+    /// Name of the provider, of its options block, and of the package manager in host calls.
     const NAME: &'static str;
 
     /// Summary of the provider, in one sentence.
     const SUMMARY: &'static str;
-
-    const MANAGER: &'static str;
 
     /// Supported systems, by the `ID` in os-release.
     const SYSTEMS: &'static [&'static str];
@@ -64,7 +62,7 @@ impl<N: NativeManager> Provider<N> {
 
     fn operations(options: &Options) -> PackageOperations<'_> {
         PackageOperations {
-            manager: N::MANAGER,
+            manager: N::NAME,
             index_max_age: options.index_max_age,
             recommends: options.recommends,
             start_services: options.start_services.unwrap_or(true),
@@ -102,7 +100,7 @@ impl<N: NativeManager> ProviderDefinition for Provider<N> {
     }
 
     fn assign_asset(options: &mut Options, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-        options.assign(slot, asset)
+        Asset::assign_slot(options.source.as_mut(), "source", slot, asset)
     }
 
     fn validate(

@@ -8,7 +8,7 @@ use runtime_sdk::{Capability, HostCall as _, HostError, NodeResult, Outcome, Pro
 
 use crate::desired::{ConfigurationFiles, Desired, Ensure};
 use crate::observation::{Observation, State, VersionOrder};
-use crate::plan::{PackageStep, steps};
+use crate::plan::steps;
 
 const MAX_LISTED_VERSIONS: usize = 5;
 
@@ -160,30 +160,27 @@ impl PackageOperations<'_> {
             result = self.change(desired, &self.read(desired)?);
         }
         let changed = classify_transaction(result)?;
-        let mut outcome = Outcome::changed();
-        outcome.executed = true;
-        outcome.output = Some(dependencies(&changed)).filter(|text| !text.is_empty());
-        Ok(outcome)
+        let output = Some(dependencies(&changed)).filter(|text| !text.is_empty());
+        Ok(Outcome { executed: true, output, ..Outcome::changed() })
     }
 
     /// Changes the package from `current` to the desired state, in one transaction. A package file
     /// is installed in a separate one before the other changes.
     fn change(&self, desired: &Desired, current: &Observation) -> Result<Vec<Changed>, HostError> {
-        let steps = steps(desired, current);
-        let changes: Vec<Change> = steps
-            .iter()
-            .map(|step| Change { subject: subject(desired), kind: change_kind(step) })
+        let changes: Vec<Change> = steps(desired, current)
+            .into_iter()
+            .map(|kind| Change { subject: subject(desired), kind })
             .collect();
         if changes.is_empty() {
             return Ok(Vec::new());
         }
-        let installs = changes.first().filter(|change| installs(&change.kind)).cloned();
+        let install = changes.first().filter(|change| installs(&change.kind)).cloned();
         let apply = |changes| packages::apply(self.manager, &self.transaction(desired, changes));
-        let (Some(asset), Some(change)) = (self.source, installs) else {
+        let (Some(asset), Some(change)) = (self.source, install) else {
             return apply(changes);
         };
         let rest: Vec<Change> =
-            changes.into_iter().filter(|change| !is_install_change(change)).collect();
+            changes.into_iter().filter(|change| !installs(&change.kind)).collect();
         let mut changed = packages::install_file(
             self.manager,
             asset,
@@ -201,9 +198,7 @@ impl PackageOperations<'_> {
     pub fn refresh_index(&self) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         progress.stepwise("fetch the package index", packages::refresh_index(self.manager))?;
-        let mut outcome = Outcome::changed();
-        outcome.executed = true;
-        Ok(outcome)
+        Ok(Outcome { executed: true, ..Outcome::changed() })
     }
 
     fn transaction(&self, desired: &Desired, changes: Vec<Change>) -> Transaction {
@@ -314,24 +309,8 @@ fn state(state: packages::State) -> State {
     }
 }
 
-fn change_kind(step: &PackageStep) -> ChangeKind {
-    match step.clone() {
-        PackageStep::Install(version) => ChangeKind::Install(version),
-        PackageStep::Upgrade(version) => ChangeKind::Upgrade(version),
-        PackageStep::Downgrade(version) => ChangeKind::Downgrade(version),
-        PackageStep::Remove => ChangeKind::Remove,
-        PackageStep::Purge => ChangeKind::Purge,
-        PackageStep::Hold => ChangeKind::Hold,
-        PackageStep::Unhold => ChangeKind::Unhold,
-    }
-}
-
 fn installs(kind: &ChangeKind) -> bool {
     matches!(kind, ChangeKind::Install(_) | ChangeKind::Upgrade(_) | ChangeKind::Downgrade(_))
-}
-
-fn is_install_change(change: &Change) -> bool {
-    installs(&change.kind)
 }
 
 fn configuration_files(desired: &Desired) -> packages::ConfigurationFiles {

@@ -5,8 +5,7 @@
 
 use runtime_sdk::provider::OptionsSemantics;
 use runtime_sdk::{
-    Asset, AssetRef, Attribute, Attributes, Compiled, DefinitionError, DefinitionResult,
-    Diagnostic, Footprint, Parameters,
+    Asset, Attribute, Attributes, Compiled, DefinitionResult, Diagnostic, Footprint, Parameters,
 };
 use serde::{Deserialize, Serialize};
 
@@ -172,19 +171,6 @@ impl OfferedOptions {
 }
 
 impl Options {
-    /// Stores the name of the package file.
-    pub(crate) fn assign(&mut self, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-        match &mut self.source {
-            Some(source) if slot == "source" => {
-                source.assign(asset);
-                Ok(())
-            }
-            _ => {
-                Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))
-            }
-        }
-    }
-
     pub(crate) fn semantics(&self) -> Result<OptionsSemantics, Diagnostic> {
         let semantics = OptionsSemantics::new(Footprint::empty()).capability("packages.read");
         Ok(match &self.source {

@@ -1,56 +1,39 @@
 //! Determines the steps from the observed to the desired state, for all providers alike. Makes no
 //! host calls.
 
+use runtime_sdk::packages::ChangeKind;
+
 use crate::desired::{Desired, Ensure};
 use crate::observation::{Observation, State, VersionOrder};
 
-/// One request to the package manager. All requests go into one transaction, except the
-/// installation of a package file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PackageStep {
-    /// Install the package, at this version or at the package manager's choice.
-    Install(Option<String>),
-    /// Upgrade to this version, or to the package manager's choice.
-    Upgrade(Option<String>),
-    /// Downgrade to this version.
-    Downgrade(String),
-    Remove,
-    /// Remove the package with its configuration files.
-    Purge,
-    /// Hold the package at its version.
-    Hold,
-    /// Release the hold.
-    Unhold,
-}
-
 /// Returns the steps to the desired state, or an empty list if nothing differs.
-pub fn steps(desired: &Desired, found: &Observation) -> Vec<PackageStep> {
-    let mut steps: Vec<PackageStep> = version_step(desired, found).into_iter().collect();
+pub fn steps(desired: &Desired, found: &Observation) -> Vec<ChangeKind> {
+    let mut steps: Vec<ChangeKind> = version_step(desired, found).into_iter().collect();
     steps.extend(match desired.hold {
-        Some(true) if !found.held => Some(PackageStep::Hold),
-        Some(false) if found.held => Some(PackageStep::Unhold),
+        Some(true) if !found.held => Some(ChangeKind::Hold),
+        Some(false) if found.held => Some(ChangeKind::Unhold),
         _ => None,
     });
     steps
 }
 
-fn version_step(desired: &Desired, found: &Observation) -> Option<PackageStep> {
+fn version_step(desired: &Desired, found: &Observation) -> Option<ChangeKind> {
     let version = desired.version.clone();
     match (desired.ensure, found.state) {
-        (Ensure::Absent, State::Installed | State::Partial) => Some(PackageStep::Remove),
+        (Ensure::Absent, State::Installed | State::Partial) => Some(ChangeKind::Remove),
         (Ensure::Purged, State::Installed | State::Partial | State::ConfigurationFiles) => {
-            Some(PackageStep::Purge)
+            Some(ChangeKind::Purge)
         }
         (Ensure::Absent | Ensure::Purged, _) => None,
         (_, State::Installed) => match (found.order, desired.ensure) {
-            (Some(VersionOrder::Lower), _) => Some(PackageStep::Upgrade(version)),
+            (Some(VersionOrder::Lower), _) => Some(ChangeKind::Upgrade(version)),
             (Some(VersionOrder::Higher), Ensure::Present) => {
-                version.filter(|_| desired.allow_downgrade).map(PackageStep::Downgrade)
+                version.filter(|_| desired.allow_downgrade).map(ChangeKind::Downgrade)
             }
             // Installing an installed package marks it as wanted.
-            _ => found.automatic.then_some(PackageStep::Install(version)),
+            _ => found.automatic.then_some(ChangeKind::Install(version)),
         },
-        _ => Some(PackageStep::Install(version)),
+        _ => Some(ChangeKind::Install(version)),
     }
 }
 
@@ -90,30 +73,30 @@ mod tests {
             steps(&desired(ensure, version), &found(state, order)).pop()
         };
         let two = || Some("2".to_owned());
-        assert_eq!(one(Ensure::Present, None, Absent, None), Some(PackageStep::Install(None)));
+        assert_eq!(one(Ensure::Present, None, Absent, None), Some(ChangeKind::Install(None)));
         assert_eq!(
             one(Ensure::Present, None, ConfigurationFiles, None),
-            Some(PackageStep::Install(None))
+            Some(ChangeKind::Install(None))
         );
-        assert_eq!(one(Ensure::Present, None, Partial, None), Some(PackageStep::Install(None)));
+        assert_eq!(one(Ensure::Present, None, Partial, None), Some(ChangeKind::Install(None)));
         assert_eq!(one(Ensure::Present, None, Installed, Some(Equal)), None);
         assert_eq!(
             one(Ensure::Present, Some("2"), Installed, Some(Lower)),
-            Some(PackageStep::Upgrade(two()))
+            Some(ChangeKind::Upgrade(two()))
         );
         assert_eq!(
             one(Ensure::Present, Some("2"), Installed, Some(Higher)),
-            Some(PackageStep::Downgrade("2".into()))
+            Some(ChangeKind::Downgrade("2".into()))
         );
         assert_eq!(
             one(Ensure::Latest, None, Installed, Some(Lower)),
-            Some(PackageStep::Upgrade(None))
+            Some(ChangeKind::Upgrade(None))
         );
         assert_eq!(one(Ensure::Latest, None, Installed, Some(Higher)), None, "a newer one stays");
         assert_eq!(one(Ensure::Latest, None, Installed, None), None);
-        assert_eq!(one(Ensure::Absent, None, Installed, None), Some(PackageStep::Remove));
+        assert_eq!(one(Ensure::Absent, None, Installed, None), Some(ChangeKind::Remove));
         assert_eq!(one(Ensure::Absent, None, ConfigurationFiles, None), None);
-        assert_eq!(one(Ensure::Purged, None, ConfigurationFiles, None), Some(PackageStep::Purge));
+        assert_eq!(one(Ensure::Purged, None, ConfigurationFiles, None), Some(ChangeKind::Purge));
         assert_eq!(one(Ensure::Purged, None, Absent, None), None);
     }
 
@@ -122,13 +105,13 @@ mod tests {
         let automatic = |order| Observation { automatic: true, ..found(State::Installed, order) };
         assert_eq!(
             steps(&desired(Ensure::Present, None), &automatic(None)),
-            [PackageStep::Install(None)]
+            [ChangeKind::Install(None)]
         );
         assert_eq!(
             steps(&desired(Ensure::Latest, None), &automatic(Some(VersionOrder::Lower))),
-            [PackageStep::Upgrade(None)]
+            [ChangeKind::Upgrade(None)]
         );
-        assert_eq!(steps(&desired(Ensure::Absent, None), &automatic(None)), [PackageStep::Remove]);
+        assert_eq!(steps(&desired(Ensure::Absent, None), &automatic(None)), [ChangeKind::Remove]);
     }
 
     #[test]
@@ -136,10 +119,10 @@ mod tests {
         let desired = Desired { hold: Some(true), ..desired(Ensure::Present, None) };
         assert_eq!(
             steps(&desired, &found(State::Absent, None)),
-            [PackageStep::Install(None), PackageStep::Hold]
+            [ChangeKind::Install(None), ChangeKind::Hold]
         );
         let held = Observation { held: true, ..found(State::Installed, None) };
         assert_eq!(steps(&desired, &held), []);
-        assert_eq!(steps(&Desired { hold: Some(false), ..desired }, &held), [PackageStep::Unhold]);
+        assert_eq!(steps(&Desired { hold: Some(false), ..desired }, &held), [ChangeKind::Unhold]);
     }
 }

@@ -15,7 +15,6 @@ runtime_sdk::export_provider!(Provider<Zypper>);
 impl NativeManager for Zypper {
     const NAME: &'static str = "zypper";
     const SUMMARY: &'static str = "Packages of rpm and zypper, on SUSE and derived systems.";
-    const MANAGER: &str = "zypper";
     const SYSTEMS: &'static [&'static str] =
         &["suse", "opensuse", "sles", "opensuse-leap", "opensuse-tumbleweed"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =

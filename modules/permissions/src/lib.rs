@@ -63,11 +63,8 @@ impl Desired {
         if let Some(mode) = &self.mode {
             mode.bits()?;
         }
-        for (attribute, principal) in [("owner", &self.owner), ("group", &self.group)] {
-            if principal.as_ref().is_some_and(|principal| !principal.is_valid()) {
-                return Err(Principal::refusal(attribute).into());
-            }
-        }
+        Principal::check("owner", self.owner.as_ref())?;
+        Principal::check("group", self.group.as_ref())?;
         if self.owner.is_none() && self.group.is_none() && self.mode.is_none() {
             return Err(Diagnostic::new("the resource needs `owner`, `group` or `mode`").into());
         }

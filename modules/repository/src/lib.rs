@@ -12,9 +12,9 @@ use runtime_sdk::node::{not_supported, unchanged};
 use runtime_sdk::text_file::{UNCHANGED, read_text};
 use runtime_sdk::{
     Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition,
-    DefinitionError, DefinitionResult, Diagnostic, Effect, FileName, Footprint, FoundFile,
-    HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
-    Progress, Semantics, StateType, TestedState, Type, Value, assets, facts, json, owned_files,
+    DefinitionResult, Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _,
+    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
+    Semantics, StateType, TestedState, Type, Value, assets, facts, json, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -427,15 +427,7 @@ impl Definition for Repository {
     }
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-        match &mut desired.key {
-            Some(key) if slot == KEY_SLOT => {
-                key.assign(asset);
-                Ok(())
-            }
-            _ => {
-                Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))
-            }
-        }
+        Asset::assign_slot(desired.key.as_mut(), KEY_SLOT, slot, asset)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -533,13 +525,9 @@ impl StateType for Repository {
         if let Some(pacman) = &state.pacman {
             changes.extend(pacman.change()?);
         }
-        changes.extend(
-            state
-                .conflict
-                .as_deref()
-                .map(|reason| Change::new("url", None, None, reason))
-                .transpose()?,
-        );
+        if let Some(reason) = &state.conflict {
+            changes.push(Change::new("url", None, None, reason)?);
+        }
         Ok(changes)
     }
 

@@ -4,7 +4,7 @@
 //! host adds the position in the manifest.
 
 use crate::json::JsonError;
-use crate::{DefinitionError, Diagnostic};
+use crate::{DefinitionError, Diagnostic, Ensure};
 
 impl Diagnostic {
     /// Creates a message about the whole resource: one sentence without a full stop.
@@ -15,6 +15,12 @@ impl Diagnostic {
     /// Creates a message about the attribute with this canonical name.
     pub fn at(attribute: &str, message: impl Into<String>) -> Self {
         Self { attribute: Some(attribute.into()), message: message.into(), hint: None }
+    }
+
+    /// Creates the error for an attribute that has no effect with this value of `ensure`.
+    pub fn inapplicable(attribute: &str, ensure: impl Ensure) -> Self {
+        let message = format!("`{attribute}` has no effect when `ensure` is `{}`", ensure.as_str());
+        Self::at(attribute, message).hint(format!("remove `{attribute}`, or change `ensure`"))
     }
 
     /// Adds a suggestion for fixing the error.

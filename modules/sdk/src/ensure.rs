@@ -8,7 +8,7 @@
 use serde_json::Value;
 
 use crate::DefinitionResult;
-use crate::{DefinitionError, Diagnostic, EnsureVocabulary, Parameters};
+use crate::{Change, DefinitionError, Diagnostic, EnsureVocabulary, NodeResult, Parameters};
 
 /// The words of a type's `ensure`.
 #[derive(Debug)]
@@ -156,6 +156,14 @@ pub enum Presence {
     Present,
     /// The object does not exist.
     Absent,
+}
+
+impl Presence {
+    /// Returns the change of `ensure` from the other value to this one.
+    pub fn change(self, reason: &str) -> NodeResult<Change> {
+        let before = if self == Self::Present { Self::Absent } else { Self::Present };
+        Change::new("ensure", Some(before.as_str().into()), Some(self.as_str().into()), reason)
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::files::Content;
+use crate::files::{Content, Detail, Object, Observation};
 use crate::json::{self, JsonError};
 use crate::{
     Change, ContentChange, Diagnostic, EffectClass, Failure, HostError, LifecycleError, Outcome,
@@ -101,6 +101,13 @@ impl Progress {
     /// reverts by itself.
     pub fn harmless<T>(&self, doing: &str, result: Result<T, HostError>) -> NodeResult<T> {
         result.map_err(|error| lifecycle_error(&error, doing, self.class(true)))
+    }
+
+    /// Returns a handle for changing the object at `path`, and that object if it exists.
+    pub fn open(&self, path: &str) -> NodeResult<(Object, Option<Observation>)> {
+        let object = self.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
+        let found = self.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
+        Ok((object, found))
     }
 
     /// Records a call that makes its whole change or, if the host refuses it, no change.

@@ -103,8 +103,7 @@ impl OwnedFile {
 
     fn apply(&self, progress: &mut Progress) -> NodeResult<()> {
         let path = &self.path;
-        let object = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-        progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
+        let (object, _) = progress.open(path)?;
         let Some(content) = &self.content else {
             return progress.whole(&format!("remove `{path}`"), object.remove(false));
         };
@@ -192,11 +191,8 @@ pub fn make_directory(
     attributes: Attributes,
     progress: &mut Progress,
 ) -> NodeResult<()> {
-    let directory = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-    if progress
-        .harmless(&format!("look at `{path}`"), directory.observe(Detail::empty()))?
-        .is_none()
-    {
+    let (directory, found) = progress.open(path)?;
+    if found.is_none() {
         progress.whole(&format!("create `{path}`"), directory.make_directory(attributes))?;
     }
     Ok(())

@@ -22,14 +22,12 @@ impl Ownership<'_> {
     /// # Errors
     /// If a name is invalid.
     pub fn semantics(self, mut semantics: Semantics) -> DefinitionResult<Semantics> {
-        let principals = [("owner", self.owner), ("group", self.group)];
-        if let Some((name, _)) = principals
+        Principal::check("owner", self.owner)?;
+        Principal::check("group", self.group)?;
+        if [self.owner, self.group]
             .iter()
-            .find(|(_, principal)| principal.is_some_and(|principal| !principal.is_valid()))
+            .any(|account| matches!(account, Some(Principal::Name(_))))
         {
-            return Err(Principal::refusal(name).into());
-        }
-        if principals.iter().any(|(_, principal)| matches!(principal, Some(Principal::Name(_)))) {
             semantics = semantics.capability("accounts.read");
         }
         Ok(semantics.file_attributes(self.owner, self.group, self.mode))

@@ -2,7 +2,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::node::{HostCall as _, NodeResult, unchanged};
-use crate::{AttributeType, Diagnostic, HostError, Type, Value, accounts};
+use crate::{AttributeType, DefinitionResult, Diagnostic, HostError, Type, Value, accounts};
 
 /// Maximum length of a name, in bytes. No system allows longer names.
 const MAX_NAME_BYTES: usize = 256;
@@ -57,6 +57,15 @@ impl Principal {
             // The largest id means "leave unchanged" in system calls.
             Self::Id(id) => *id != u32::MAX,
             Self::Name(name) => is_name(name) && !is_number(name),
+        }
+    }
+
+    /// Fails if `attribute` is set to a principal that is not valid.
+    pub fn check(attribute: &str, principal: Option<&Self>) -> DefinitionResult<()> {
+        if principal.is_none_or(Self::is_valid) {
+            Ok(())
+        } else {
+            Err(Self::refusal(attribute).into())
         }
     }
 

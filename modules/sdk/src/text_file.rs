@@ -171,12 +171,7 @@ impl TextFile<'_> {
     /// If it is no text file of at most [`MAX_BYTES`].
     pub fn read(&self) -> NodeResult<Option<String>> {
         let (path, at) = (self.path, |message: String| unchanged(Diagnostic::at("path", message)));
-        let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-        let Some(found) =
-            object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?
-        else {
-            return Ok(None);
-        };
+        let (object, Some(found)) = open(path)? else { return Ok(None) };
         if found.kind == Kind::Symlink {
             let target = object.destination().before_change(&format!("follow `{path}`"))?;
             let hint = format!("set `path` to `{}`", String::from_utf8_lossy(&target));
@@ -216,9 +211,7 @@ impl TextFile<'_> {
         if text == before {
             return Ok(());
         }
-        let object = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-        let found =
-            progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
+        let (object, found) = progress.open(path)?;
         if found.is_some_and(|found| found.links > 1) {
             let error = Diagnostic::at(
                 "path",
@@ -323,8 +316,7 @@ pub fn reveal<D: Serialize + DeserializeOwned>(desired: &D) -> NodeResult<Option
 /// # Errors
 /// If it cannot be read.
 pub fn read_text(path: &str) -> NodeResult<Option<String>> {
-    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
+    let (object, found) = open(path)?;
     let read = || {
         object
             .read(0, MAX_BYTES as u32)
@@ -339,8 +331,14 @@ pub fn read_text(path: &str) -> NodeResult<Option<String>> {
 /// # Errors
 /// If the path cannot be read.
 pub fn observe(path: &str) -> NodeResult<Option<Observation>> {
+    Ok(open(path)?.1)
+}
+
+/// Like [`observe`], but also returns a handle for reading the object.
+pub fn open(path: &str) -> NodeResult<(Object, Option<Observation>)> {
     let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))
+    let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
+    Ok((object, found))
 }
 
 impl<T: TextFileType> StateType for T {

@@ -9,7 +9,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
-use crate::{AssetRef, ResourceId};
+use crate::{AssetRef, DefinitionError, DefinitionResult, ResourceId};
 
 /// Key of the JSON object that represents a sensitive value.
 const SECRET_KEY: &str = "$secret";
@@ -191,6 +191,19 @@ impl Asset {
     /// Sets the name.
     pub fn assign(&mut self, asset: AssetRef) {
         self.0 = asset;
+    }
+
+    /// Implements `assign_asset` for a type whose only asset, if it has `requested` one, is in `own_slot`.
+    pub fn assign_slot(
+        requested: Option<&mut Self>,
+        own_slot: &str,
+        slot: &str,
+        asset: AssetRef,
+    ) -> DefinitionResult<()> {
+        let unknown =
+            || DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"));
+        requested.filter(|_| slot == own_slot).ok_or_else(unknown)?.assign(asset);
+        Ok(())
     }
 
     /// Returns the name, or `None` if it is not set or not valid.

@@ -223,36 +223,25 @@ fn run_step(
     options: &Options,
     progress: &mut Progress,
 ) -> NodeResult<()> {
-    match step {
-        ServiceStep::Enable => check_script_result(
-            progress,
-            "enable the service",
-            openrc::add(script, &options.runlevel),
-        ),
-        ServiceStep::Disable => disable(script, progress),
-        ServiceStep::ForgetFailure => check_script_result(
-            progress,
-            "reset the crashed state of the service",
-            openrc::zap(script),
-        ),
-        ServiceStep::Start => {
-            check_script_result(progress, "start the service", openrc::start(script))
+    let (doing, result) = match step {
+        ServiceStep::Enable => ("enable the service", openrc::add(script, &options.runlevel)),
+        ServiceStep::Disable => return disable(script, progress),
+        ServiceStep::ForgetFailure => {
+            ("reset the crashed state of the service", openrc::zap(script))
         }
-        ServiceStep::Stop => {
-            check_script_result(progress, "stop the service", openrc::stop(script))
-        }
+        ServiceStep::Start => ("start the service", openrc::start(script)),
+        ServiceStep::Stop => ("stop the service", openrc::stop(script)),
         // OpenRC does not record whether a script supports more than a restart.
         ServiceStep::Restart | ServiceStep::ReloadOrRestart => {
-            check_script_result(progress, "restart the service", openrc::restart(script))
+            ("restart the service", openrc::restart(script))
         }
-        ServiceStep::Reload => {
-            check_script_result(progress, "reload the service", openrc::reload(script))
-        }
+        ServiceStep::Reload => ("reload the service", openrc::reload(script)),
         ServiceStep::Mask | ServiceStep::Unmask => {
-            Err(progress
-                .failed(Diagnostic::at("masked", "OpenRC does not support masked services")))
+            let error = Diagnostic::at("masked", "OpenRC does not support masked services");
+            return Err(progress.failed(error));
         }
-    }
+    };
+    check_script_result(progress, doing, result)
 }
 
 /// Removes the service from all its runlevels.

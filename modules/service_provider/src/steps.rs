@@ -101,9 +101,7 @@ pub fn converge(
             _ => LifecycleError::Failed(failure),
         });
     }
-    let mut outcome = Outcome::changed();
-    outcome.handled_refresh = starts_anew(desired, found);
-    Ok(outcome)
+    Ok(Outcome { handled_refresh: starts_anew(desired, found), ..Outcome::changed() })
 }
 
 /// Runs the declared action for a changed subscription.
@@ -117,9 +115,7 @@ pub fn refresh(
         OnRefresh::ReloadOrRestart => ServiceStep::ReloadOrRestart,
     };
     take(step, &mut Progress::new())?;
-    let mut outcome = Outcome::changed();
-    outcome.executed = true;
-    Ok(outcome)
+    Ok(Outcome { executed: true, ..Outcome::changed() })
 }
 
 #[cfg(test)]

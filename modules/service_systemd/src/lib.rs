@@ -140,9 +140,7 @@ impl ProviderLifecycle for Systemd {
             return Err(not_supported(format!("unknown shared action `{action}`")));
         }
         Progress::new().whole("reload the unit files", systemd::daemon_reload())?;
-        let mut outcome = Outcome::changed();
-        outcome.executed = true;
-        Ok(outcome)
+        Ok(Outcome { executed: true, ..Outcome::changed() })
     }
 
     /// systemd completes requested jobs by itself, and repeating a completed request has no effect.

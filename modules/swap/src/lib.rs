@@ -254,8 +254,7 @@ impl StateType for Swap {
             Err(HostError::Unsupported(_)) => true,
             checked => checked.before_change("check the path").map(|_| false)?,
         };
-        let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-        let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
+        let (object, found) = text_file::open(path)?;
         let is_file = found.as_ref().is_some_and(|found| found.kind == Kind::File);
         let header = if is_file {
             object.read(0, DETECTION_BYTES).before_change(&format!("read `{path}`"))?

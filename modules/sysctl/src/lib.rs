@@ -304,13 +304,9 @@ impl StateType for Sysctl {
                 )?);
             }
         }
-        changes.extend(
-            state
-                .overridden
-                .as_deref()
-                .map(|reason| Change::new("values", None, None, reason))
-                .transpose()?,
-        );
+        if let Some(reason) = &state.overridden {
+            changes.push(Change::new("values", None, None, reason)?);
+        }
         Ok(changes)
     }
 

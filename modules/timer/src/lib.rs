@@ -272,13 +272,9 @@ impl StateType for Timer {
                 found,
             )?);
         }
-        changes.extend(
-            state
-                .overridden
-                .as_deref()
-                .map(|reason| Change::new("name", None, None, reason))
-                .transpose()?,
-        );
+        if let Some(reason) = &state.overridden {
+            changes.push(Change::new("name", None, None, reason)?);
+        }
         Ok(changes)
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::unstable::archives;
 use runtime_sdk::{
-    Asset, DefinitionResult, Diagnostic, Effect, FileText, Footprint, Mode, Presence, Principal,
-    Semantics, TestedState, ValidationProgram, path,
+    Asset, DefinitionResult, Diagnostic, Effect, FileText, Footprint, Mode, Ownership, Presence,
+    Principal, Semantics, TestedState, ValidationProgram, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -155,12 +155,8 @@ impl Desired {
             let hint = "declare it with `file`, or with a `tree` for the directory of drop-ins that holds it";
             return Err(Diagnostic::at("files", message).hint(hint).into());
         }
-        for (attribute, principal) in [("owner", &self.owner), ("group", &self.group)] {
-            if principal.as_ref().is_some_and(|principal| !principal.is_valid()) {
-                return Err(Principal::refusal(attribute).into());
-            }
-        }
-        Ok(())
+        Principal::check("owner", self.owner.as_ref())?;
+        Principal::check("group", self.group.as_ref())
     }
 
     pub fn ensure(&self) -> Presence {
@@ -213,14 +209,8 @@ impl Desired {
         if self.files.is_some() || self.source.is_some() {
             semantics.access = runtime_sdk::Access::of_file(&example_file_path(&self.path));
         }
-        if [&self.owner, &self.group]
-            .into_iter()
-            .any(|account| matches!(account, Some(Principal::Name(_))))
-        {
-            semantics = semantics.capability("accounts.read");
-        }
-        let semantics =
-            semantics.file_attributes(self.owner.as_ref(), self.group.as_ref(), self.mode);
+        let (owner, group) = (self.owner.as_ref(), self.group.as_ref());
+        let semantics = Ownership { owner, group, mode: self.mode }.semantics(semantics)?;
         let semantics = self
             .archive(None, None)
             .into_iter()

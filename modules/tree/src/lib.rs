@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 pub use desired::Desired;
-use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object, discard_staged};
+use runtime_sdk::files::{Attributes as FileAttributes, Content, discard_staged};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::unstable::archives;
 use runtime_sdk::{
     Action, Asset, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition,
-    DefinitionError, DefinitionResult, Diagnostic, Edge, FileText, Footprint, HostCall as _,
-    InterruptedOperation, Mode, NodeResult, Outcome, Parameters, PlannedKind, PlannedObject,
-    Presence, Principal, Progress, ResourceId, Semantics, StateType, TestedState, Validation,
-    ValidationProgram, owned_files,
+    DefinitionResult, Diagnostic, Edge, FileText, Footprint, HostCall as _, InterruptedOperation,
+    Mode, NodeResult, Outcome, Parameters, PlannedKind, PlannedObject, Presence, Principal,
+    Progress, ResourceId, Semantics, StateType, TestedState, Validation, ValidationProgram,
+    owned_files,
 };
 use state::State;
 
@@ -146,13 +146,7 @@ impl Definition for Tree {
     }
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-        let source = desired.source.as_mut().filter(|_| slot == "source");
-        source
-            .ok_or_else(|| {
-                DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"))
-            })?
-            .assign(asset);
-        Ok(())
+        Asset::assign_slot(desired.source.as_mut(), "source", slot, asset)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -306,14 +300,14 @@ impl StateType for Tree {
             }));
             let attributes = FileAttributes { owner, group, mode };
             let path = desired.absolute_path(name);
-            let object = open(&path, &mut progress)?;
+            let (object, _) = progress.open(&path)?;
             let staged = progress
                 .harmless(&format!("write `{path}`"), object.stage(&content(text), attributes))?;
             progress.whole(&format!("replace `{path}`"), staged.commit())?;
         }
         for name in &state.obsolete {
             let path = desired.absolute_path(name.trim_end_matches('/'));
-            let object = open(&path, &mut progress)?;
+            let (object, _) = progress.open(&path)?;
             progress.whole(&format!("remove `{path}`"), object.remove(false))?;
         }
         Ok(Outcome::changed())
@@ -339,12 +333,6 @@ impl StateType for Tree {
             discarded.before_change("remove the staged file").map(drop)
         })
     }
-}
-
-fn open(path: &str, progress: &mut Progress) -> NodeResult<Object> {
-    let object = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-    progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
-    Ok(object)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use runtime_sdk::files::{Detail, Kind, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::readers::{self, Reader};
-use runtime_sdk::text_file::{observe, read_text, reveal};
+use runtime_sdk::text_file::{observe, open, read_text, reveal};
 use runtime_sdk::unstable::archives;
 use runtime_sdk::{
     Context, Diagnostic, HostCall as _, HostError, NodeResult, Presence, Principal, Validation,
@@ -242,12 +242,7 @@ fn difference(
     text: &str,
 ) -> NodeResult<Option<&'static str>> {
     let path = desired.absolute_path(name);
-    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    let Some(found) =
-        object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?
-    else {
-        return Ok(Some(REASON_MISSING));
-    };
+    let (object, Some(found)) = open(&path)? else { return Ok(Some(REASON_MISSING)) };
     let has_text = || -> NodeResult<bool> {
         let read = || object.read(0, MAX_TEXT_BYTES).before_change(&format!("read `{path}`"));
         Ok(found.size == text.len() as u64 && read()? == text.as_bytes())

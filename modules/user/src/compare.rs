@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{Change, Diagnostic, Ensure as _, NodeResult, Presence, Value};
+use runtime_sdk::{Change, Diagnostic, NodeResult, Presence, Value};
 use serde_json::json;
 
 use crate::attributes::Membership;
@@ -26,7 +26,7 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     let changes = match (desired.ensure, &state.user) {
         (Presence::Absent, found) => removal_changes(desired, state, found.is_some())?,
         (Presence::Present, None) => {
-            let mut changes = vec![ensure_change(desired, "does not exist")?];
+            let mut changes = vec![desired.ensure.change("does not exist")?];
             changes.extend(differences(desired, state, None)?);
             changes
         }
@@ -62,7 +62,7 @@ fn protect_root(desired: &Desired) -> NodeResult<()> {
 fn removal_changes(desired: &Desired, state: &State, is_there: bool) -> NodeResult<Vec<Change>> {
     let mut changes = Vec::new();
     if is_there {
-        changes.push(ensure_change(desired, "exists")?);
+        changes.push(desired.ensure.change("exists")?);
     }
     if !state.home_users.is_empty() || state.home_is_foreign {
         return Err(unchanged(home_removal_error(desired, &state.home_users)));
@@ -89,14 +89,6 @@ fn home_removal_error(desired: &Desired, users: &[String]) -> Diagnostic {
         )
         .hint("remove `manage_home`, or remove those users in an earlier run"),
     }
-}
-
-fn ensure_change(desired: &Desired, reason: &str) -> NodeResult<Change> {
-    let other = match desired.ensure {
-        Presence::Present => Presence::Absent,
-        Presence::Absent => Presence::Present,
-    };
-    Change::new("ensure", Some(json!(other.as_str())), Some(json!(desired.ensure.as_str())), reason)
 }
 
 /// Returns each managed attribute that differs from `found`, or all of them for a new user.

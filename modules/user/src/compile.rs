@@ -1,8 +1,8 @@
 //! Compiles attributes to the desired state.
 
 use runtime_sdk::{
-    AccountName, Asset, AssetRef, AssetSource, Compiled, DefinitionError, DefinitionResult,
-    Ensure as _, Footprint, Parameters, Presence, TestedState,
+    AccountName, Asset, AssetRef, AssetSource, Compiled, DefinitionResult, Diagnostic, Ensure as _,
+    Footprint, Parameters, Presence, TestedState,
 };
 use serde_json::json;
 
@@ -70,7 +70,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
             .filter(|name| !matches!(*name, "membership" | "system"))
         {
             if parameters.has(name)? {
-                return Err(validate::meaningless_attribute(name).into());
+                return Err(Diagnostic::inapplicable(name, ensure).into());
             }
         }
     }
@@ -108,13 +108,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
 
 /// Stores the name of the password hash.
 pub fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-    match (slot, &mut desired.password_hash) {
-        (PASSWORD_SLOT, Some(hash)) => {
-            hash.assign(asset);
-            Ok(())
-        }
-        _ => Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"))),
-    }
+    Asset::assign_slot(desired.password_hash.as_mut(), PASSWORD_SLOT, slot, asset)
 }
 
 /// Returns the desired state as manifest tests see it.

@@ -34,12 +34,6 @@ pub const MEANINGLESS_WHEN_ABSENT: [&str; 14] = [
     "password_inactive_days",
 ];
 
-/// Returns the error for an attribute that has no effect.
-pub fn meaningless_attribute(name: &str) -> Diagnostic {
-    Diagnostic::at(name, format!("`{name}` has no effect when `ensure` is `absent`"))
-        .hint(format!("remove `{name}`, or change `ensure`"))
-}
-
 /// Returns the error for `membership` without `groups`.
 pub fn membership_without_groups() -> Diagnostic {
     Diagnostic::at("membership", "`membership` has no effect without `groups`")
@@ -155,7 +149,9 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
     ];
     let meaningless = MEANINGLESS_WHEN_ABSENT.iter().zip(parameters).find(|(_, is_set)| *is_set);
     match (ensure, meaningless) {
-        (Presence::Absent, Some((name, _))) => return Err(meaningless_attribute(name).into()),
+        (Presence::Absent, Some((name, _))) => {
+            return Err(Diagnostic::inapplicable(name, *ensure).into());
+        }
         (Presence::Absent, None) if desired.home.is_some() && desired.manage_home != Some(true) => {
             return Err(Diagnostic::at(
                 "home",

@@ -7,13 +7,19 @@ use std::sync::Arc;
 use host_access::terminal::line;
 use runtime_bundle::BundleFile;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::OutputOptions;
 use runtime_controller::git::Checkout;
-use runtime_controller::{CompileRequest, TargetFacts, UnsavedFiles, manifest_directory};
+use runtime_controller::{
+    CompileRequest, ComponentDescription, TargetFacts, UnsavedFiles, manifest_directory,
+};
+use runtime_distribution::{Address, Registry};
 use runtime_model::author::RunAuthor;
+use runtime_model::digest::ComponentDigest;
 
-use super::args::{Color, CompileArgs, CompileOptions, GlobalOptions, InputOptions, RunArgs};
+use super::args::{
+    Color, CompileArgs, CompileOptions, GlobalOptions, InputOptions, RegistryOptions, RunArgs,
+};
 use super::stdin::{self, PipedSubject};
 
 mod sources;
@@ -36,6 +42,23 @@ impl GlobalOptions {
             stderr_width: environment.stderr_width,
         }
     }
+}
+
+impl RegistryOptions {
+    pub(super) fn open(&self, address: Address, environment: &Environment) -> Registry {
+        Registry::new(address, &environment.client(self.ca_file.as_deref()))
+    }
+}
+
+pub fn describe(
+    component: &[u8],
+    environment: &Environment,
+) -> Result<(ComponentDigest, ComponentDescription), CommandError> {
+    Ok(runtime_controller::describe_component(
+        component,
+        crate::builtins::ALL,
+        environment.cache(),
+    )?)
 }
 
 /// Returns the request to compile `args.manifest`.
@@ -66,10 +89,10 @@ fn refuse_overwriting_input(args: &CompileArgs) -> Result<(), CommandError> {
     for path in read {
         if path.canonicalize().is_ok_and(|path| path == output) {
             let display_path = line(&path.display().to_string());
-            return Err(CommandError::Usage {
-                message: format!("the output would overwrite `{display_path}`, which is an input"),
-                hint: "choose another file with `--output`".into(),
-            });
+            return Err(usage(
+                format!("the output would overwrite `{display_path}`, which is an input"),
+                "choose another file with `--output`",
+            ));
         }
     }
     Ok(())
@@ -134,7 +157,7 @@ pub fn check_subject(path: &Path) -> Result<(), CommandError> {
         ),
         _ => return Ok(()),
     };
-    Err(CommandError::Usage { message, hint })
+    Err(usage(message, hint))
 }
 
 /// Returns the bundle that `path` names.
@@ -166,15 +189,13 @@ pub fn checkout(subject: &Path) -> Option<Checkout> {
 
 /// Returns the error for a bundle with options that apply only to manifests.
 pub fn unused_inputs(bundle: &Path) -> CommandError {
-    CommandError::Usage {
-        message: format!(
+    usage(
+        format!(
             "options for manifests cannot be used with the bundle `{}`",
             line(&bundle.display().to_string())
         ),
-        hint:
-            "remove options such as `--var` and `--module`, or name a manifest that ends in `.hcl`"
-                .to_owned(),
-    }
+        "remove options such as `--var` and `--module`, or name a manifest that ends in `.hcl`",
+    )
 }
 
 /// Returns the request for `manifest`, with a bundle beside it.

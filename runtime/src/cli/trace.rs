@@ -1,7 +1,7 @@
 //! Log on stderr, enabled by `-v` or `RUNTIME_LOG`.
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::OutputOptions;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -26,10 +26,7 @@ pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result
         (Some("text" | "json"), _) => LevelFilter::TRACE,
         (Some(_), _) => {
             let message = format!("`{LOG_VARIABLE}` names no format");
-            return Err(CommandError::Usage {
-                message,
-                hint: "set it to `text` or `json`".to_owned(),
-            });
+            return Err(usage(message, "set it to `text` or `json`"));
         }
         (None, 0) => return Ok(()),
         (None, 1) => LevelFilter::INFO,

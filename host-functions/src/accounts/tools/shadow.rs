@@ -2,7 +2,7 @@
 
 use super::{AccountChange, NO_PASSWORD, ToolCommand};
 use crate::accounts::change::{GroupChange, NewGroup, NewUser, UserChange};
-use crate::accounts::entry::{Group, Login, Password, PasswordAges, User};
+use crate::accounts::entry::{Login, Password, PasswordAges, User};
 
 /// Returns the commands for `account_change`, in order.
 pub(super) fn steps(account_change: &AccountChange<'_>) -> Vec<ToolCommand> {
@@ -13,7 +13,7 @@ pub(super) fn steps(account_change: &AccountChange<'_>) -> Vec<ToolCommand> {
         }
         AccountChange::DeleteUser { name } => vec![ToolCommand::new("userdel", [*name])],
         AccountChange::CreateGroup { name, group } => create_group(name, group),
-        AccountChange::ChangeGroup { name, change, now } => change_group(name, change, now),
+        AccountChange::ChangeGroup { name, change, .. } => change_group(name, change),
         AccountChange::DeleteGroup { name } => vec![ToolCommand::new("groupdel", [*name])],
     }
 }
@@ -140,7 +140,7 @@ fn create_group(name: &str, group: &NewGroup) -> Vec<ToolCommand> {
     steps
 }
 
-fn change_group(name: &str, change: &GroupChange, _now: &Group) -> Vec<ToolCommand> {
+fn change_group(name: &str, change: &GroupChange) -> Vec<ToolCommand> {
     let mut steps = Vec::new();
     if let Some(id) = change.id {
         steps.push(ToolCommand::new(
@@ -164,6 +164,7 @@ fn comma_separated(groups: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::accounts::entry::Group;
 
     fn lines(account_change: &AccountChange<'_>) -> Vec<String> {
         let line = |step: &ToolCommand| {

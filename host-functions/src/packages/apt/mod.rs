@@ -6,7 +6,7 @@
 
 mod parse;
 
-use super::driver::{Driver, PackageFile};
+use super::driver::{Driver, PackageFile, package_arguments};
 use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
@@ -205,7 +205,7 @@ impl Driver for Apt {
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         let invocation =
             ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install_options(transaction));
-        run_simulation(tools, invocation.and(package_arguments(transaction)))
+        run_simulation(tools, invocation.and(package_arguments(transaction, change_argument)))
     }
 
     fn execute(
@@ -226,7 +226,7 @@ impl Driver for Apt {
             }
             run_change_with_environment(
                 tools,
-                invocation.and(package_arguments(transaction)),
+                invocation.and(package_arguments(transaction, change_argument)),
                 environment(transaction),
             )?;
         }
@@ -335,7 +335,7 @@ impl Driver for Apt {
 
 /// Returns the arguments of a transaction, without the packages.
 fn install_options(transaction: &Transaction) -> Vec<&str> {
-    let has = |verb: PackageVerb| transaction.changes.iter().any(|change| change.verb == verb);
+    let has = |verb| transaction.has(verb);
     let mut arguments = APT_GET_OPTIONS.to_vec();
     arguments.extend(match transaction.configuration_files {
         ConfigurationFiles::Keep => {
@@ -350,24 +350,18 @@ fn install_options(transaction: &Transaction) -> Vec<&str> {
         }),
     );
     arguments.extend(has(PackageVerb::Downgrade).then_some("--allow-downgrades"));
-    // `judge` checks which held packages may change. Packages that this transaction unholds are
-    // still held during the simulation.
+    // `check_steps` checks which held packages may change. Packages that this transaction unholds
+    // are still held during the simulation.
     arguments.extend(
         (transaction.change_held || has(PackageVerb::Unhold))
             .then_some("--allow-change-held-packages"),
     );
-    // If the transaction also removes packages without purging them, `purge_rest` purges the
+    // If the transaction also removes packages without purging them, `purge_separately` purges the
     // others afterwards.
     arguments.extend((has(PackageVerb::Purge) && !has(PackageVerb::Remove)).then_some("--purge"));
     arguments.extend(transaction.release.iter().flat_map(|release| ["-t", release]));
     arguments.push("install");
     arguments
-}
-
-/// Returns `--` and one argument for each change.
-fn package_arguments(transaction: &Transaction) -> Vec<String> {
-    let changes = transaction.changes.iter().filter(|change| changes_versions(change));
-    std::iter::once("--".to_owned()).chain(changes.map(change_argument)).collect()
 }
 
 /// Formats a change as `NAME:ARCHITECTURE=VERSION`. A `-` at the end means removal.
@@ -450,31 +444,18 @@ fn is_unknown_package(finished: &ToolOutput) -> bool {
 
 /// Purges packages separately if the transaction also removes others without purging them.
 fn purge_separately(tools: &dyn Tools, transaction: &Transaction) -> Result<(), HostCallError> {
-    let changes_with =
-        |verb: PackageVerb| transaction.changes.iter().filter(move |change| change.verb == verb);
-    if changes_with(PackageVerb::Purge).next().is_none()
-        || changes_with(PackageVerb::Remove).next().is_none()
-    {
+    if !transaction.has(PackageVerb::Purge) || !transaction.has(PackageVerb::Remove) {
         return Ok(());
     }
     let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &APT_GET_OPTIONS)
         .and(lock_timeout(tools))
         .and(["purge", "--"]);
-    run_change(
-        tools,
-        invocation
-            .and(changes_with(PackageVerb::Purge).map(|change| package_argument(&change.subject))),
-    )
+    run_change(tools, invocation.and(packages_with_verb(transaction, PackageVerb::Purge)))
 }
 
 /// Returns the packages to which the transaction applies this verb.
 fn packages_with_verb(transaction: &Transaction, verb: PackageVerb) -> Vec<String> {
-    transaction
-        .changes
-        .iter()
-        .filter(|change| change.verb == verb)
-        .map(|change| package_argument(&change.subject))
-        .collect()
+    transaction.subjects_with(verb).map(package_argument).collect()
 }
 
 fn mark(tools: &dyn Tools, action: &str, named: Vec<String>) -> Result<(), HostCallError> {

@@ -113,7 +113,8 @@ impl Driver for Dnf {
         transaction: &Transaction,
         _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        // The simulation may remove conflicting packages. `judge` checks these removals afterwards.
+        // The simulation may remove conflicting packages. `check_steps` checks these removals
+        // afterwards.
         let options: Vec<_> = options(transaction).into_iter().chain([ALLOW_ERASING]).collect();
         let mut steps = Vec::new();
         for (command, words) in install_commands(transaction) {
@@ -233,11 +234,7 @@ fn options(transaction: &Transaction) -> Vec<&'static str> {
 }
 
 fn command_for_file(transaction: &Transaction) -> &'static str {
-    if transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade) {
-        "downgrade"
-    } else {
-        "install"
-    }
+    if transaction.has(PackageVerb::Downgrade) { "downgrade" } else { "install" }
 }
 
 /// Returns dnf's command that removes packages, with its arguments.
@@ -350,11 +347,7 @@ fn run_simulation(
 }
 
 fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
-    let finished = tools.run(&invocation)?;
-    match finished.code {
-        Some(0) => Ok(()),
-        _ => Err(finished.failure("dnf")),
-    }
+    tools.run(&invocation)?.require_success("dnf")
 }
 
 /// Returns true if an entry in the list of the versionlock plugin matches the package. An entry
@@ -377,12 +370,8 @@ fn lock(
     verb: PackageVerb,
     action: &str,
 ) -> Result<(), HostCallError> {
-    let named: Vec<String> = transaction
-        .changes
-        .iter()
-        .filter(|change| change.verb == verb)
-        .map(|change| change.subject.name.clone())
-        .collect();
+    let named: Vec<String> =
+        transaction.subjects_with(verb).map(|subject| subject.name.clone()).collect();
     if named.is_empty() {
         return Ok(());
     }

@@ -117,6 +117,11 @@ impl ToolOutput {
         )
     }
 
+    /// Fails unless the program has exited with 0.
+    pub(crate) fn require_success(&self, program: &str) -> Result<(), HostCallError> {
+        if self.code == Some(0) { Ok(()) } else { Err(self.failure(program)) }
+    }
+
     /// Converts a failure to an error, with the exit code and the end of the error output.
     pub(crate) fn failure(&self, program: &str) -> HostCallError {
         let complaint = if self.stderr.iter().all(u8::is_ascii_whitespace) {

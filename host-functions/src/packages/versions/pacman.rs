@@ -8,21 +8,12 @@
 
 use std::cmp::Ordering;
 
-use super::rpm::split_release;
-use super::{compare_numbers, split_epoch, split_while};
+use super::rpm::{compare_next_segment, compare_with};
+use super::split_while;
 
 /// Compares two versions. Ignores the release if one of them has none.
 pub fn compare(left: &str, right: &str) -> Ordering {
-    let ((left_epoch, left), (right_epoch, right)) = (split_epoch(left), split_epoch(right));
-    let ((left, left_release), (right, right_release)) =
-        (split_release(left), split_release(right));
-    let releases = || match (left_release, right_release) {
-        (Some(left), Some(right)) => compare_part(left, right),
-        _ => Ordering::Equal,
-    };
-    compare_numbers(left_epoch, right_epoch)
-        .then_with(|| compare_part(left, right))
-        .then_with(releases)
+    compare_with(left, right, compare_part)
 }
 
 fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
@@ -40,23 +31,10 @@ fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
         if left_gap.len() != right_gap.len() {
             return left_gap.len().cmp(&right_gap.len());
         }
-        let numeric = left[0].is_ascii_digit();
-        let kind =
-            |byte: u8| if numeric { byte.is_ascii_digit() } else { byte.is_ascii_alphabetic() };
-        let ((left_part, left_rest), (right_part, right_rest)) =
-            (split_while(left, kind), split_while(right, kind));
-        if right_part.is_empty() {
-            return if numeric { Ordering::Greater } else { Ordering::Less };
-        }
-        let order = if numeric {
-            compare_numbers(left_part, right_part)
-        } else {
-            left_part.cmp(right_part)
-        };
+        let order = compare_next_segment(left[0], &mut left, &mut right);
         if order != Ordering::Equal {
             return order;
         }
-        (left, right) = (left_rest, right_rest);
     }
     compare_remainder(left, right)
 }

@@ -7,6 +7,15 @@ use super::{compare_numbers, split_epoch, split_while};
 
 /// Compares two versions. Ignores the release if one of them has none.
 pub fn compare(left: &str, right: &str) -> Ordering {
+    compare_with(left, right, compare_part)
+}
+
+/// Compares the epochs, and then version and release with `compare_part`.
+pub(super) fn compare_with(
+    left: &str,
+    right: &str,
+    compare_part: fn(&[u8], &[u8]) -> Ordering,
+) -> Ordering {
     let ((left_epoch, left), (right_epoch, right)) = (split_epoch(left), split_epoch(right));
     let ((left, left_release), (right, right_release)) =
         (split_release(left), split_release(right));
@@ -20,7 +29,7 @@ pub fn compare(left: &str, right: &str) -> Ordering {
 }
 
 /// Splits a version into version and release, at the last `-`.
-pub(super) fn split_release(version: &[u8]) -> (&[u8], Option<&[u8]>) {
+fn split_release(version: &[u8]) -> (&[u8], Option<&[u8]>) {
     match version.iter().rposition(|byte| *byte == b'-') {
         Some(hyphen) => (&version[..hyphen], Some(&version[hyphen + 1..])),
         None => (version, None),
@@ -55,7 +64,7 @@ fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
 
 /// Removes one run of digits or letters from each text and compares the two. `first`, the first
 /// byte of `left`, selects the kind.
-fn compare_next_segment(first: u8, left: &mut &[u8], right: &mut &[u8]) -> Ordering {
+pub(super) fn compare_next_segment(first: u8, left: &mut &[u8], right: &mut &[u8]) -> Ordering {
     let numeric = first.is_ascii_digit();
     let kind = |byte: u8| if numeric { byte.is_ascii_digit() } else { byte.is_ascii_alphabetic() };
     let ((left_part, left_rest), (right_part, right_rest)) =

@@ -5,7 +5,6 @@ use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
 use zeroize::Zeroizing;
@@ -17,6 +16,7 @@ use super::spec::{
     SensitiveBytes,
 };
 use super::tree;
+use crate::system_tool::set_nonblocking;
 
 /// Time for a program to end after SIGTERM.
 const SIGTERM_GRACE: Duration = Duration::from_secs(5);
@@ -195,9 +195,7 @@ struct CapturePipe {
 
 impl CapturePipe {
     fn new(end: OwnedFd, limit: usize) -> Result<Self, HelperError> {
-        fcntl_getfl(&end)
-            .and_then(|flags| fcntl_setfl(&end, flags | OFlags::NONBLOCK))
-            .map_err(|errno| HelperError::other("watching the program", errno))?;
+        set_nonblocking(&end).map_err(|errno| HelperError::other("watching the program", errno))?;
         Ok(Self { end: Some(end), captured: Zeroizing::default(), limit, cut: false })
     }
 

@@ -10,7 +10,6 @@ struct FullManager;
 impl NativeManager for FullManager {
     const NAME: &'static str = "whole";
     const SUMMARY: &'static str = "Packages by whatever is there.";
-    const MANAGER: &str = "apt";
     const SYSTEMS: &'static [&'static str] = &["one", "other"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("noarch", "all")];
@@ -108,7 +107,10 @@ fn options_reach_package_manager() {
     .desired;
     let PackageOperations { manager, index_max_age, recommends, source, .. } =
         FullProvider::operations(&options);
-    assert_eq!((manager, index_max_age, recommends, source), ("apt", Some(90), Some(false), None));
+    assert_eq!(
+        (manager, index_max_age, recommends, source),
+        ("whole", Some(90), Some(false), None)
+    );
     let systems: Vec<String> =
         FullProvider::systems().into_iter().map(|system| system.id).collect();
     assert_eq!(systems, ["one", "other"]);

@@ -91,7 +91,9 @@ impl<'a> AttributeField<'a> {
             exported,
             source,
             destructive,
+            role,
             checksum_of,
+            deprecated,
             sensitive,
             nullable,
             ..
@@ -101,10 +103,11 @@ impl<'a> AttributeField<'a> {
             *exported,
             *source,
             *destructive,
+            role.as_ref().map(Ident::span),
             sensitive.map(|it| it.0),
             nullable.map(|it| it.0),
         ];
-        let texts = aliases.iter().chain(checksum_of).map(syn::LitStr::span);
+        let texts = aliases.iter().chain(checksum_of).chain(deprecated).map(syn::LitStr::span);
         match spans.into_iter().flatten().chain(texts).next() {
             Some(span) => Err(self.wrong(
                 span,

@@ -16,7 +16,6 @@ use runtime_model::confirm::ConfirmMode;
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::{LEFT_IN_PLACE, NoteKind, Outcome, Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
-use runtime_report::ReportStyle;
 use runtime_state::journal::random_run_id;
 
 use crate::run::{AgentRun, AgentRunRequest, LOCK_RETRY_INTERVAL, LOCK_TIMEOUT};
@@ -262,9 +261,7 @@ impl AgentRun<'_> {
 
     fn show(&self, report: &Report) {
         let output = self.log.output;
-        let style =
-            ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
-        output.text(&runtime_report::render(report, &style));
+        output.text(&runtime_report::render(report, &output.report_style()));
     }
 
     fn report_undone(&mut self, index: usize, revision: &Revision) {

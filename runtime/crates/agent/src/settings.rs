@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_controller::sources::UrlPrefix;
 use runtime_distribution::Address;
 use runtime_language::blocks::BlockReader;
@@ -34,9 +34,9 @@ impl AgentSettings {
         if !self.from.starts_with("git+") {
             let address: Address = self.from.parse()?;
             let channel = self.channel.clone().unwrap_or_else(|| address.channel());
-            return match !self.allow_urls.is_empty() {
-                true => Err("URLs for downloads have an effect only with git".to_owned()),
-                false => Ok(Source::Releases { address, channel }),
+            return match self.allow_urls.is_empty() {
+                true => Ok(Source::Releases { address, channel }),
+                false => Err("URLs for downloads have an effect only with git".to_owned()),
             };
         }
         if !self.labels.is_empty() || self.channel.is_some() {
@@ -85,10 +85,7 @@ impl AgentSettings {
         let invalid = |reason: String| CommandError::InvalidFile { path: path.to_owned(), reason };
         if !path.exists() {
             let message = format!("`{}` does not exist", path.display());
-            return Err(CommandError::Usage {
-                message,
-                hint: "run `runtime agent enable` first".to_owned(),
-            });
+            return Err(usage(message, "run `runtime agent enable` first"));
         }
         let real =
             private_directory::check_ancestors(path).map_err(|it| invalid(it.to_string()))?;

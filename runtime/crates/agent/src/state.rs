@@ -131,21 +131,18 @@ pub(crate) struct ManifestState {
 
 impl ManifestState {
     pub(crate) fn new(name: String, wanted: Revision) -> Self {
-        let (is_held, current, is_current_undone, unfinished, last_run, failure) =
-            Default::default();
-        let (is_assigned, is_leaving, has_tried_other) = (true, false, false);
         Self {
             name,
             wanted,
-            is_held,
-            current,
-            is_current_undone,
-            is_assigned,
-            is_leaving,
-            has_tried_other,
-            unfinished,
-            last_run,
-            failure,
+            is_held: false,
+            current: None,
+            is_current_undone: false,
+            is_assigned: true,
+            is_leaving: false,
+            has_tried_other: false,
+            unfinished: Vec::new(),
+            last_run: None,
+            failure: None,
         }
     }
 

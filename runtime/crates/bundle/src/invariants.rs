@@ -182,10 +182,7 @@ fn check_exports(
     resource: &Resource,
     order: &BTreeMap<&ResourceId, usize>,
 ) -> Result<(), CatalogError> {
-    let gates =
-        resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless));
-    let deferred = resource.deferred();
-    for expression in gates.chain(deferred.iter().map(|(_, expression)| *expression)) {
+    for expression in resource.expressions() {
         let mut unknown = None;
         expression.walk(&mut |part| match &part.kind {
             ExpressionKind::Export { resource: read, .. } if !order.contains_key(read) => {
@@ -217,11 +214,7 @@ fn check_resource(resource: &Resource) -> Result<(), CatalogError> {
     if let Some(problem) = resource.health.iter().find_map(Health::problem) {
         return Err(rule_error(resource, problem));
     }
-    if resource
-        .control
-        .as_ref()
-        .is_some_and(|control| control.if_.is_none() && control.unless.is_none())
-    {
+    if resource.control.as_ref().is_some_and(|control| control.conditions().next().is_none()) {
         return Err(rule_error(resource, "its `control` is empty"));
     }
     match &resource.state {
@@ -285,17 +278,16 @@ fn check_semantics(resource: &Resource, semantics: &Semantics) -> Result<(), Cat
     check_ascending(resource, "capabilities", &semantics.capabilities)?;
     check_ascending(resource, "assets", &semantics.assets)?;
     check_ascending(resource, "prerequisites", &semantics.prerequisites)?;
-    for capability in &semantics.capabilities {
-        let Some((interface, action)) = capability.split_once('.') else {
-            return Err(rule_error(
-                resource,
-                &format!("the capability `{capability}` must have the form INTERFACE.ACTION"),
-            ));
-        };
-        check_word(resource, "interface", interface)?;
-        check_word(resource, "action", action)?;
-    }
-    Ok(())
+    semantics.capabilities.iter().try_for_each(|capability| check_capability(resource, capability))
+}
+
+fn check_capability(resource: &Resource, capability: &str) -> Result<(), CatalogError> {
+    let Some((interface, action)) = capability.split_once('.') else {
+        let rule = format!("the capability `{capability}` must have the form INTERFACE.ACTION");
+        return Err(rule_error(resource, &rule));
+    };
+    check_word(resource, "interface", interface)?;
+    check_word(resource, "action", action)
 }
 
 fn check_timeout(resource: &Resource, timeout_ms: u64) -> Result<(), CatalogError> {
@@ -307,11 +299,7 @@ fn check_timeout(resource: &Resource, timeout_ms: u64) -> Result<(), CatalogErro
 
 fn check_claim(resource: &Resource, claim: &Claim) -> Result<(), CatalogError> {
     check_domain(resource, &claim.domain)?;
-    if claim.domain == "path" {
-        check_path(resource, &claim.key)
-    } else {
-        check_key(resource, &claim.key)
-    }
+    check_key(resource, &claim.domain, &claim.key)
 }
 
 fn check_effect(resource: &Resource, effect: &Effect) -> Result<(), CatalogError> {
@@ -323,11 +311,7 @@ fn check_effect(resource: &Resource, effect: &Effect) -> Result<(), CatalogError
     }
     check_ascending(resource, "actions", &effect.actions)?;
     effect.actions.iter().try_for_each(|action| check_word(resource, "action", action))?;
-    if effect.domain == "path" {
-        check_path(resource, &effect.key)
-    } else {
-        check_key(resource, &effect.key)
-    }
+    check_key(resource, &effect.domain, &effect.key)
 }
 
 /// Accepts a domain of the host, or `TYPE/WORD` with the resource's own type.
@@ -348,7 +332,10 @@ fn check_domain(resource: &Resource, domain: &str) -> Result<(), CatalogError> {
     }
 }
 
-fn check_key(resource: &Resource, key: &Key) -> Result<(), CatalogError> {
+fn check_key(resource: &Resource, domain: &str, key: &Key) -> Result<(), CatalogError> {
+    if domain == PATH {
+        return check_path(resource, key);
+    }
     if key.0.is_empty() || key.0.contains(&0) {
         return Err(rule_error(
             resource,

@@ -49,7 +49,6 @@ pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE};
 pub use parts::{PartDigest, PartList, PartSource};
 pub use read::{AssetReader, Bundle, CompiledParts};
 pub use secrets::{SALT_BYTES, SecretLayer};
-pub use source::FileSource;
 pub use write::{
     AssetContent, AssetFile, BundleAsset, WriteError, measure, write, write_temporary,
 };

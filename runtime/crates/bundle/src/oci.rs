@@ -204,17 +204,11 @@ fn check_field(
 
 /// Checks that both are the same bytes.
 pub(super) fn check_same_bytes(found: &[u8], expected: &[u8]) -> Result<(), DocumentError> {
-    match first_difference(found, expected) {
-        Some(offset) => Err(DocumentError::NotCanonical { offset }),
-        None => Ok(()),
+    if found == expected {
+        return Ok(());
     }
-}
-
-/// Returns the offset of the first difference. If one is a prefix of the other, this is the
-/// shorter length.
-pub(super) fn first_difference(left: &[u8], right: &[u8]) -> Option<usize> {
-    let common = left.iter().zip(right).position(|(a, b)| a != b);
-    common.or_else(|| (left.len() != right.len()).then(|| left.len().min(right.len())))
+    let offset = found.iter().zip(expected).take_while(|(left, right)| left == right).count();
+    Err(DocumentError::NotCanonical { offset })
 }
 
 fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DocumentError> {

@@ -327,9 +327,7 @@ impl Bundle {
         }
         Ok(())
     }
-}
 
-impl Bundle {
     /// Checks that the secrets layer has exactly the slots that the catalog lists.
     fn check_secrets(&self, catalog: &Catalog) -> Result<(), ReferenceError> {
         let listed: BTreeSet<&SecretSlot> = catalog.secrets.iter().collect();
@@ -589,12 +587,7 @@ fn read_blob<K>(
     span: ByteRange,
 ) -> Result<Vec<u8>, BundleError> {
     let bytes = read_span(source, span)?;
-    if TypedDigest::of(&bytes) != digest {
-        return Err(BundleError::Reference(ReferenceError::Digest {
-            kind,
-            digest: digest.to_string(),
-        }));
-    }
+    check_digest(kind, digest, TypedDigest::of(&bytes))?;
     Ok(bytes)
 }
 
@@ -647,11 +640,16 @@ fn check_blob<K>(
         offset += count as u64;
         left -= count as u64;
     }
-    if TypedDigest::from_bytes(hasher.finalize().into()) != digest {
-        return Err(BundleError::Reference(ReferenceError::Digest {
-            kind,
-            digest: digest.to_string(),
-        }));
+    check_digest(kind, digest, TypedDigest::from_bytes(hasher.finalize().into()))
+}
+
+fn check_digest<K>(
+    kind: &'static str,
+    expected: TypedDigest<K>,
+    found: TypedDigest<K>,
+) -> Result<(), BundleError> {
+    if found == expected {
+        return Ok(());
     }
-    Ok(())
+    Err(BundleError::Reference(ReferenceError::Digest { kind, digest: expected.to_string() }))
 }

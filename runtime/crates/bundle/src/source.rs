@@ -61,7 +61,7 @@ impl ReadAt for ReadAhead<'_> {
 }
 
 /// Regular file, with its length at the time it was opened.
-pub struct FileSource {
+pub(super) struct FileSource {
     file: File,
     len: u64,
 }
@@ -69,7 +69,7 @@ pub struct FileSource {
 impl FileSource {
     /// Opens `path`. Symbolic links are followed, as for any path that a user names.
     #[expect(clippy::disallowed_methods, reason = "the one place where a bundle is opened")]
-    pub(crate) fn open(path: &Path) -> Result<Self, BundleError> {
+    pub(super) fn open(path: &Path) -> Result<Self, BundleError> {
         let failed = |source| BundleError::Io { action: "open the bundle", source };
         // Opening a pipe would wait for its writer, so check the type first. The path may change
         // in between, so check the open file again.
@@ -80,7 +80,7 @@ impl FileSource {
     }
 
     /// Reads an open file.
-    pub(crate) fn of(file: File) -> Result<Self, BundleError> {
+    pub(super) fn of(file: File) -> Result<Self, BundleError> {
         let metadata = file
             .metadata()
             .map_err(|source| BundleError::Io { action: "open the bundle", source })?;

@@ -15,20 +15,6 @@ use crate::exit::Exit;
 /// Maximum size of a component file, in bytes. Bundles have the same limit.
 pub const MAX_COMPONENT_BYTES: u64 = 64 << 20;
 
-/// An error that only one command has.
-pub trait OtherError: std::error::Error + Send + Sync + 'static {
-    fn exit(&self) -> Exit;
-
-    /// Returns advice on how to fix the error.
-    fn hint(&self) -> Option<String>;
-}
-
-impl std::error::Error for Box<dyn OtherError> {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        self.as_ref().source()
-    }
-}
-
 /// Reason why a command returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
@@ -69,12 +55,6 @@ pub enum CommandError {
     Output(#[source] io::Error),
     #[error("`{}` exceeds the limit of {MAX_COMPONENT_BYTES} bytes for components", path.display())]
     TooLarge { path: PathBuf },
-    #[error("unknown fact `{query}`")]
-    UnknownFact {
-        query: String,
-        /// The most similar names, or all names that exist.
-        hint: String,
-    },
     #[error("`{}` is not a plan for hosts of this version", path.display())]
     InvalidPlan { path: PathBuf, source: serde_json::Error },
     #[error(transparent)]
@@ -95,8 +75,6 @@ pub enum CommandError {
     Declined,
     #[error(transparent)]
     Remote(#[from] RemoteError),
-    #[error(transparent)]
-    Other(Box<dyn OtherError>),
     /// The tools to build components are missing.
     #[error("cannot build components on this machine")]
     Toolchain(#[from] ToolchainError),
@@ -121,6 +99,11 @@ impl From<SelectorError> for CommandError {
     fn from(SelectorError { message, hint }: SelectorError) -> Self {
         Self::Usage { message, hint }
     }
+}
+
+/// Returns a [`CommandError::Usage`].
+pub fn usage(message: impl Into<String>, hint: impl Into<String>) -> CommandError {
+    CommandError::Usage { message: message.into(), hint: hint.into() }
 }
 
 impl CommandError {
@@ -151,7 +134,7 @@ impl CommandError {
             Self::Machine(_) => Exit::Refused,
             Self::InCopy { exit, .. } => *exit,
             Self::Bundle { source, .. } => source.exit(),
-            Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
+            Self::Usage { .. } => Exit::Usage,
             Self::Remote(RemoteError::NotForLinux(_)) => Exit::Usage,
             Self::Remote(
                 RemoteError::OtherAudience { .. }
@@ -173,7 +156,6 @@ impl CommandError {
             | Self::InvalidPlan { .. }
             | Self::Key { .. }
             | Self::InvalidFile { .. } => Exit::BadData,
-            Self::Other(error) => error.exit(),
             Self::Toolchain(_) | Self::Build(_) => Exit::Failed,
         }
     }
@@ -188,8 +170,7 @@ impl CommandError {
             Self::Machine(error) => error.missing.clone(),
             Self::InCopy { hint, .. } => hint.clone(),
             Self::Bundle { source, .. } => source.hint(),
-            Self::Usage { hint, .. } | Self::UnknownFact { hint, .. } => Some(hint.clone()),
-            Self::Other(error) => error.hint(),
+            Self::Usage { hint, .. } => Some(hint.clone()),
             Self::Toolchain(error) => error.hint(),
             Self::Build(error) => error.hint(),
             Self::Distribution(error) => error.hint(),

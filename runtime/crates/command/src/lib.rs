@@ -39,12 +39,11 @@ pub fn set_flags<const N: usize>(flags: [(&str, bool); N]) -> impl Iterator<Item
 }
 
 /// Returns a warning of the compiler as a note of a report.
-pub fn warning_note(warning: &Diagnostic) -> Note {
-    let position = warning.span.as_ref().map(|span| format!(" ({span})")).unwrap_or_default();
-    Note {
-        kind: None,
-        severity: Severity::Warning,
-        message: format!("{}{position}", warning.summary),
-        hint: warning.hint.clone(),
-    }
+pub fn warning_note(diagnostic: &Diagnostic) -> Note {
+    let position = diagnostic.span.as_ref().map(|span| format!(" ({span})")).unwrap_or_default();
+    warning(format!("{}{position}", diagnostic.summary), diagnostic.hint.as_deref())
+}
+
+pub fn warning(message: String, hint: Option<&str>) -> Note {
+    Note { kind: None, severity: Severity::Warning, message, hint: hint.map(str::to_owned) }
 }

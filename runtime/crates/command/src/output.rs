@@ -3,15 +3,17 @@
 //! A command returns its result as a [`CommandResult`]. Only records of progress, such as finished
 //! resources, are written earlier. So each run writes exactly one final record.
 use std::io::{self, Write};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anstream::{AutoStream, ColorChoice};
 use host_access::text::needs_escape;
-use runtime_report::Palette;
+use runtime_model::report::ResourceReport;
+use runtime_report::{Palette, ReportStyle};
 use serde_json::{Value as Json, json};
 
 use crate::error::CommandError;
 use crate::exit::Exit;
+use crate::observe::DownloadBar;
 use crate::printer;
 use crate::wrap::wrap;
 
@@ -104,6 +106,15 @@ impl CommandOutput {
         palette(self.options.stdout_colour)
     }
 
+    /// Returns the style of a report on stdout, with details for `-v`.
+    pub fn report_style(&self) -> ReportStyle {
+        ReportStyle { palette: self.palette(), details: self.options.verbosity > 0 }
+    }
+
+    pub fn download_bar(&self) -> Arc<DownloadBar> {
+        Arc::new(DownloadBar::new(self.options))
+    }
+
     /// Returns the colours for text on stderr.
     pub fn stderr_palette(&self) -> Palette {
         palette(self.options.stderr_colour)
@@ -130,6 +141,10 @@ impl CommandOutput {
         }
     }
 
+    pub fn record_resource(&self, resource: &ResourceReport) {
+        self.record("resource", || [("resource", runtime_report::resource_record(resource))]);
+    }
+
     /// Writes the result of `command` and returns the exit code.
     pub fn finish(&self, command: &str, result: Result<CommandResult, CommandError>) -> Exit {
         let exit = self.with_streams(|streams| match &result {
@@ -149,11 +164,8 @@ impl CommandOutput {
     pub fn usage_error(&self, summary: &str, text: &str) {
         self.with_streams(|streams| {
             if self.options.json {
-                streams.error_record(
-                    "",
-                    Exit::Usage,
-                    json!({ "message": summary, "causes": [], "hint": null }),
-                );
+                let fields = json!({ "message": summary, "causes": [], "hint": null });
+                streams.final_record("error", "", Exit::Usage, ("error", fields));
             }
             let lines = host_access::terminal::block(text);
             streams.stderr_text(&String::from_iter(lines.iter().map(|line| format!("{line}\n"))));
@@ -164,7 +176,7 @@ impl CommandOutput {
     fn report_stdout_error(&self, exit: Exit, error: io::Error) -> Exit {
         let error = CommandError::Output(error);
         self.with_streams(|streams| {
-            streams.stderr_text(&printer::render(&error, &palette(self.options.stderr_colour)))
+            streams.stderr_text(&printer::render(&error, &self.stderr_palette()))
         });
         if matches!(exit, Exit::Done | Exit::Changed) { error.exit() } else { exit }
     }
@@ -188,16 +200,7 @@ impl OutputStreams {
         options: OutputOptions,
     ) -> Exit {
         if options.json {
-            let exit = answer.exit;
-            self.record(
-                "result",
-                &[
-                    ("command", json!(command)),
-                    ("exit", json!(exit.code())),
-                    ("outcome", json!(exit.as_str())),
-                    ("data", answer.data.clone()),
-                ],
-            );
+            self.final_record("result", command, answer.exit, ("data", answer.data.clone()));
         } else {
             self.stdout_text(&wrap(&answer.text, options.stdout_width));
         }
@@ -208,22 +211,21 @@ impl OutputStreams {
     fn error(&mut self, command: &str, error: &CommandError, options: OutputOptions) -> Exit {
         let exit = error.exit();
         if options.json {
-            let fields = printer::fields(error);
-            self.error_record(command, exit, fields);
+            self.final_record("error", command, exit, ("error", printer::fields(error)));
         }
         let text = printer::render(error, &palette(options.stderr_colour));
         self.stderr_text(&wrap(&text, options.stderr_width));
         exit
     }
 
-    fn error_record(&mut self, command: &str, exit: Exit, fields: Json) {
+    fn final_record(&mut self, kind: &str, command: &str, exit: Exit, content: (&str, Json)) {
         self.record(
-            "error",
+            kind,
             &[
                 ("command", json!(command)),
                 ("exit", json!(exit.code())),
                 ("outcome", json!(exit.as_str())),
-                ("error", fields),
+                content,
             ],
         );
     }

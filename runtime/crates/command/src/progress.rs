@@ -144,8 +144,7 @@ impl RunObserver for RunProgress<'_> {
 
     fn resource_finished(&self, resource: &ResourceReport) {
         if self.writes_records {
-            self.output
-                .record("resource", || [("resource", runtime_report::resource_record(resource))]);
+            self.output.record_resource(resource);
         }
         tracing::info!(resource = %resource.id, outcome = resource.outcome.as_str(), "finished");
         self.update_active(|active| active.retain(|id| *id != resource.id));

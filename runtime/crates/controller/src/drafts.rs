@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use runtime_engine::{Engine, EngineOptions};
+use runtime_engine::Engine;
 use runtime_language::diagnostic::Diagnostics;
 use runtime_model::description::Description;
 use runtime_model::ids::TypeName;
@@ -27,11 +27,7 @@ pub struct DraftChecker {
 impl DraftChecker {
     /// Uses the modules and variables of `request`.
     pub fn new(request: CompileRequest) -> Result<Self, ControllerError> {
-        let engine = Engine::new(EngineOptions {
-            builtins: request.builtins,
-            cache: request.cache.clone(),
-            ..EngineOptions::default()
-        })?;
+        let engine = request.engine()?;
         Ok(Self { request, engine, described: BTreeMap::new() })
     }
 

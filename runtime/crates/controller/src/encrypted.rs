@@ -88,10 +88,7 @@ fn read_with_vault(
     keys: &DecryptionKeys,
 ) -> Result<VariableFile, ControllerError> {
     let failed = |reason: String| ControllerError::Vault { path: path.to_owned(), reason };
-    let read = |text| {
-        read_variables(&path.to_string_lossy(), extension(path).unwrap_or("yaml"), text)
-            .map_err(ControllerError::Manifest)
-    };
+    let read = |text| parse(path, extension(path).unwrap_or("yaml"), text);
     let password = std::cell::LazyCell::new(|| keys.vault_password());
     let decrypt = |text: &str| Ok(vault::decrypt(text, password.as_ref().map_err(String::clone)?)?);
     if text.starts_with(vault::HEADER) {
@@ -102,6 +99,10 @@ fn read_with_vault(
         *value = with_plain_texts(value, &decrypt).map_err(failed)?;
     }
     Ok(file)
+}
+
+fn parse(path: &Path, format: &str, text: String) -> Result<VariableFile, ControllerError> {
+    read_variables(&path.to_string_lossy(), format, text).map_err(ControllerError::Manifest)
 }
 
 fn extension(path: &Path) -> Option<&str> {
@@ -125,9 +126,7 @@ pub(super) fn read_without_keys(path: &Path) -> Result<VariableFile, ControllerE
         None => HiddenNames::Any,
         Some(text) if text.starts_with(vault::HEADER) => HiddenNames::Any,
         Some(text) if text.contains(vault::HEADER) => {
-            let file =
-                read_variables(&path.to_string_lossy(), extension(path).unwrap_or("yaml"), text);
-            let mut file = file.map_err(ControllerError::Manifest)?;
+            let mut file = parse(path, extension(path).unwrap_or("yaml"), text)?;
             let encrypted = file.values.extract_if(.., |(_, value, _)| has_vault(value));
             file.hidden = Some(HiddenNames::Only(encrypted.map(|(name, ..)| name).collect()));
             return Ok(file);
@@ -143,8 +142,7 @@ pub(super) fn read_without_keys(path: &Path) -> Result<VariableFile, ControllerE
             )
         }
     };
-    let mut file = read_variables(&path.to_string_lossy(), "hcl", String::new())
-        .map_err(ControllerError::Manifest)?;
+    let mut file = parse(path, "hcl", String::new())?;
     file.hidden = Some(hidden);
     Ok(file)
 }
@@ -157,10 +155,7 @@ pub(super) fn read_variable_file(
     keys: &DecryptionKeys,
 ) -> Result<VariableFile, ControllerError> {
     let identity = keys.age.as_deref();
-    let read = |format: Option<&str>, text| {
-        read_variables(&path.to_string_lossy(), format.unwrap_or(default_format), text)
-            .map_err(ControllerError::Manifest)
-    };
+    let read = |format: Option<&str>, text| parse(path, format.unwrap_or(default_format), text);
     if extension(path) == Some("age") {
         let text = decrypt("age", path, identity)?;
         return Ok(read(extension(&path.with_extension("")), text)?.into_sensitive());

@@ -1,5 +1,7 @@
 //! Errors of the controller.
 
+use std::path::PathBuf;
+
 use runtime_bundle::catalog::CatalogError;
 use runtime_bundle::{BundleError, WriteError};
 use runtime_engine::EngineError;
@@ -17,42 +19,42 @@ pub enum ControllerError {
     /// A file from the command line cannot be read.
     #[error("cannot read `{}`", path.display())]
     Input {
-        path: std::path::PathBuf,
+        path: PathBuf,
         #[source]
         source: std::io::Error,
     },
     /// The user's program cannot decrypt a file of variables.
     #[error("cannot decrypt `{}` with `{program}`: {reason}", path.display())]
-    Decrypt { path: std::path::PathBuf, program: &'static str, reason: String },
+    Decrypt { path: PathBuf, program: &'static str, reason: String },
     #[error("cannot decrypt the vault in `{}`: {reason}", path.display())]
-    Vault { path: std::path::PathBuf, reason: String },
+    Vault { path: PathBuf, reason: String },
     /// Hosts in JSON, from a file or a command, cannot be used.
     #[error("cannot read the hosts from `{}`: {reason}", path.display())]
-    JsonHosts { path: std::path::PathBuf, reason: String },
+    JsonHosts { path: PathBuf, reason: String },
     /// The repository of a role cannot be copied.
     #[error("cannot fetch `{repository}`: {reason}")]
     Fetch { repository: String, reason: String },
     #[error("cannot read `{}` with `ansible-inventory`: {reason}", path.display())]
-    Inventory { path: std::path::PathBuf, reason: String },
+    Inventory { path: PathBuf, reason: String },
     /// The manifest is a directory that cannot be used.
     #[error("cannot read the manifest in `{}`: {reason}", path.display())]
-    Directory { path: std::path::PathBuf, reason: String },
+    Directory { path: PathBuf, reason: String },
     /// A file from the command line is too large for its purpose.
     #[error("`{}` exceeds the limit of {cap} bytes", path.display())]
-    InputTooLarge { path: std::path::PathBuf, cap: u64 },
+    InputTooLarge { path: PathBuf, cap: u64 },
     #[error("`{}` is not UTF-8 text", path.display())]
-    InputNotText { path: std::path::PathBuf },
+    InputNotText { path: PathBuf },
     #[error("`{}` is a bundle, not a text file", path.display())]
-    InputIsBundle { path: std::path::PathBuf },
+    InputIsBundle { path: PathBuf },
     #[error("invalid JSON in the facts file `{}`", path.display())]
     Facts {
-        path: std::path::PathBuf,
+        path: PathBuf,
         #[source]
         source: serde_json::Error,
     },
     /// The file for `--target` is JSON, but does not contain facts.
     #[error("`{}` does not contain the facts of a node", path.display())]
-    NoFacts { path: std::path::PathBuf },
+    NoFacts { path: PathBuf },
     /// The catalog violates its format.
     #[error("the catalog of the manifest is invalid")]
     Catalog {
@@ -99,7 +101,7 @@ pub enum ControllerError {
     OwnFacts(#[from] host_functions::node::OpenNodeError),
     /// The output path is a source of the bundle.
     #[error("the output would overwrite `{}`, which is a source of the bundle", path.display())]
-    OutputIsSource { path: std::path::PathBuf },
+    OutputIsSource { path: PathBuf },
 }
 
 impl ControllerError {
@@ -128,8 +130,7 @@ impl ControllerError {
             | Self::Engine(_) => ErrorKind::BadData,
             Self::Bundle(error) if error.is_io() => ErrorKind::Io,
             Self::Write(error) if error.is_io() => ErrorKind::Io,
-            Self::Write(_) => ErrorKind::BadData,
-            Self::Bundle(_) => ErrorKind::BadData,
+            Self::Write(_) | Self::Bundle(_) => ErrorKind::BadData,
             #[cfg(target_os = "linux")]
             Self::OwnFacts(_) => ErrorKind::Io,
         }
@@ -162,6 +163,6 @@ impl ControllerError {
     }
 }
 
-pub(super) fn single_diagnostic(diagnostic: Diagnostic) -> Diagnostics {
-    Diagnostics { list: vec![diagnostic], ..Diagnostics::default() }
+pub(super) fn manifest_error(diagnostic: Diagnostic) -> ControllerError {
+    ControllerError::Manifest(Diagnostics { list: vec![diagnostic], ..Diagnostics::default() })
 }

@@ -81,8 +81,7 @@ pub fn fetch(
         if done.len() >= MAX_REPOSITORIES {
             return Err(failed(format!("the roles use more than {MAX_REPOSITORIES} repositories")));
         }
-        let files = ManifestDirectory::open(&directory)
-            .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+        let files = open_directory(&directory)?;
         let mut lock = Lock::read(&files).map_err(failed)?;
         let known = lock.roles.get(&repository.source()).filter(|_| !update).cloned();
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
@@ -124,8 +123,7 @@ pub fn pin(
 ) -> Result<Vec<PinnedDownload>, ControllerError> {
     let directory = ParsedManifest::new(request)?.directory;
     let acquirer = on_large_stack(|| Preparation::new(request)?.find_downloads(progress))?;
-    let files = ManifestDirectory::open(&directory)
-        .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    let files = open_directory(&directory)?;
     let pin = |address: String| {
         let failed = |reason: String| ControllerError::Fetch {
             repository: address.split(['?', '#']).next().unwrap_or_default().to_owned(),
@@ -146,6 +144,11 @@ pub fn pin(
         Ok(PinnedDownload { address, checksum, is_new: known != Some(checksum) })
     };
     acquirer.unchecked().into_iter().map(pin).collect()
+}
+
+pub(crate) fn open_directory(path: &Path) -> Result<ManifestDirectory, ControllerError> {
+    ManifestDirectory::open(path)
+        .map_err(|source| ControllerError::Input { path: path.to_owned(), source })
 }
 
 /// Copies a repository at its locked commit, or else at the newest one. Also returns what the copy

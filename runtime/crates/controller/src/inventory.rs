@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 use runtime_language::diagnostic::Diagnostic;
 
 use crate::encrypted::{self, DecryptionKeys, spawn_error_message};
-use crate::error::{ControllerError, single_diagnostic};
+use crate::error::{ControllerError, manifest_error};
 use crate::input_files::{manifest_directory, read_text};
 use crate::manifest::{self, Host, Inventory, VariableLayer};
 
@@ -192,7 +192,7 @@ impl HostsFile {
             );
             let error = Diagnostic::general(error)
                 .hint(format!("move its files to `{}`", expected.display()));
-            return Err(ControllerError::Manifest(single_diagnostic(error)));
+            return Err(manifest_error(error));
         }
         Ok(())
     }
@@ -217,7 +217,7 @@ impl HostsFile {
                         let error = format!("`{}` is not a file of variables", inner.display());
                         let hint = "remove it, or end its name with `.yaml`, `.json` or `.hcl`";
                         let error = Diagnostic::general(error).hint(hint.to_owned());
-                        return Err(ControllerError::Manifest(single_diagnostic(error)));
+                        return Err(manifest_error(error));
                     }
                     files.push((layer(name.clone()), inner));
                 }

@@ -13,7 +13,7 @@ use runtime_signing::{ModuleMetadata, PublicKey, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::error::ControllerError;
-use crate::fetch::{create_copies_directory, write_lock};
+use crate::fetch::{create_copies_directory, open_directory, write_lock};
 use crate::manifest::{LOCK_FILE, Lock, ManifestDirectory, ModuleBlock, ModuleSource};
 use crate::preparation::ParsedManifest;
 use crate::request::CompileRequest;
@@ -126,8 +126,7 @@ pub fn fetch_modules(
     let ParsedManifest { manifest, directory, .. } = ParsedManifest::new(request)?;
     let failed =
         |reason: String| ControllerError::Fetch { repository: LOCK_FILE.to_owned(), reason };
-    let files = ManifestDirectory::open(&directory)
-        .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    let files = open_directory(&directory)?;
     let mut lock = Lock::read(&files).map_err(failed)?;
     let mut fetched: BTreeMap<&TypeName, (FetchedModule, Vec<u8>)> = BTreeMap::new();
     for block in manifest.with_roles().flat_map(|part| &part.modules) {

@@ -9,8 +9,8 @@ use runtime_bundle::{
     AssetContent, AssetFile, Bundle, BundleAsset, CompiledParts, PartSource, SALT_BYTES,
     SecretLayer,
 };
-use runtime_engine::{Engine, EngineOptions, on_large_stack};
-use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics};
+use runtime_engine::{Engine, on_large_stack};
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::source::without_byte_order_mark;
 use runtime_language::suggest;
 use runtime_model::cache::{Cache, CacheSource};
@@ -19,10 +19,11 @@ use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 use runtime_model::expression::SourceSpan;
 use serde_json::Value as Json;
 
-use crate::compile::ExplainedValue;
-use crate::compile::{AssetLocation, CompileInputs, CompiledAsset, CompiledManifest};
+use crate::compile::{
+    AssetLocation, CompileInputs, CompiledAsset, CompiledManifest, ExplainedValue,
+};
 use crate::encrypted::read_variable_file;
-use crate::error::{ControllerError, single_diagnostic};
+use crate::error::{ControllerError, manifest_error};
 use crate::host_bundle::HostBundle;
 use crate::input_files::{directory_name, manifest_directory, read_text};
 use crate::inventory::HOSTS_FILE;
@@ -78,7 +79,9 @@ impl ParsedManifest {
         let is_directory = of_directory.is_some();
         let name = of_directory.unwrap_or(name);
         let directory = manifest_directory(&request.manifest);
-        let files = open_files(&directory, request)?;
+        let files = RecordedFiles::open(&directory, request)
+            .map(Arc::new)
+            .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
         let texts = match is_directory {
             true => manifest::texts_of("", &*files).map_err(|error| {
                 ControllerError::Directory { path: directory.clone(), reason: error.describe() }
@@ -134,14 +137,7 @@ impl Preparation {
     /// # Errors
     /// If an input cannot be read or is invalid.
     pub fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
-        Self::with_engine(
-            request,
-            &Engine::new(EngineOptions {
-                builtins: request.builtins,
-                cache: request.cache.clone(),
-                ..EngineOptions::default()
-            })?,
-        )
+        Self::with_engine(request, &request.engine()?)
     }
 
     pub(super) fn with_engine(
@@ -164,9 +160,9 @@ impl Preparation {
                 let hint = hint.unwrap_or_else(|| {
                     format!("describe it in `{HOSTS_FILE}`, beside the manifest")
                 });
-                ControllerError::Manifest(single_diagnostic(
+                manifest_error(
                     Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint),
-                ))
+                )
             })?;
             let decrypted =
                 request.hosts_file().read_decrypted(std::slice::from_ref(host), &request.keys)?;
@@ -326,7 +322,7 @@ impl Preparation {
             let warning = Diagnostic::general(format!(
                 "the manifest has no variable `{name}`, which the host sets"
             ));
-            Some(Diagnostic { severity: DiagnosticSeverity::Warning, ..warning.hint(hint) })
+            Some(warning.hint(hint).into_warning())
         })
     }
 
@@ -399,9 +395,8 @@ impl Preparation {
         for sibling in self.manifest.sibling_directories() {
             settings.directories.push(directory.join(&sibling));
         }
-        let lock = manifest::Lock::read(&*self.files).map_err(|reason| {
-            ControllerError::Manifest(single_diagnostic(Diagnostic::general(reason)))
-        })?;
+        let lock = manifest::Lock::read(&*self.files)
+            .map_err(|reason| manifest_error(Diagnostic::general(reason)))?;
         settings.pins = lock.downloads;
         let downloads = DownloadDirectories {
             cache: self.request.cache.clone(),
@@ -421,9 +416,7 @@ impl Preparation {
         run: impl FnOnce(&CompileInputs<'_>) -> Result<T, Diagnostics>,
     ) -> Result<T, ControllerError> {
         for (name, value) in &self.request.variables {
-            inputs
-                .variable(&format!("{name}={value}"))
-                .map_err(|error| ControllerError::Manifest(single_diagnostic(*error)))?;
+            inputs.variable(&format!("{name}={value}")).map_err(|error| manifest_error(*error))?;
         }
         let sources = CompileInputs {
             inputs: &inputs,
@@ -508,16 +501,6 @@ pub(super) fn compile_request(
         drop(prepared);
         Ok((contents, cache.and_then(|cache| cache.updated_file())))
     })
-}
-
-fn open_files(
-    directory: &Path,
-    request: &CompileRequest,
-) -> Result<Arc<RecordedFiles>, ControllerError> {
-    let files = RecordedFiles::open(directory, request);
-    files
-        .map(Arc::new)
-        .map_err(|source| ControllerError::Input { path: directory.to_owned(), source })
 }
 
 /// Returns a new salt for each bundle. A bundle without secrets does not use it and stays

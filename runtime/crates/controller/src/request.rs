@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use runtime_engine::{Engine, EngineError, EngineOptions};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
@@ -57,6 +58,11 @@ impl CompileRequest {
             .chain(&self.keys.vault)
             .cloned()
             .collect()
+    }
+
+    pub(crate) fn engine(&self) -> Result<Engine, EngineError> {
+        let (builtins, cache) = (self.builtins, self.cache.clone());
+        Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })
     }
 
     pub fn hosts_file(&self) -> HostsFile {

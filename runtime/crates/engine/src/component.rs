@@ -14,7 +14,7 @@ use wasmtime::{AsContextMut, Store};
 use super::bindings::runtime::module::{catalog_view, parameters};
 use super::declared::{self, SOURCE_IMPORT};
 use super::definition::{DefinitionState, Session, on_large_stack};
-use super::error::{EngineError, GuestCallError};
+use super::error::{EngineError, Fault, GuestCallError};
 use super::purity;
 #[cfg(target_os = "linux")]
 use super::store::LifecycleState;
@@ -221,6 +221,10 @@ impl<K: ComponentWorld> Component<K> {
     pub fn module_name(&self) -> TypeName {
         let undescribed = || "undescribed".parse().expect("a valid name");
         self.0.description.get().map_or_else(undescribed, K::module_name)
+    }
+
+    pub(super) fn call_error(&self, function: &'static str, fault: Fault) -> GuestCallError {
+        GuestCallError { module: self.module_name().to_string(), function, fault }
     }
 
     /// Returns true if the component imports no clock and no random numbers.

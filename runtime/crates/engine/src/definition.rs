@@ -24,14 +24,12 @@ pub(super) use self::state::{DefinitionState, is_identity};
 use super::bindings::exports::runtime::module::definition::DefinitionError as WitError;
 use super::component::{Component, ComponentWorld, ExportedInterface};
 use super::error::{DefinitionError, Fault, GuestCallError};
+use super::limits::HOSTCALL_BYTES;
 use super::{clock, convert, fault};
 
 /// Memory limit of a definition call, in bytes. It is fixed so that no result depends on the
 /// machine.
 pub const DEFINITION_MEMORY_BYTES: usize = 64 << 20;
-
-/// Maximum size of the values that the host allocates for one call, in bytes.
-const HOSTCALL_BYTES: usize = 16 << 20;
 
 /// An instance of a component for calls of definition functions. It is unusable after a call fails
 /// with [`DefinitionError::Call`].
@@ -74,7 +72,7 @@ fn failure<K: ComponentWorld>(
 ) -> GuestCallError {
     let exceeded = store.data().limiter.exceeded().cloned();
     let fault = fault::classify(error, exceeded, started, component.definition_deadline());
-    GuestCallError { module: component.module_name().to_string(), function, fault }
+    component.call_error(function, fault)
 }
 
 impl<K: ComponentWorld> Session<K> {
@@ -123,11 +121,6 @@ impl<K: ComponentWorld> Session<K> {
     }
 
     pub(super) fn broken(&self, message: String) -> GuestCallError {
-        let module = self.component.module_name().to_string();
-        GuestCallError {
-            module,
-            function: self.function,
-            fault: Fault::ContractViolation { message },
-        }
+        self.component.call_error(self.function, Fault::ContractViolation { message })
     }
 }

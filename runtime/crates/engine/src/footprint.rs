@@ -26,7 +26,7 @@ pub(super) fn normalise(
             "the claims, effects or affected paths exceed the limit of {MAX_ITEMS}"
         ));
     }
-    affected_paths.iter().try_for_each(|path| check_path(path, true))?;
+    affected_paths.iter().try_for_each(check_path)?;
     let effects = effects.into_iter().map(normal_effect).collect::<Result<BTreeSet<_>, _>>()?;
     let own = claims.into_iter().map(|claim| normal_claim(type_name, claim));
     let derived =
@@ -115,16 +115,15 @@ fn normal_claim(type_name: &TypeName, mut claim: Claim) -> Result<Claim, String>
 /// Checks that `key` is a valid name in `domain`. Without a domain, it must be a path.
 fn check_key(domain: Option<Domain>, key: &Key) -> Result<(), String> {
     match domain {
-        None => check_path(key, true),
+        None => check_path(key),
         Some(domain) if domain.is_name(&key.0) => Ok(()),
         Some(domain) => Err(format!("`{key}` is not a valid {} name", domain.as_str())),
     }
 }
 
-/// Checks that `key` is an absolute path in normal form. With `allows_subtree`, it can end in
-/// `/**`.
-fn check_path(key: &Key, allows_subtree: bool) -> Result<(), String> {
-    let bytes = if allows_subtree { key.0.strip_suffix(b"/**").unwrap_or(&key.0) } else { &key.0 };
+/// Checks that `key` is an absolute path in normal form. It can end in `/**`.
+fn check_path(key: &Key) -> Result<(), String> {
+    let bytes = key.0.strip_suffix(b"/**").unwrap_or(&key.0);
     let whole = bytes.is_empty() && key.0 == b"/**" || bytes == b"/";
     let parts_ok = || {
         bytes[1..]

@@ -99,11 +99,7 @@ impl Attempt {
             Err(error) => {
                 let exceeded = store.data().exceeded();
                 let fault = fault::classify(&error, exceeded, started, limits.deadline);
-                Err(GuestCallError {
-                    module: module.module_name().to_string(),
-                    function: "instantiate",
-                    fault,
-                })
+                Err(module.call_error("instantiate", fault))
             }
         }
     }
@@ -140,14 +136,7 @@ impl Attempt {
         let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
         let answer = guest.call_capabilities(&mut self.store).await;
         let offered = self.convert_answer(FUNCTION, answer.map(Ok))?;
-        if offered.len() > MAX_LIST_ITEMS {
-            return Err(self
-                .contract_violation(
-                    FUNCTION,
-                    format!("{} capabilities exceed the limit of {MAX_LIST_ITEMS}", offered.len()),
-                )
-                .into());
-        }
+        self.check_count(FUNCTION, "capabilities", offered.len())?;
         Ok(offered.iter().map(|word| convert::message(word)).collect())
     }
 
@@ -231,8 +220,7 @@ impl Attempt {
     ) -> Result<CheckResult, AttemptError> {
         const FUNCTION: &str = "check";
         let (desired, context) = self.prepare(FUNCTION, Phase::Check, Some(desired), reason)?;
-        let guest = &self.guest;
-        let answer = guest.call_check(&mut self.store, &desired, &context).await;
+        let answer = self.guest.call_check(&mut self.store, &desired, &context).await;
         let (answer, exposed_secret) =
             (self.convert_answer(FUNCTION, answer)?, self.host().exposed_secret.take());
         match answer {
@@ -254,20 +242,8 @@ impl Attempt {
             wit::CheckResult::NeedsApply(needed) => {
                 self.work = Some(needed.work);
                 self.deletes = needed.action == wit::Action::Delete;
-                if needed.planned.len() > MAX_LIST_ITEMS {
-                    return Err(self
-                        .contract_violation(
-                            FUNCTION,
-                            format!(
-                                "{} planned objects exceed the limit of {MAX_LIST_ITEMS}",
-                                needed.planned.len()
-                            ),
-                        )
-                        .into());
-                }
-                let observed = needed.observed.map(convert::parse_canonical_json).transpose();
-                let observed =
-                    observed.map_err(|message| self.contract_violation(FUNCTION, message))?;
+                self.check_count(FUNCTION, "planned objects", needed.planned.len())?;
+                let observed = self.observed_state(FUNCTION, needed.observed)?;
                 let requests = convert::check_count("requests", needed.requests.len())
                     .and_then(|()| needed.requests.into_iter().map(convert::capability).collect())
                     .map_err(|message| self.contract_violation(FUNCTION, message))?;
@@ -304,8 +280,7 @@ impl Attempt {
         const FUNCTION: &str = "work.apply";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Apply, None, reason)?;
-        let guest = &self.guest;
-        let answer = guest.work().call_apply(&mut self.store, work, &context).await;
+        let answer = self.guest.work().call_apply(&mut self.store, work, &context).await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         let requires_outputs = !self.deletes;
         self.outcome(FUNCTION, outcome, requires_outputs)
@@ -319,8 +294,7 @@ impl Attempt {
         const FUNCTION: &str = "work.verify";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Verify, None, reason)?;
-        let guest = &self.guest;
-        let answer = guest.work().call_verify(&mut self.store, work, &context).await;
+        let answer = self.guest.work().call_verify(&mut self.store, work, &context).await;
         match self.convert_answer(FUNCTION, answer)? {
             wit::Verification::Converged(observed) => {
                 Ok(Verification::Converged(self.observed_state(FUNCTION, observed)?))
@@ -413,12 +387,9 @@ impl Attempt {
     }
 
     fn work(&self, function: &'static str) -> Result<ResourceAny, GuestCallError> {
-        self.work.ok_or_else(|| GuestCallError {
-            module: self.module.module_name().to_string(),
-            function,
-            fault: Fault::ContractViolation {
-                message: "the last check found nothing to apply".into(),
-            },
+        self.work.ok_or_else(|| {
+            let message = "the last check found nothing to apply".into();
+            self.module.call_error(function, Fault::ContractViolation { message })
         })
     }
 
@@ -440,7 +411,7 @@ impl Attempt {
         let live = !self.host().node().is_image();
         let context = translate::context(self.last_remaining_ms, live, reason)
             .map_err(|message| self.contract_violation(function, message))?;
-        self.store.data_mut().host_mut().set_phase(phase);
+        self.host().set_phase(phase);
         Ok((desired.map(|desired| desired.text().to_owned()).unwrap_or_default(), context))
     }
 
@@ -471,7 +442,7 @@ impl Attempt {
                 }
                 let exceeded = self.store.data().exceeded();
                 let fault = fault::classify(&error, exceeded, self.started, self.limit);
-                Err(GuestCallError { module: self.module.module_name().to_string(), function, fault }.into())
+                Err(self.module.call_error(function, fault).into())
             }
         }
     }
@@ -479,11 +450,21 @@ impl Attempt {
     /// Ends the attempt like a trap, because an answer violates the contract.
     fn contract_violation(&mut self, function: &'static str, message: String) -> GuestCallError {
         self.has_failed = true;
-        GuestCallError {
-            module: self.module.module_name().to_string(),
-            function,
-            fault: Fault::ContractViolation { message },
+        self.module.call_error(function, Fault::ContractViolation { message })
+    }
+
+    /// Ends the attempt if an answer has a list of more than [`MAX_LIST_ITEMS`].
+    fn check_count(
+        &mut self,
+        function: &'static str,
+        what: &str,
+        count: usize,
+    ) -> Result<(), GuestCallError> {
+        if count > MAX_LIST_ITEMS {
+            let message = format!("{count} {what} exceed the limit of {MAX_LIST_ITEMS}");
+            return Err(self.contract_violation(function, message));
         }
+        Ok(())
     }
 
     /// Checks state that the module wants to keep for the next run.
@@ -502,12 +483,7 @@ impl Attempt {
         function: &'static str,
         from: Vec<wit::Change>,
     ) -> Result<Vec<GuestChange>, GuestCallError> {
-        if from.len() > MAX_LIST_ITEMS {
-            return Err(self.contract_violation(
-                function,
-                format!("{} changes exceed the limit of {MAX_LIST_ITEMS}", from.len()),
-            ));
-        }
+        self.check_count(function, "changes", from.len())?;
         let changes: Result<Vec<GuestChange>, String> =
             from.into_iter().map(translate::change).collect();
         changes.map_err(|message| self.contract_violation(function, message))

@@ -19,6 +19,9 @@ pub(super) const MAX_TABLE_ELEMENTS: usize = 100_000;
 /// components have far fewer.
 pub(super) const MAX_CORE_INSTANCES: usize = 64;
 
+/// Maximum size of the values that the host allocates for one call, in bytes.
+pub(super) const HOSTCALL_BYTES: usize = 16 << 20;
+
 /// Tracks the usage of a store and refuses growth beyond its limits.
 pub(super) struct Limiter {
     memory_limit: usize,

@@ -109,18 +109,14 @@ impl Engine {
         let component = self.compile(digest, bytes)?;
         check_imports(&component, digest)?;
         version::check(&component, digest)?;
-        if version::has_export(&component, PROVIDER_EXPORT) {
-            return Provider::load(
-                digest,
-                &component,
-                self.definition_deadline,
-                self.is_builtin(digest),
-                None,
-            )
-            .map(LoadedComponent::Provider);
-        }
-        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest), None)
-            .map(LoadedComponent::Type)
+        let (deadline, is_builtin) = (self.definition_deadline, self.is_builtin(digest));
+        Ok(if version::has_export(&component, PROVIDER_EXPORT) {
+            LoadedComponent::Provider(Provider::load(
+                digest, &component, deadline, is_builtin, None,
+            )?)
+        } else {
+            LoadedComponent::Type(Module::load(digest, &component, deadline, is_builtin, None)?)
+        })
     }
 
     fn load_declared(&self, digest: ComponentDigest, text: &str) -> Result<Module, EngineError> {

@@ -6,10 +6,7 @@ use wasmtime::component::ResourceTable;
 use wasmtime_wasi::{WasiCtx, WasiCtxView, WasiView};
 
 use super::error::Fault;
-use super::limits::Limiter;
-
-/// Maximum size of the values that the host allocates for one call, in bytes.
-const HOSTCALL_BYTES: usize = 16 << 20;
+use super::limits::{HOSTCALL_BYTES, Limiter};
 
 /// Maximum number of handles that a component can hold.
 const MAX_HANDLES: usize = 1_000;

@@ -152,7 +152,7 @@ fn takes_no_part(node: &NodeView) -> bool {
     node.status != NodeStatus::Silent && !is_live(node)
 }
 
-pub fn is_live(node: &NodeView) -> bool {
+fn is_live(node: &NodeView) -> bool {
     node.status != NodeStatus::Silent && node.report.as_ref().is_some_and(|it| it.state.applies())
 }
 

@@ -127,14 +127,13 @@ pub fn utc(time: i64) -> String {
 
 impl NodeView {
     pub(crate) fn new(enrolment: Enrolment) -> Self {
-        let (report, causes, revision, search_text) = Default::default();
         Self {
             enrolment: Arc::new(enrolment),
-            report,
+            report: None,
             status: NodeStatus::Silent,
-            causes,
-            revision,
-            search_text,
+            causes: Vec::new(),
+            revision: 0,
+            search_text: String::new(),
         }
     }
 
@@ -244,24 +243,21 @@ impl NodeView {
 
 impl FleetView {
     pub async fn load(fleet: FleetDirectory, broker: &Broker) -> Result<Self> {
-        let (nodes, gate, hold, refreshed, indices, cursor, loaded) = Default::default();
-        let (is_publishing, hold_revision, release, registry_problem, registry_read) =
-            Default::default();
         let mut view = Self {
             fleet,
-            nodes,
-            gate,
-            is_publishing,
-            hold_revision,
-            release,
+            nodes: Vec::new(),
+            gate: None,
+            is_publishing: false,
+            hold: None,
+            hold_revision: 0,
+            release: None,
             foreign_release: None,
-            registry_problem,
-            registry_read,
-            hold,
-            refreshed,
-            indices,
-            cursor,
-            loaded,
+            registry_problem: None,
+            registry_read: None,
+            refreshed: 0,
+            indices: HashMap::new(),
+            cursor: 0,
+            loaded: None,
         };
         view.refresh(broker).await.map(|()| view)
     }

@@ -87,6 +87,11 @@ impl Diagnostic {
         }
     }
 
+    #[must_use]
+    pub fn into_warning(self) -> Self {
+        Self { severity: DiagnosticSeverity::Warning, ..self }
+    }
+
     /// Sets the text below the marked source.
     #[must_use]
     pub fn label(mut self, label: impl Into<String>) -> Self {

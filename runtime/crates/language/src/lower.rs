@@ -39,15 +39,7 @@ pub struct Lowering<'s> {
 impl<'s> Lowering<'s> {
     /// Creates a converter for the expressions of a manifest.
     pub fn new(source: &'s SourceText, names: &'s DeclaredNames) -> Self {
-        Self {
-            source,
-            names: Some(names),
-            bound: Vec::new(),
-            current_resource: None,
-            each: false,
-            roles: false,
-            errors: Vec::new(),
-        }
+        Self { names: Some(names), ..Self::of_template(source) }
     }
 
     /// Creates a converter for a template file.
@@ -305,9 +297,8 @@ impl<'s> Lowering<'s> {
                 .map(|part| part.as_str())
                 .collect();
             let name = written.join("::");
-            let hint = suggest::did_you_mean(&name, functions::names());
-            let hint =
-                hint.or_else(|| Some("`runtime help language` lists all functions".to_owned()));
+            let hint = suggest::did_you_mean(&name, functions::names())
+                .unwrap_or_else(|| "`runtime help language` lists all functions".to_owned());
             return self.fail(
                 Diagnostic::error(&name_span, format!("unknown function `{name}`")).hint(hint),
             );

@@ -193,11 +193,7 @@ impl<'t> MemberScanner<'t> {
 
     /// Skips `length` bytes, and the rest of the last character.
     fn skip(&mut self, length: usize) {
-        let end = self.at + length;
-        self.at = (end..)
-            .find(|end| self.text.is_char_boundary(*end) || *end > self.text.len())
-            .unwrap_or(end)
-            .min(self.text.len());
+        self.at = self.text.ceil_char_boundary(self.at + length);
     }
 
     /// Skips to the next `end`, or to the end of the text.

@@ -91,21 +91,17 @@ impl DeclaredNames {
 
     /// Returns the error for a `var.NAME` that does not exist.
     pub fn unknown_variable(&self, span: &SourceSpan, name: &str) -> Diagnostic {
-        let names = || self.variables.iter().map(String::as_str);
+        let hint = suggest::one_of(name, self.variables.iter().map(String::as_str));
         Diagnostic::error(span, format!("unknown variable `{name}`"))
             .label("not declared in this manifest")
-            .hint(
-                suggest::one_of(name, names())
-                    .or_else(|| Some(format!("declare it: `variable \"{name}\" {{}}`"))),
-            )
+            .hint(hint.unwrap_or_else(|| format!("declare it: `variable \"{name}\" {{}}`")))
     }
 
     /// Returns the error for a `local.NAME` that does not exist.
     pub fn unknown_local(&self, span: &SourceSpan, name: &str) -> Diagnostic {
-        let names = || self.locals.iter().map(String::as_str);
         Diagnostic::error(span, format!("unknown local `{name}`"))
             .label("not defined in a `locals` block")
-            .hint(suggest::one_of(name, names()))
+            .hint(suggest::one_of(name, self.locals.iter().map(String::as_str)))
     }
 
     /// Returns the error for a `hosts["NAME"]` that does not exist.

@@ -1,10 +1,8 @@
 //! Numbers: whole up to 2^53, and IEEE doubles otherwise. All of them survive a round trip through
 //! JSON.
 
+use runtime_model::canonical::MAX_EXACT_INTEGER;
 use serde_json::{Number, Value as Json};
-
-/// Largest whole number in either direction: 2^53.
-pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// Error message for a number that cannot be represented.
 pub const TOO_LARGE: &str = "the number must be from -2^53 to 2^53";

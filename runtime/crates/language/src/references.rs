@@ -3,6 +3,7 @@
 
 use hcl_edit::expr::{self as hcl, TraversalOperator};
 use hcl_edit::{Decorated, Span};
+use runtime_model::canonical::MAX_EXACT_INTEGER;
 use runtime_model::expression::{EachPart, Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
@@ -10,7 +11,6 @@ use serde_json::{Value as Json, json};
 use super::diagnostic::Diagnostic;
 use super::lower::{Lowering, MAX_REFERENCE_STEPS};
 use super::names::{DeclaredNames, HOST_MEMBERS, host_member, local_of, output as output_name};
-use super::number;
 
 /// Name of the element in a splat. No identifier can have this name.
 const SPLAT_ELEMENT_NAME: &str = "*";
@@ -122,22 +122,20 @@ impl Lowering<'_> {
             },
             ("role", _) => resolve_role(names, steps, whole),
             _ if names.resources.contains_key(name) || steps.len() >= 2 => {
-                self.export(name, steps, at, whole)
+                self.export(names, name, steps, at, whole)
             }
             _ => Err(Box::new(names.unknown_root(at, name, &self.bound))),
         }
     }
 
     fn export(
-        &mut self,
+        &self,
+        names: &DeclaredNames,
         name: &str,
         steps: TraversalSteps<'_>,
         at: &SourceSpan,
         whole: &SourceSpan,
     ) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
-        let Some(names) = self.names else {
-            return Err(Box::new(Diagnostic::error(at, "resources are not available here")));
-        };
         let parsed = steps.first().and_then(resource_step).and_then(|step| address(name, step));
         let known = names.resources.contains_key(name);
         let Some(id) = parsed.filter(|id| known || names.has_resource(id)) else {
@@ -242,7 +240,7 @@ impl Lowering<'_> {
 
     fn legacy_index(&mut self, base: Expression, position: u64) -> ExpressionKind {
         let span = base.span.clone();
-        let key = if position <= number::MAX_EXACT_INTEGER { json!(position) } else { Json::Null };
+        let key = if position <= MAX_EXACT_INTEGER { json!(position) } else { Json::Null };
         ExpressionKind::Index {
             of: Box::new(base),
             key: Box::new(Expression::new(ExpressionKind::Literal(key), &span)),
@@ -306,15 +304,7 @@ fn resolve_role(
                     TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_)
                 )
             };
-            let kind = match next.is_some_and(is_splat) {
-                true => ExpressionKind::Call {
-                    name: "values".to_owned(),
-                    arguments: vec![Expression::new(all, whole)],
-                    expand: false,
-                },
-                false => all,
-            };
-            Ok((kind, 1))
+            Ok((if next.is_some_and(is_splat) { values_of(all, whole) } else { all }, 1))
         }
     }
 }
@@ -363,18 +353,15 @@ fn resolve_instance_group(
             Err(Box::new(error.hint(format!("write `{id}[\"KEY\"].{name}`, or {all}"))))
         }
         Some(TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_)) => {
-            let group = Expression::new(ExpressionKind::Group(id), whole);
-            Ok((
-                ExpressionKind::Call {
-                    name: "values".to_owned(),
-                    arguments: vec![group],
-                    expand: false,
-                },
-                1,
-            ))
+            Ok((values_of(ExpressionKind::Group(id), whole), 1))
         }
         _ => Ok((ExpressionKind::Group(id), 1)),
     }
+}
+
+fn values_of(object: ExpressionKind, span: &SourceSpan) -> ExpressionKind {
+    let arguments = vec![Expression::new(object, span)];
+    ExpressionKind::Call { name: "values".to_owned(), arguments, expand: false }
 }
 
 fn address(type_name: &str, name: &str) -> Option<ResourceId> {

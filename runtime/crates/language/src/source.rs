@@ -48,10 +48,10 @@ impl SourceText {
     }
 
     fn of(name: Arc<str>, text: String) -> Self {
-        let bytes = text.as_bytes();
-        let lines = std::iter::once(0).chain(memchr_newlines(bytes)).collect();
+        let lines =
+            std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
         let mut character_counts = vec![0];
-        for block in bytes.chunks(CHAR_COUNT_STRIDE_BYTES) {
+        for block in text.as_bytes().chunks(CHAR_COUNT_STRIDE_BYTES) {
             character_counts
                 .push(character_counts[character_counts.len() - 1] + count_characters(block));
         }
@@ -131,10 +131,6 @@ pub fn without_byte_order_mark(mut text: String) -> String {
         text.drain(..'\u{feff}'.len_utf8());
     }
     text
-}
-
-fn memchr_newlines(bytes: &[u8]) -> impl Iterator<Item = usize> + '_ {
-    bytes.iter().enumerate().filter(|(_, byte)| **byte == b'\n').map(|(index, _)| index + 1)
 }
 
 fn count_characters(bytes: &[u8]) -> u32 {

@@ -195,17 +195,7 @@ impl Value {
 
     fn composite(measured: ValueMetrics, data: ValueData) -> Result<Self, ValueError> {
         let ValueMetrics { weight, depth, known, failed, resources } = measured;
-        Self {
-            data,
-            marks: Marks::default(),
-            notation: Notation::Usual,
-            weight,
-            depth,
-            known,
-            failed,
-            resources,
-        }
-        .check_limits()
+        Self { depth, known, failed, resources, ..Self::scalar(data, weight) }.check_limits()
     }
 
     /// Creates a known value from JSON, without marks.
@@ -274,16 +264,11 @@ impl Value {
             )),
             other => other.clone(),
         };
-        let Self { weight, depth, known, failed, resources, .. } = *self;
         Self {
             data,
             marks: self.marks.without_sensitivity(),
             notation: self.notation.clone(),
-            weight,
-            depth,
-            known,
-            failed,
-            resources,
+            ..*self
         }
     }
 
@@ -337,11 +322,9 @@ impl Value {
             ValueData::Deferred(expression) => {
                 let mut resources = Vec::new();
                 expression.walk(&mut |part| {
-                    resources.extend(if let ExpressionKind::Address(id) = &part.kind {
-                        Some(id)
-                    } else {
-                        None
-                    })
+                    if let ExpressionKind::Address(id) = &part.kind {
+                        resources.push(id);
+                    }
                 });
                 resources
             }

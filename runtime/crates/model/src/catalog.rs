@@ -216,6 +216,12 @@ impl Resource {
         own.chain(options).flatten().map(|(name, expression)| (name.as_str(), expression)).collect()
     }
 
+    /// Returns the conditions of `control`, and then the [deferred](Self::deferred) expressions.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expression> {
+        let gates = self.control.iter().flat_map(|control| control.conditions());
+        gates.chain(self.deferred().into_iter().map(|(_, expression)| expression))
+    }
+
     /// Returns the claims, effects and affected paths of the resource type, without those of a
     /// provider.
     pub fn footprint(&self) -> Footprint {
@@ -378,7 +384,7 @@ pub struct Footprint {
 }
 
 /// Desired state, compiled or deferred to the node. Debug output does not show values.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CatalogState {
     /// Compiled on the controller.
@@ -400,25 +406,6 @@ pub enum CatalogState {
     },
     /// The controller knows that `control` skips the resource, so the bundle has nothing of it.
     Skipped,
-}
-
-impl fmt::Debug for CatalogState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Compiled { desired, semantics } => f
-                .debug_struct("Compiled")
-                .field("desired", desired)
-                .field("semantics", semantics)
-                .finish(),
-            Self::Deferred { attributes, sources, blocks } => f
-                .debug_struct("Deferred")
-                .field("attributes", attributes)
-                .field("sources", sources)
-                .field("blocks", blocks)
-                .finish(),
-            Self::Skipped => f.write_str("Skipped"),
-        }
-    }
 }
 
 /// A child block of a resource that is compiled on the node.
@@ -578,6 +565,10 @@ pub struct Control {
 }
 
 impl Control {
+    pub fn conditions(&self) -> impl Iterator<Item = &Expression> {
+        self.if_.iter().chain(&self.unless)
+    }
+
     /// Returns true if a condition skips the resource on every node.
     pub fn always_skips(&self) -> bool {
         self.if_.as_ref().and_then(Expression::known_boolean) == Some(false)
@@ -586,10 +577,7 @@ impl Control {
 
     /// Returns true if all conditions are constants.
     pub fn is_constant(&self) -> bool {
-        self.if_
-            .iter()
-            .chain(&self.unless)
-            .all(|condition| matches!(condition.kind, ExpressionKind::Literal(_)))
+        self.conditions().all(|condition| matches!(condition.kind, ExpressionKind::Literal(_)))
     }
 }
 
@@ -720,14 +708,14 @@ impl Claim {
     /// Returns true if this claim includes `other`.
     pub fn covers(&self, other: &Claim) -> bool {
         let qualifier = self.qualifier == other.qualifier || self.is_on_whole_object();
-        let key = self.key == other.key
-            || (self.domain == "path" && is_beneath(&other.key.0, &self.key.0));
+        let key =
+            self.key == other.key || (self.domain == PATH && is_beneath(&other.key.0, &self.key.0));
         self.domain == other.domain && qualifier && key
     }
 }
 
 fn keys_overlap(domain: &str, left: &[u8], right: &[u8]) -> bool {
-    left == right || (domain == "path" && (is_beneath(left, right) || is_beneath(right, left)))
+    left == right || (domain == PATH && (is_beneath(left, right) || is_beneath(right, left)))
 }
 
 /// Returns true if `path` lies beneath `tree`, which has the form `DIR/**`. `path` may have that

@@ -114,7 +114,7 @@ pub fn suggestible_names(attributes: &[Attribute]) -> BTreeSet<&str> {
 
 /// Returns the attribute with this canonical name or alias.
 pub fn find_attribute<'a>(attributes: &'a [Attribute], name: &str) -> Option<&'a Attribute> {
-    attributes.iter().find(|a| a.name == name || a.aliases.iter().any(|alias| alias == name))
+    attributes.iter().find(|attribute| attribute.spellings().any(|spelling| spelling == name))
 }
 
 /// Attribute of a resource type. Debug output does not show the default value.

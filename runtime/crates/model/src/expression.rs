@@ -283,14 +283,15 @@ impl Expression {
             | ExpressionKind::Variable(_)
             | ExpressionKind::Local(_)
             | ExpressionKind::Fact(_)
-            | ExpressionKind::Export { .. } => Vec::new(),
-            ExpressionKind::Address(_) | ExpressionKind::Group(_) | ExpressionKind::Each(_) => {
-                Vec::new()
-            }
-            ExpressionKind::Iterator(_) | ExpressionKind::Fail(_) | ExpressionKind::Hole => {
-                Vec::new()
-            }
-            ExpressionKind::Hidden(_) | ExpressionKind::Secret(_) => Vec::new(),
+            | ExpressionKind::Export { .. }
+            | ExpressionKind::Address(_)
+            | ExpressionKind::Group(_)
+            | ExpressionKind::Each(_)
+            | ExpressionKind::Iterator(_)
+            | ExpressionKind::Fail(_)
+            | ExpressionKind::Hidden(_)
+            | ExpressionKind::Secret(_)
+            | ExpressionKind::Hole => Vec::new(),
             ExpressionKind::Template(parts) | ExpressionKind::List(parts) => parts.iter().collect(),
             ExpressionKind::Call { arguments, .. } => arguments.iter().collect(),
             ExpressionKind::Get { of, .. }

@@ -74,8 +74,11 @@ macro_rules! name_type {
     };
 }
 
-fn starts_lower(text: &str) -> bool {
+fn is_lower_case_name(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_lowercase())
+        && text.len() <= 63
+        && is_word(text, b"")
+        && !text.bytes().any(|byte| byte.is_ascii_uppercase())
 }
 
 fn is_word(text: &str, more: &[u8]) -> bool {
@@ -85,13 +88,13 @@ fn is_word(text: &str, more: &[u8]) -> bool {
 name_type! {
     /// Name of a resource type and of the module that implements it.
     TypeName, "resource type name", "lower-case letters, digits and `_`, starting with a letter, at most 63 bytes",
-    |text| starts_lower(text) && text.len() <= 63 && is_word(text, b"") && !text.bytes().any(|b| b.is_ascii_uppercase())
+    is_lower_case_name
 }
 
 name_type! {
     /// Name of a provider and of its options block, unique within the resource type.
     ProviderName, "provider name", "lower-case letters, digits and `_`, starting with a letter, at most 63 bytes",
-    |text| starts_lower(text) && text.len() <= 63 && is_word(text, b"") && !text.bytes().any(|b| b.is_ascii_uppercase())
+    is_lower_case_name
 }
 
 name_type! {

@@ -39,7 +39,7 @@ impl fmt::Display for Key {
     }
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(untagged)]
 enum Form {
     Text(String),

@@ -81,11 +81,7 @@ pub type NodeQueries<'c> = BTreeMap<(NodeQuery, &'c str), BTreeSet<&'c ResourceI
 pub fn node_queries(catalog: &Catalog) -> NodeQueries<'_> {
     let mut queries = NodeQueries::new();
     for resource in &catalog.resources {
-        let gate =
-            resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless));
-        for expression in
-            resource.deferred().into_iter().map(|(_, expression)| expression).chain(gate)
-        {
+        for expression in resource.expressions() {
             expression.walk(&mut |part| {
                 if let ExpressionKind::Call { name, arguments, .. } = &part.kind
                     && let Some((query, Some(subject))) = NodeQuery::of_call(name, arguments)

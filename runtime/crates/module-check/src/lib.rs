@@ -165,10 +165,7 @@ fn undescribed_report(component: ComponentDigest, rule: ContractRule, what: Stri
     if rule == ContractRule::DescribeValid {
         ledger.tried(ContractRule::DescribeTotal);
     }
-    ledger.find(
-        rule,
-        Finding { severity: FindingSeverity::Failure, what, sample: None, input: None },
-    );
+    ledger.fail(rule, None, what);
     let rules = ledger.conclude("the component has no valid description");
     CheckReport { component, type_name: None, authored: 0, generated: 0, rules }
 }

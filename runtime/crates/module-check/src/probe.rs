@@ -15,7 +15,7 @@ use runtime_model::description::Description;
 use serde_json::Value as Json;
 
 use super::parameters::{ReadNames, SampleParameters};
-use super::report::{Finding, FindingSeverity, Ledger};
+use super::report::Ledger;
 use super::rule::ContractRule;
 use super::sample::Sample;
 use super::values;
@@ -74,7 +74,7 @@ impl<'a> Probe<'a> {
         let answer = self.call("identity", Some(sample), || {
             self.module.footprint(&id, parameters as Rc<dyn Parameters>)
         });
-        self.check_reads("identity", sample, &reads);
+        self.ledger.check_reads("identity", sample, &reads);
         if answer.is_some() {
             self.ledger.tried(ContractRule::IdentityReads);
         }
@@ -96,7 +96,7 @@ impl<'a> Probe<'a> {
         let answer = self.call("compile", Some(sample), || {
             self.module.compile(&id, parameters as Rc<dyn Parameters>)
         });
-        self.check_reads("compile", sample, &reads);
+        self.ledger.check_reads("compile", sample, &reads);
         (answer, reads)
     }
 
@@ -110,7 +110,7 @@ impl<'a> Probe<'a> {
         let answer = self.call("resolve-export", Some(sample), || {
             self.module.resolve_export(&id, attribute, parameters as Rc<dyn Parameters>)
         });
-        self.check_reads("resolve-export", sample, &reads);
+        self.ledger.check_reads("resolve-export", sample, &reads);
         (answer, reads)
     }
 
@@ -152,7 +152,7 @@ impl<'a> Probe<'a> {
                 None
             }
             answer => {
-                RULES_FOR_EVERY_CALL.iter().for_each(|rule| self.ledger.tried(*rule));
+                self.ledger.count_call();
                 Some(answer.map_err(|error| self.refusal(function, sample, error)))
             }
         }
@@ -160,11 +160,10 @@ impl<'a> Probe<'a> {
 
     /// Records a failed call.
     pub(super) fn record_failed_call(&self, error: &GuestCallError, sample: Option<&Sample>) {
-        let rule = broken_rule(error);
-        if rule == ContractRule::LimitsKept {
+        if broken_rule(error) == ContractRule::LimitsKept {
             self.exhausted.borrow_mut().insert(error.function);
         }
-        self.fail(rule, sample, format!("`{}`: {}", error.function, error.fault));
+        self.ledger.fail_call(error, sample);
     }
 
     fn refusal(
@@ -174,49 +173,24 @@ impl<'a> Probe<'a> {
         error: DefinitionError,
     ) -> DefinitionRefusal {
         let text = error.to_string();
-        let refusal = match error {
+        let mut quotes_value = values::quotes_mark(&text);
+        let (attribute, case) = match error {
             DefinitionError::Invalid { first: message, .. } => {
                 let all =
                     [message.attribute.as_deref(), Some(&message.message), message.hint.as_deref()];
-                if all.into_iter().flatten().any(values::quotes_mark) {
-                    self.fail(
-                        ContractRule::MessagesSilent,
-                        sample,
-                        format!("an error message of `{function}` quotes a value"),
-                    );
-                }
-                DefinitionRefusal { attribute: message.attribute, text, case: RefusalKind::Invalid }
+                quotes_value = all.into_iter().flatten().any(values::quotes_mark);
+                (message.attribute, RefusalKind::Invalid)
             }
-            DefinitionError::Unsupported { .. } => {
-                DefinitionRefusal { attribute: None, text, case: RefusalKind::Unsupported }
-            }
-            DefinitionError::Parameter => {
-                DefinitionRefusal { attribute: None, text, case: RefusalKind::Parameter }
-            }
-            DefinitionError::Other(_) | DefinitionError::Call(_) => {
-                DefinitionRefusal { attribute: None, text, case: RefusalKind::Other }
-            }
+            DefinitionError::Unsupported { .. } => (None, RefusalKind::Unsupported),
+            DefinitionError::Parameter => (None, RefusalKind::Parameter),
+            DefinitionError::Other(_) | DefinitionError::Call(_) => (None, RefusalKind::Other),
         };
-        if refusal.case != RefusalKind::Invalid && values::quotes_mark(&refusal.text) {
-            self.fail(
-                ContractRule::MessagesSilent,
-                sample,
-                format!("an error message of `{function}` quotes a value"),
-            );
+        if quotes_value {
+            let what = format!("an error message of `{function}` quotes a value");
+            self.fail(ContractRule::MessagesSilent, sample, what);
         }
         self.ledger.tried(ContractRule::MessagesSilent);
-        refusal
-    }
-
-    fn check_reads(&self, function: &str, sample: &Sample, reads: &ReadNames) {
-        self.ledger.tried(ContractRule::ReadsDescribed);
-        for name in reads.unknown.borrow().iter() {
-            self.fail(
-                ContractRule::ReadsDescribed,
-                Some(sample),
-                format!("`{function}` reads `{name}`, which `describe` does not list"),
-            );
-        }
+        DefinitionRefusal { attribute, text, case }
     }
 
     /// Records that a rule is broken.
@@ -226,24 +200,26 @@ impl<'a> Probe<'a> {
         sample: Option<&Sample>,
         what: impl Into<String>,
     ) {
-        self.find(rule, FindingSeverity::Failure, sample, what, None);
+        self.ledger.fail(rule, sample, what);
+    }
+}
+
+impl Ledger {
+    /// Counts a call that has returned, for the rules that apply to every call.
+    pub(super) fn count_call(&self) {
+        RULES_FOR_EVERY_CALL.iter().for_each(|rule| self.tried(*rule));
     }
 
-    /// Records a finding of any severity.
-    pub(super) fn find(
-        &self,
-        rule: ContractRule,
-        severity: FindingSeverity,
-        sample: Option<&Sample>,
-        what: impl Into<String>,
-        input: Option<Json>,
-    ) {
-        let (name, declaration) =
-            (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
-        self.ledger.find(
-            rule,
-            Finding { severity, what: what.into(), sample: name, input: input.or(declaration) },
-        );
+    pub(super) fn fail_call(&self, error: &GuestCallError, sample: Option<&Sample>) {
+        self.fail(broken_rule(error), sample, format!("`{}`: {}", error.function, error.fault));
+    }
+
+    pub(super) fn check_reads(&self, function: &str, sample: &Sample, reads: &ReadNames) {
+        self.tried(ContractRule::ReadsDescribed);
+        for name in reads.unknown.borrow().iter() {
+            let what = format!("`{function}` reads `{name}`, which `describe` does not list");
+            self.fail(ContractRule::ReadsDescribed, Some(sample), what);
+        }
     }
 }
 

@@ -6,20 +6,16 @@
 //! resource type is not known here, so the provider receives an empty one.
 use std::rc::Rc;
 
-use host_access::CapabilityRequest;
 use host_access::text::escape;
-use runtime_engine::{
-    CompiledDeclaration, DefinitionError, GuestCallError, Parameters, Provider, ValidatedState,
-};
+use runtime_engine::{CompiledDeclaration, DefinitionError, Parameters, Provider, ValidatedState};
 use runtime_model::catalog::{Footprint, OptionsSemantics};
 use runtime_model::description::Description;
 use serde_json::{Value as Json, json};
-use sha2::{Digest as _, Sha256};
 
+use super::checks::describe::{check_capability, check_documentation};
 use super::mutate::MutationKind;
 use super::parameters::{ReadNames, SampleParameters};
-use super::probe::broken_rule;
-use super::report::{CheckReport, Finding, FindingSeverity, Ledger};
+use super::report::{CheckReport, Ledger};
 use super::rule::ContractRule;
 use super::sample::Sample;
 use super::subject::asset_for;
@@ -56,11 +52,7 @@ pub(super) fn check(
     other_process: Option<&(dyn OtherProcess + Sync)>,
 ) -> CheckReport {
     let ledger = Ledger::default();
-    let probe = ProviderProbe {
-        provider,
-        ledger: &ledger,
-        described: provider.description().options_as_type(),
-    };
+    let probe = ProviderProbe::new(provider, &ledger);
     ledger.tried(ContractRule::DescribeTotal);
     ledger.tried(ContractRule::DescribeValid);
     probe.description();
@@ -83,11 +75,7 @@ pub(super) fn check(
 /// Returns the provider's results, for comparison with those in another process.
 pub(super) fn transcribe(provider: &Provider, samples: &[Sample]) -> Transcript {
     let ledger = Ledger::default();
-    let probe = ProviderProbe {
-        provider,
-        ledger: &ledger,
-        described: provider.description().options_as_type(),
-    };
+    let probe = ProviderProbe::new(provider, &ledger);
     let (authored, generated) = probe.samples(samples);
     let all: Vec<Sample> = authored.into_iter().chain(generated).collect();
     // Reversed, so that the calls happen in another order, too.
@@ -101,26 +89,18 @@ struct ProviderProbe<'a> {
     described: Description,
 }
 
-impl ProviderProbe<'_> {
+impl<'a> ProviderProbe<'a> {
+    fn new(provider: &'a Provider, ledger: &'a Ledger) -> Self {
+        Self { provider, ledger, described: provider.description().options_as_type() }
+    }
+
     fn description(&self) {
         let description = self.provider.description();
-        self.ledger.tried(ContractRule::DescribeDocumented);
-        let options = description
-            .options
-            .iter()
-            .map(|option| (format!("the option `{}`", option.name), option.doc.as_str()));
-        for (name, text) in
-            std::iter::once(("the provider".to_owned(), description.summary.as_str()))
-                .chain(options)
-        {
-            if text.trim().is_empty() {
-                self.fail(
-                    ContractRule::DescribeDocumented,
-                    None,
-                    format!("{name} has no documentation"),
-                );
-            }
+        let mut texts = vec![("the provider".to_owned(), description.summary.as_str())];
+        for option in &description.options {
+            texts.push((format!("the option `{}`", option.name), option.doc.as_str()));
         }
+        check_documentation(self.ledger, texts);
         if description.capabilities.is_empty() {
             self.ledger.not_applicable(
                 ContractRule::CapabilityAsks,
@@ -128,38 +108,18 @@ impl ProviderProbe<'_> {
             );
         }
         for capability in &description.capabilities {
-            self.ledger.tried(ContractRule::CapabilityAsks);
-            let label =
-                format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
-            if let Err(error) = CapabilityRequest::parse(
-                &capability.interface,
-                &capability.action,
-                &capability.scope,
-            ) {
-                self.fail(
-                    ContractRule::CapabilityAsks,
-                    None,
-                    format!("{label}: {}", escape(&error.to_string())),
-                );
-            }
-            if capability.reason.trim().is_empty() {
-                self.fail(
-                    ContractRule::CapabilityAsks,
-                    None,
-                    format!("{label} is requested without a reason"),
-                );
-            }
+            check_capability(self.ledger, capability);
         }
         match self.provider.session("describe").and_then(|mut session| session.describe()) {
             Ok(Ok(again)) if again == *description => {
                 self.ledger.tried(ContractRule::DescribeStable)
             }
-            Ok(_) => self.fail(
+            Ok(_) => self.ledger.fail(
                 ContractRule::DescribeStable,
                 None,
-                "`describe` returns another result the second time".to_owned(),
+                "`describe` returns another result the second time",
             ),
-            Err(error) => self.record_failed_call(&error, None),
+            Err(error) => self.ledger.fail_call(&error, None),
         }
     }
 
@@ -169,7 +129,7 @@ impl ProviderProbe<'_> {
         for sample in samples {
             match self.options_of(sample).and_then(|options| options.canonical(&self.described)) {
                 Ok(options) => authored.push(options),
-                Err(why) => self.fail(ContractRule::SamplesAccepted, Some(sample), why),
+                Err(why) => self.ledger.fail(ContractRule::SamplesAccepted, Some(sample), why),
             }
         }
         if authored.is_empty() {
@@ -227,7 +187,7 @@ impl ProviderProbe<'_> {
         let compiled = match answer {
             Ok(compiled) => compiled,
             Err(error) if sample.is_authored => {
-                return self.fail(
+                return self.ledger.fail(
                     ContractRule::SamplesAccepted,
                     Some(sample),
                     format!("`compile-options` returns an error: {error}"),
@@ -240,7 +200,7 @@ impl ProviderProbe<'_> {
         let id = sample.id(&self.described);
         let footprint = self
             .call(Some(sample), || self.provider.footprint(&id, &Footprint::default(), parameters));
-        self.check_reads("identity", sample, &reads);
+        self.ledger.check_reads("identity", sample, &reads);
         self.ledger.tried(ContractRule::IdentityReads);
         let Some(options) = self.assign_assets(sample, &compiled) else { return };
         let Some(validated) = self
@@ -251,7 +211,11 @@ impl ProviderProbe<'_> {
         let validated = match validated {
             Ok(validated) => validated,
             Err(error) => {
-                return self.fail(ContractRule::ValidateAccepts, Some(sample), error.to_string());
+                return self.ledger.fail(
+                    ContractRule::ValidateAccepts,
+                    Some(sample),
+                    error.to_string(),
+                );
             }
         };
         self.ledger.tried(ContractRule::ValidateAccepts);
@@ -261,14 +225,14 @@ impl ProviderProbe<'_> {
                 if footprint != validated.footprint {
                     let what =
                         "`identity` and `validate` return different claims, effects or paths";
-                    self.fail(ContractRule::IdentityFootprint, Some(sample), what.to_owned());
+                    self.ledger.fail(ContractRule::IdentityFootprint, Some(sample), what);
                 }
             }
             Some(Err(error)) => {
                 let what = format!(
                     "`identity` rejects a declaration that `compile-options` accepts: {error}"
                 );
-                self.fail(ContractRule::IdentityFootprint, Some(sample), what);
+                self.ledger.fail(ContractRule::IdentityFootprint, Some(sample), what);
             }
             None => {}
         }
@@ -287,7 +251,7 @@ impl ProviderProbe<'_> {
             let Some(answer) = answer else { continue };
             self.ledger.tried(ContractRule::ValidateUnknown);
             if answer.is_ok() {
-                self.fail(
+                self.ledger.fail(
                     ContractRule::ValidateUnknown,
                     Some(sample),
                     format!("`validate` accepts options in which {}", mutation.what),
@@ -309,7 +273,7 @@ impl ProviderProbe<'_> {
                 Ok(assigned) => options = assigned,
                 Err(error) => {
                     let what = format!("the slot `{}` is rejected: {error}", escape(&asset.slot));
-                    self.fail(ContractRule::AssignSlots, Some(sample), what);
+                    self.ledger.fail(ContractRule::AssignSlots, Some(sample), what);
                     return None;
                 }
             }
@@ -349,7 +313,7 @@ impl ProviderProbe<'_> {
                 } else {
                     ContractRule::AnswersRepeat
                 };
-                self.fail(
+                self.ledger.fail(
                     rule,
                     None,
                     format!(
@@ -366,14 +330,14 @@ impl ProviderProbe<'_> {
         if let Ok(description) =
             self.provider.session("describe").and_then(|mut session| session.describe())
         {
-            transcript.add("describe", "", &digest(&json!(description.ok())));
+            transcript.add("describe", "", &json!(description.ok()));
         }
         for sample in samples {
             let Some(answer) = self.compile_sample(sample) else { continue };
             let result = answer
                 .as_ref()
                 .map_or_else(|error| json!({ "refused": error.to_string() }), options_json);
-            transcript.add("compile-options", &sample.name, &digest(&result));
+            transcript.add("compile-options", &sample.name, &result);
             let Some(options) =
                 answer.ok().and_then(|compiled| self.assign_assets(sample, &compiled))
             else {
@@ -384,7 +348,7 @@ impl ProviderProbe<'_> {
             let result = validated.map(|answer| {
                 answer.map_or_else(|error| json!({ "refused": error.to_string() }), validated_json)
             });
-            transcript.add("validate", &sample.name, &digest(&json!(result)));
+            transcript.add("validate", &sample.name, &json!(result));
         }
         transcript
     }
@@ -396,24 +360,13 @@ impl ProviderProbe<'_> {
         let (parameters, reads) = self.parameters(sample);
         let id = sample.id(&self.described);
         let answer = self.call(Some(sample), || self.provider.compile_options(&id, parameters));
-        self.check_reads("compile-options", sample, &reads);
+        self.ledger.check_reads("compile-options", sample, &reads);
         answer
     }
 
     fn parameters(&self, sample: &Sample) -> (Rc<dyn Parameters>, Rc<ReadNames>) {
         let (parameters, reads) = SampleParameters::new(sample, &self.described, &[]);
         (parameters, reads)
-    }
-
-    fn check_reads(&self, function: &str, sample: &Sample, reads: &ReadNames) {
-        self.ledger.tried(ContractRule::ReadsDescribed);
-        for name in reads.unknown.borrow().iter() {
-            self.fail(
-                ContractRule::ReadsDescribed,
-                Some(sample),
-                format!("`{function}` reads `{name}`, which `describe` does not list"),
-            );
-        }
     }
 
     fn call<T>(
@@ -423,32 +376,14 @@ impl ProviderProbe<'_> {
     ) -> Option<Result<T, DefinitionError>> {
         match call() {
             Err(DefinitionError::Call(error)) => {
-                self.record_failed_call(&error, sample);
+                self.ledger.fail_call(&error, sample);
                 None
             }
             answer => {
-                for rule in [
-                    ContractRule::ImportsNone,
-                    ContractRule::LimitsKept,
-                    ContractRule::NeverTraps,
-                    ContractRule::AnswersForm,
-                ] {
-                    self.ledger.tried(rule);
-                }
+                self.ledger.count_call();
                 Some(answer)
             }
         }
-    }
-
-    fn record_failed_call(&self, error: &GuestCallError, sample: Option<&Sample>) {
-        self.fail(broken_rule(error), sample, format!("`{}`: {}", error.function, error.fault));
-    }
-
-    fn fail(&self, rule: ContractRule, sample: Option<&Sample>, what: String) {
-        let (name, input) =
-            (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
-        self.ledger
-            .find(rule, Finding { severity: FindingSeverity::Failure, what, sample: name, input });
     }
 }
 
@@ -458,8 +393,4 @@ fn options_json(compiled: &CompiledDeclaration) -> Json {
 
 fn validated_json(validated: ValidatedState<OptionsSemantics>) -> Json {
     json!([validated.footprint.to_json(), validated.semantics])
-}
-
-fn digest(result: &Json) -> String {
-    hex::encode(Sha256::digest(result.to_string()))
 }

@@ -8,6 +8,7 @@ use runtime_model::ids::TypeName;
 use serde_json::Value as Json;
 
 use super::rule::ContractRule;
+use super::sample::Sample;
 
 /// Maximum number of findings that are kept for one rule. The others are counted.
 const MAX_FINDINGS: usize = 5;
@@ -136,14 +137,14 @@ impl Ledger {
     /// Records that a part of the rule could not be checked. Keeps the first reason.
     pub(super) fn not_tried(&self, rule: ContractRule, reason: impl Into<String>) {
         self.update_tally(rule, |entry| {
-            entry.not_tried = entry.not_tried.take().or_else(|| Some(reason.into()))
+            entry.not_tried.get_or_insert_with(|| reason.into());
         });
     }
 
     /// Records that the rule does not apply. Keeps the first reason.
     pub(super) fn not_applicable(&self, rule: ContractRule, reason: impl Into<String>) {
         self.update_tally(rule, |entry| {
-            entry.not_applicable = entry.not_applicable.take().or_else(|| Some(reason.into()))
+            entry.not_applicable.get_or_insert_with(|| reason.into());
         });
     }
 
@@ -152,8 +153,31 @@ impl Ledger {
         self.update_tally(rule, |entry| entry.failed)
     }
 
-    /// Records a finding.
-    pub(super) fn find(&self, rule: ContractRule, finding: Finding) {
+    /// Records that a rule is broken.
+    pub(super) fn fail(
+        &self,
+        rule: ContractRule,
+        sample: Option<&Sample>,
+        what: impl Into<String>,
+    ) {
+        self.record(rule, FindingSeverity::Failure, sample, what.into(), None);
+    }
+
+    /// Records a finding of any severity. Without `input`, the finding shows the declaration.
+    pub(super) fn record(
+        &self,
+        rule: ContractRule,
+        severity: FindingSeverity,
+        sample: Option<&Sample>,
+        what: String,
+        input: Option<Json>,
+    ) {
+        let input = input.or_else(|| sample.map(Sample::display_json));
+        let sample = sample.map(|sample| sample.name.clone());
+        self.find(rule, Finding { severity, what, sample, input });
+    }
+
+    fn find(&self, rule: ContractRule, finding: Finding) {
         self.update_tally(rule, |entry| {
             entry.failed |= finding.severity == FindingSeverity::Failure;
             // The same finding with another declaration adds no information.

@@ -46,13 +46,13 @@ pub(super) fn gather(probe: &Probe<'_>, samples: &[Sample]) -> Vec<CompiledSampl
             .collect(),
         generated: 0,
     };
-    let description = probe.description().clone();
+    let description = probe.description();
     let mut bases: Vec<Sample> =
         collector.subjects.iter().map(|subject| subject.sample.clone()).collect();
-    bases.extend(generate::bases(&description).into_iter().filter(|base| collector.add(base)));
+    bases.extend(generate::bases(description).into_iter().filter(|base| collector.add(base)));
     // The author's declarations come first, because the module accepts their values.
     for base in &bases {
-        for sample in generate::variations(&description, base) {
+        for sample in generate::variations(description, base) {
             collector.add(&sample);
         }
     }

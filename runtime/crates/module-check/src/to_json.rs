@@ -27,11 +27,10 @@ pub(super) fn result_to_json<T: ToJson>(answer: &Result<T, DefinitionError>) -> 
 
 impl ToJson for Result<Description, String> {
     fn to_json(&self) -> Json {
-        json!(
-            self.as_ref()
-                .map_err(|why| json!({ "bad": why }))
-                .map_or_else(|bad| bad, |description| json!(description))
-        )
+        match self {
+            Ok(description) => json!(description),
+            Err(why) => json!({ "bad": why }),
+        }
     }
 }
 

@@ -52,25 +52,18 @@ impl Transcript {
     }
 
     /// Adds the digest of a result.
-    pub(super) fn add(&mut self, function: &str, key: &str, digest: &str) {
-        self.answers
-            .entry(function.to_owned())
-            .or_default()
-            .insert(key.to_owned(), digest.to_owned());
+    pub(super) fn add(&mut self, function: &str, key: &str, result: &Json) {
+        let digest = hex::encode(Sha256::digest(result.to_string()));
+        self.answers.entry(function.to_owned()).or_default().insert(key.to_owned(), digest);
     }
 
     /// Calls all functions, in the order of `samples`, which must be canonical.
     pub(super) fn of(module: &Module, samples: &[Sample], instances: InstanceReuse) -> Self {
-        let mut recorder = TranscriptRecorder {
-            module,
-            instances,
-            session: None,
-            answers: BTreeMap::new(),
-            failed: BTreeSet::new(),
-        };
+        let transcript = Self::empty(module.digest());
+        let mut recorder = TranscriptRecorder { module, instances, session: None, transcript };
         recorder.record_call("describe", "", |session| Ok(session.describe()?));
         samples.iter().for_each(|sample| recorder.record_sample(sample));
-        Self { component: module.digest(), answers: recorder.answers, failed: recorder.failed }
+        recorder.transcript
     }
 
     /// Returns the function and declaration of each difference. A result that only one transcript
@@ -103,8 +96,7 @@ struct TranscriptRecorder<'a> {
     module: &'a Module,
     instances: InstanceReuse,
     session: Option<TypeSession>,
-    answers: BTreeMap<String, BTreeMap<String, String>>,
-    failed: BTreeSet<String>,
+    transcript: Transcript,
 }
 
 impl TranscriptRecorder<'_> {
@@ -166,7 +158,7 @@ impl TranscriptRecorder<'_> {
         key: &str,
         call: impl FnOnce(&mut TypeSession) -> Result<T, DefinitionError>,
     ) -> Option<T> {
-        if self.failed.contains(function) {
+        if self.transcript.failed.contains(function) {
             return None;
         }
         let answer = match self.take_session(function) {
@@ -182,11 +174,10 @@ impl TranscriptRecorder<'_> {
         if matches!(answer, Err(DefinitionError::Call(_))) {
             // The kind of failure can depend on the speed of the machine. Other checks report that
             // the call fails.
-            self.failed.insert(function.to_owned());
+            self.transcript.failed.insert(function.to_owned());
             return None;
         }
-        let digest = hex::encode(Sha256::digest(result_to_json(&answer).to_string()));
-        self.answers.entry(function.to_owned()).or_default().insert(key.to_owned(), digest);
+        self.transcript.add(function, key, &result_to_json(&answer));
         answer.ok()
     }
 

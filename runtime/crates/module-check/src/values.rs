@@ -65,6 +65,18 @@ pub(super) fn quotes_mark(message: &str) -> bool {
     message.contains(MARK) || message.contains(&MARKED_NUMBER.to_string())
 }
 
+/// Returns `state` with `change` applied to each text.
+pub(super) fn map_texts(state: &Json, change: &dyn Fn(&str) -> String) -> Json {
+    match state {
+        Json::String(text) => Json::String(change(text)),
+        Json::Array(list) => list.iter().map(|member| map_texts(member, change)).collect(),
+        Json::Object(map) => {
+            map.iter().map(|(key, value)| (key.clone(), map_texts(value, change))).collect()
+        }
+        other => other.clone(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -47,8 +47,9 @@ pub use queries::on_record::{
     DisownRequest, DisownSummary, RunHistory, RunOnRecord, StateRequest, disown, history, show,
 };
 pub use queries::policy_needs::PolicyNeeds;
+pub use queries::suggest_policy::suggest_policy;
 pub use queries::why::{ManagedObject, why};
-pub use recovery::Recovery;
+pub use recovery::{Recovery, recover};
 pub use request::{ManifestCompiler, NodeRequest};
 use runtime_model::builtins::Builtins;
 use runtime_model::parallel::join;
@@ -90,33 +91,12 @@ pub fn apply(
     run::run(&mut session, convergence)
 }
 
-/// Returns a policy that allows what the bundle of `request` needs, and little else.
-///
-/// # Errors
-/// If the bundle is not valid for this node.
-pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
-    queries::suggest_policy::suggest(request)
-}
-
 /// Returns what the policy at `path` allows, as text.
 ///
 /// # Errors
 /// If the policy cannot be used.
 pub fn explain_policy(path: &Path, builtins: Builtins) -> Result<String, NodeError> {
     Ok(Policy::load(path, builtins)?.explain())
-}
-
-/// Settles the open changes of interrupted runs. Uses the modules of this program and those of the
-/// request's bundle, if it has one. The objects of `accepted` resources stay as they are if
-/// recovery fails.
-///
-/// # Errors
-/// If the state or the bundle cannot be used.
-pub fn recover(
-    request: &NodeRequest,
-    accepted: &[runtime_model::ids::ResourceId],
-) -> Result<Recovery, NodeError> {
-    recovery::recover(request, accepted)
 }
 
 /// Returns the facts of the node whose `/` is `root`. Most facts are gathered on first use.

@@ -29,10 +29,10 @@ pub struct Recovery {
 
 /// Settles the open changes of all owners, with the modules of this program and of the request's
 /// bundle. Those of the `accepted` resources are settled even if their module cannot do it.
-pub(crate) fn recover(
-    request: &NodeRequest,
-    accepted: &[ResourceId],
-) -> Result<Recovery, NodeError> {
+///
+/// # Errors
+/// If the state or the bundle cannot be used.
+pub fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recovery, NodeError> {
     let bundle = request.bundle.as_ref().map(BundleFile::open).transpose()?;
     let state = LockedState::Exclusive(Some(Store::open(&request.location())?));
     request.require_policy(state.view())?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use private_directory::Durability;
@@ -88,13 +88,9 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
     if text.len() as u64 > MAX_PLAN_BYTES {
         return Err(NodeError::PlanTooLarge { path: path.to_owned(), cap: MAX_PLAN_BYTES });
     }
-    let plan: Result<SavedPlan, _> = serde_json::from_slice(&text);
-    match plan {
+    match serde_json::from_slice::<SavedPlan>(&text) {
         Ok(plan) if plan.plan_version == PLAN_VERSION => Ok(Arc::new(plan)),
-        Ok(_) => Err(NodeError::InvalidPlanFile { path: PathBuf::from(path), source: None }),
-        Err(source) => {
-            Err(NodeError::InvalidPlanFile { path: PathBuf::from(path), source: Some(source) })
-        }
+        other => Err(NodeError::InvalidPlanFile { path: path.to_owned(), source: other.err() }),
     }
 }
 

@@ -1,10 +1,11 @@
 //! Explains a policy in sentences.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use host_access::text::escape;
 use host_access::{
-    ArgumentsPattern, Domain, FileGrant, Grant, InputGrant, NamePattern, PathPattern, SecretForm,
+    ArgumentsPattern, Domain, FileGrant, Grant, InputGrant, PathPattern, SecretForm,
 };
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
@@ -20,7 +21,7 @@ impl Policy {
             }
             Some(names) if names.is_empty() => "All modules, built in or not,".to_owned(),
             Some(names) => {
-                let names = quoted_list(names.iter().map(ToString::to_string));
+                let names = quoted_list(names);
                 format!("The built-in types {names} may do what manifests declare, within the limits listed here.\nOther modules")
             }
         };
@@ -99,10 +100,7 @@ impl Policy {
         let allowed = self.queries.as_ref().filter(|allowed| !allowed.is_empty())?;
         Some(format!(
             "Manifests\n{}",
-            format_sentences(&[format!(
-                "may ask whether files exist in {}",
-                format_paths(allowed)
-            )])
+            format_sentences(&[format!("may ask whether files exist in {}", quoted_list(allowed))])
         ))
     }
 
@@ -110,23 +108,17 @@ impl Policy {
         let deny = &self.deny;
         let mut sentences = Vec::new();
         if !deny.files.is_empty() {
-            sentences.push(format!("reading or changing {}", format_paths(&deny.files)));
+            sentences.push(format!("reading or changing {}", quoted_list(&deny.files)));
         }
         for (domain, patterns) in &deny.objects {
             let kind = if *domain == Domain::Process { "program" } else { domain.as_str() };
-            sentences.push(format!("using the {kind} {}", format_names(patterns)));
+            sentences.push(format!("using the {kind} {}", quoted_list(patterns)));
         }
         if !deny.modules.is_empty() {
-            sentences.push(format!(
-                "the module {}",
-                quoted_list(deny.modules.keys().map(ToString::to_string))
-            ));
+            sentences.push(format!("the module {}", quoted_list(deny.modules.keys())));
         }
         if !deny.digests.is_empty() {
-            sentences.push(format!(
-                "the component {}",
-                quoted_list(deny.digests.keys().map(ToString::to_string))
-            ));
+            sentences.push(format!("the component {}", quoted_list(deny.digests.keys())));
         }
         sentences
             .extend(deny.signers.keys().map(|key| format!("all that the key {key} has signed")));
@@ -135,7 +127,7 @@ impl Policy {
     }
 
     fn explain_other_versions(&self) -> Option<String> {
-        let digests = quoted_list(self.other_versions.keys().map(ToString::to_string));
+        let digests = quoted_list(self.other_versions.keys());
         (!digests.is_empty()).then(|| {
             format!(
                 "Other versions of built-in modules\n{}",
@@ -147,19 +139,14 @@ impl Policy {
     /// Returns what a module may do, one sentence for each kind of object.
     fn describe_grant(&self, grant: &Grant, has_all_files: bool) -> Vec<String> {
         let mut sentences = describe_files(&grant.files, has_all_files);
-        let denied: Vec<PathPattern> = grant
-            .files
-            .deny
-            .iter()
-            .filter(|path| !self.deny.files.contains(path))
-            .cloned()
-            .collect();
+        let denied: Vec<&PathPattern> =
+            grant.files.deny.iter().filter(|path| !self.deny.files.contains(path)).collect();
         if !denied.is_empty() {
-            sentences.push(format!("must not read or change {}", format_paths(&denied)));
+            sentences.push(format!("must not read or change {}", quoted_list(denied)));
         }
         if !grant.files.secrets.is_empty() {
             sentences
-                .push(format!("may read the secrets in {}", format_paths(&grant.files.secrets)));
+                .push(format!("may read the secrets in {}", quoted_list(&grant.files.secrets)));
         }
         sentences.extend(describe_objects(grant));
         sentences
@@ -174,7 +161,7 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
         sentences.push(format!(
             "may {verbs} the {} {}",
             rule.domain.as_str(),
-            format_names(&rule.names)
+            quoted_list(&rule.names)
         ));
     }
     for (verb, commands) in &objects.commands {
@@ -213,7 +200,7 @@ fn describe_files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
     let lists = [("read", &files.read), ("change", &files.write)];
     let lists = lists.into_iter().filter(|(_, patterns)| !patterns.is_empty() && !has_all_files);
     let mut sentences: Vec<String> =
-        lists.map(|(verb, patterns)| format!("may {verb} {}", format_paths(patterns))).collect();
+        lists.map(|(verb, patterns)| format!("may {verb} {}", quoted_list(patterns))).collect();
     if files.write.is_empty() {
         return sentences;
     }
@@ -240,28 +227,22 @@ fn describe_files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
 }
 
 fn explain_secret(rule: &SecretRule, policy: &Policy) -> String {
-    let owners = quoted_list(rule.owners.iter().map(ToString::to_string));
+    let owners = quoted_list(&rule.owners);
     let mut sentences = vec![format!(
         "may be used by the manifest {owners} in {} resources",
-        quoted_list(rule.modules.iter().map(ToString::to_string))
+        quoted_list(&rule.modules)
     )];
     if !rule.bundles.is_empty() {
-        sentences.push(format!(
-            "only in the bundle {}",
-            quoted_list(rule.bundles.iter().map(ToString::to_string))
-        ));
+        sentences.push(format!("only in the bundle {}", quoted_list(&rule.bundles)));
     }
     if let Some(patterns) = &rule.paths {
-        sentences.push(format!("only in the file {}", format_paths(patterns)));
+        sentences.push(format!("only in the file {}", quoted_list(patterns)));
     }
     if let Some(mode) = rule.mode {
         sentences.push(format!("only in files with at most mode {mode:04o}"));
     }
     if !rule.accounts.is_empty() {
-        sentences.push(format!(
-            "only in files of root or {}",
-            quoted_list(rule.accounts.iter().cloned())
-        ));
+        sentences.push(format!("only in files of root or {}", quoted_list(&rule.accounts)));
     }
     let may_be_foreign = |name: &TypeName| {
         policy.builtins.named(name.as_str()).is_none()
@@ -287,17 +268,17 @@ fn describe_inputs(inputs: &InputGrant) -> String {
         [("the environment variable", &inputs.environment), ("the group", &inputs.groups)]
     {
         if !patterns.is_empty() {
-            with.push(format!("{what} {}", format_names(patterns)));
+            with.push(format!("{what} {}", quoted_list(patterns)));
         }
     }
     if !inputs.directories.is_empty() {
-        with.push(format!("the directory {}", format_paths(&inputs.directories)));
+        with.push(format!("the directory {}", quoted_list(&inputs.directories)));
     }
     if inputs.open_umask {
         with.push("any umask".to_owned());
     }
     if !inputs.writes.is_empty() {
-        with.push(format!("write access to {}", format_paths(&inputs.writes)));
+        with.push(format!("write access to {}", quoted_list(&inputs.writes)));
     }
     if inputs.unconfined {
         with.push("no confinement".to_owned());
@@ -308,7 +289,7 @@ fn describe_inputs(inputs: &InputGrant) -> String {
     let users = if inputs.users.is_empty() {
         String::new()
     } else {
-        format!(", only as the user {}", format_names(&inputs.users))
+        format!(", only as the user {}", quoted_list(&inputs.users))
     };
     if with.is_empty() { users } else { format!("{users}, also with {}", with.join(", ")) }
 }
@@ -325,14 +306,10 @@ fn format_command(command: &ArgumentsPattern) -> String {
     format!("`{}`", escape(&command.texts().join(" ")))
 }
 
-fn format_names(patterns: &[NamePattern]) -> String {
-    quoted_list(patterns.iter().map(ToString::to_string))
-}
-
-fn format_paths(patterns: &[PathPattern]) -> String {
-    quoted_list(patterns.iter().map(ToString::to_string))
-}
-
-fn quoted_list(texts: impl Iterator<Item = String>) -> String {
-    texts.map(|text| format!("`{}`", escape(&text))).collect::<Vec<_>>().join(", ")
+fn quoted_list(items: impl IntoIterator<Item = impl Display>) -> String {
+    items
+        .into_iter()
+        .map(|item| format!("`{}`", escape(&item.to_string())))
+        .collect::<Vec<_>>()
+        .join(", ")
 }

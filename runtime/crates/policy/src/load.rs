@@ -53,7 +53,6 @@ fn read(path: &Path) -> Result<String, PolicyError> {
 }
 
 /// Returns the path without links, if no other user can replace the file.
-#[cfg(unix)]
 fn check_ancestors(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
     private_directory::check_ancestors(path).map_err(|source| PolicyError::Directory {
         path: path.to_owned(),
@@ -61,7 +60,6 @@ fn check_ancestors(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
     })
 }
 
-#[cfg(unix)]
 fn check_file(path: &Path, metadata: &std::fs::Metadata) -> Result<(), PolicyError> {
     use std::os::unix::fs::MetadataExt as _;
     if !metadata.is_file() {
@@ -78,18 +76,7 @@ fn check_file(path: &Path, metadata: &std::fs::Metadata) -> Result<(), PolicyErr
     Ok(())
 }
 
-/// Nodes run Linux. Other systems only check the text of a policy.
-#[cfg(not(unix))]
-fn check_ancestors(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
-    Ok(path.to_owned())
-}
-
-#[cfg(not(unix))]
-fn check_file(path: &Path, metadata: &std::fs::Metadata) -> Result<(), PolicyError> {
-    if metadata.is_file() { Ok(()) } else { Err(PolicyError::NotAFile { path: path.to_owned() }) }
-}
-
-#[cfg(all(test, unix))]
+#[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "tests create files")]
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;

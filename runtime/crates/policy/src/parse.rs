@@ -127,7 +127,7 @@ impl PolicyParser<'_> {
             "manifest" => {
                 self.reader.labels::<0>(block);
                 for attribute in self.attributes(block, &["read"]) {
-                    let patterns = self.paths(attribute).into_iter().map(|(pattern, _)| pattern);
+                    let patterns = self.names::<PathPattern>(attribute);
                     policy.queries.get_or_insert_default().extend(patterns);
                 }
             }
@@ -155,17 +155,15 @@ impl PolicyParser<'_> {
         let Some([label]) = self.reader.labels(block) else { return };
         let Some(name) = self.parse_or_report(label.as_str(), label.span()) else { return };
         let line = self.line(block.ident.span());
-        let (files, limits) = (FileRule::default(), LimitRule::default());
-        let objects = ObjectRules::default();
         let mut rule = ModuleRule {
             name,
             digest: None,
             signer: None,
-            files,
-            objects,
+            files: FileRule::default(),
+            objects: ObjectRules::default(),
             accounts: None,
             facts: None,
-            limits,
+            limits: LimitRule::default(),
             line,
         };
         for structure in &block.body {
@@ -235,9 +233,7 @@ impl PolicyParser<'_> {
                 "write" => {
                     files.write.get_or_insert_default().extend(self.allowed_paths(attribute))
                 }
-                "deny" => {
-                    files.deny.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern))
-                }
+                "deny" => files.deny.extend(self.names::<PathPattern>(attribute)),
                 "secrets" => files.secrets.extend(self.allowed_paths(attribute)),
                 "setuid" => self.flag(attribute, &mut files.setuid),
                 "chown" => self.flag(attribute, &mut files.chown),
@@ -352,9 +348,9 @@ impl PolicyParser<'_> {
                 "owners" => owners.extend(self.names(attribute)),
                 "modules" => modules.extend(self.names(attribute)),
                 "bundles" => bundles.extend(self.names::<BundleDigest>(attribute)),
-                "paths" => paths
-                    .get_or_insert_default()
-                    .extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
+                "paths" => {
+                    paths.get_or_insert_default().extend(self.names::<PathPattern>(attribute))
+                }
                 "accounts" => accounts.extend(self.names::<String>(attribute)),
                 "as" => forms = Some(self.names(attribute)),
                 _ => mode = self.mode(attribute),
@@ -459,9 +455,7 @@ impl PolicyParser<'_> {
                 continue;
             }
             match attribute.key.as_str() {
-                "files" => {
-                    deny.files.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern))
-                }
+                "files" => deny.files.extend(self.names::<PathPattern>(attribute)),
                 "modules" => self.collect_with_lines(attribute, &mut deny.modules),
                 "signers" => self.collect_with_lines(attribute, &mut deny.signers),
                 _ => self.collect_with_lines(attribute, &mut deny.digests),
@@ -485,7 +479,10 @@ impl PolicyParser<'_> {
     }
 
     fn allowed_paths(&mut self, attribute: &Attribute) -> Vec<PathPattern> {
-        let paths = self.paths(attribute);
+        let texts = self.texts(attribute).into_iter();
+        let paths: Vec<(PathPattern, _)> = texts
+            .filter_map(|(text, span)| Some((self.parse_or_report(&text, span.clone())?, span)))
+            .collect();
         for (pattern, span) in &paths {
             if KERNEL_DIRECTORIES
                 .iter()
@@ -499,14 +496,6 @@ impl PolicyParser<'_> {
             }
         }
         paths.into_iter().map(|(pattern, _)| pattern).collect()
-    }
-
-    fn paths(&mut self, attribute: &Attribute) -> Vec<(PathPattern, Option<Range<usize>>)> {
-        let texts = self.texts(attribute);
-        texts
-            .into_iter()
-            .filter_map(|(text, span)| Some((self.parse_or_report(&text, span.clone())?, span)))
-            .collect()
     }
 
     /// Returns the attributes of a block that are in `known`, in the order of the text. Everything

@@ -41,5 +41,5 @@ fn queried_paths<'q>(queries: &'q NodeQueries<'_>) -> impl Iterator<Item = &'q s
 
 fn queries_rule<'p>(paths: impl Iterator<Item = &'p str>) -> String {
     let patterns = patterns(paths.map(str::as_bytes));
-    format!("manifest {{\n  read = [{}]\n}}", quoted_list(patterns.iter().map(String::as_str)))
+    format!("manifest {{\n  read = [{}]\n}}", quoted_list(patterns.iter()))
 }

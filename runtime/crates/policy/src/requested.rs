@@ -94,7 +94,7 @@ pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>)
 fn block(group: &[&Capability]) -> Option<String> {
     let (interface, action) = (group[0].interface.as_str(), group[0].action.as_str());
     let scopes: Vec<&str> = group.iter().map(|capability| capability.scope.as_str()).collect();
-    let names = format!("[{}]", quoted_list(scopes.iter().copied()));
+    let names = format!("[{}]", quoted_list(scopes.iter()));
     let one_line = format!("  {interface} {{ {action} = {names} }}\n");
     let with_verb = |lists: &[&'static str]| {
         let lists = lists.iter().map(|list| (*list, names.clone()));
@@ -127,7 +127,7 @@ fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>
     let arguments = vec!["**".to_owned()];
     let any = ProgramRequest { arguments, unconfined: true, ..ProgramRequest::default() };
     let request = request.unwrap_or(&any);
-    let list = |texts: &[String]| format!("[{}]", quoted_list(texts.iter().map(String::as_str)));
+    let list = |texts: &[String]| format!("[{}]", quoted_list(texts.iter()));
     let line = |program: &&str| list(&[&[(*program).to_owned()], &request.arguments[..]].concat());
     let lines = programs.iter().map(line).collect::<Vec<_>>().join(", ");
     let lists = [

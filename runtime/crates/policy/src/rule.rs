@@ -144,7 +144,7 @@ fn object_block(
         Domain::Parameter => "parameters",
         Domain::Firewall => "tables",
     };
-    let (names, verbs) = (quoted_list(names.iter().copied()), quoted_list(verbs.iter().copied()));
+    let (names, verbs) = (quoted_list(names.iter()), quoted_list(verbs.iter()));
     format!(
         "  {} {{\n    {list} = [{names}]\n    verbs = [{verbs}]\n  }}\n",
         domain.interface().as_str()
@@ -157,7 +157,7 @@ fn processes_block(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>, is_builtin: b
     let command = |name: &&str| format!("[{}, \"**\"]", quoted(&NamePattern::exactly(name)));
     let commands = names.iter().map(command).collect::<Vec<_>>().join(", ");
     let line = |verb: &&str| match *verb {
-        CONNECT => format!("    {verb} = [{}]\n", quoted_list(names.iter().copied())),
+        CONNECT => format!("    {verb} = [{}]\n", quoted_list(names.iter())),
         _ => format!("    {verb} = [{commands}]\n"),
     };
     let lines: String = verbs.iter().map(line).collect();
@@ -175,7 +175,7 @@ fn http_block(verbs: &BTreeSet<&str>, origins: &BTreeSet<&str>) -> String {
             origin => format!("{method} {}", url(origin, "/**")),
         };
         let patterns: Vec<String> = origins.iter().map(pattern).collect();
-        format!("    {verb} = [{}]\n", quoted_list(patterns.iter().map(String::as_str)))
+        format!("    {verb} = [{}]\n", quoted_list(patterns.iter()))
     };
     format!("  http {{\n{}  }}\n", verbs.iter().map(line).collect::<String>())
 }
@@ -219,9 +219,8 @@ fn command_block(inputs: &ProgramInputs, verbs: &BTreeMap<&str, BTreeSet<String>
         ("writes", inputs.write_patterns().collect()),
     ];
     let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
-    settings.extend(lists.map(|(name, values)| {
-        (name, format!("[{}]", quoted_list(values.iter().map(String::as_str))))
-    }));
+    settings
+        .extend(lists.map(|(name, values)| (name, format!("[{}]", quoted_list(values.iter())))));
     settings.extend(inputs.flags().map(|flag| (flag, "true".to_owned())));
     aligned_block("processes", &settings)
 }
@@ -240,20 +239,20 @@ pub(super) fn command_line(line: &[Option<String>]) -> String {
         word.as_deref().map_or_else(|| "*".to_owned(), NamePattern::exactly)
     };
     let words: Vec<String> = line.iter().map(word).collect();
-    format!("[{}]", quoted_list(words.iter().map(String::as_str)))
+    format!("[{}]", quoted_list(words.iter()))
 }
 
 /// Returns a list of patterns, on several lines if there are many.
 fn list_of_paths(paths: &BTreeSet<String>) -> String {
     if paths.len() <= MAX_PATHS_PER_LINE {
-        return format!("[{}]", quoted_list(paths.iter().map(String::as_str)));
+        return format!("[{}]", quoted_list(paths.iter()));
     }
     let lines: String = paths.iter().map(|path| format!("      {},\n", quoted(path))).collect();
     format!("[\n{lines}    ]")
 }
 
-pub(super) fn quoted_list<'t>(texts: impl Iterator<Item = &'t str>) -> String {
-    texts.map(quoted).collect::<Vec<_>>().join(", ")
+pub(super) fn quoted_list(texts: impl Iterator<Item = impl AsRef<str>>) -> String {
+    texts.map(|text| quoted(text.as_ref())).collect::<Vec<_>>().join(", ")
 }
 
 pub(super) fn patterns<'w>(paths: impl Iterator<Item = &'w [u8]>) -> BTreeSet<String> {

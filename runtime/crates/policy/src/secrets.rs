@@ -223,8 +223,7 @@ pub(super) fn secret_rule(
         }
         if !forms.is_empty() {
             let pad = if lines.contains("accounts") { " " } else { "" };
-            lines +=
-                &format!("  as      {pad}= [{}]\n", quoted_list(forms.iter().map(String::as_str)));
+            lines += &format!("  as      {pad}= [{}]\n", quoted_list(forms.iter()));
         }
         by_limit.entry(lines).or_default().push(resource);
     }
@@ -232,8 +231,7 @@ pub(super) fn secret_rule(
         let types: BTreeSet<&str> =
             resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
         let paths = patterns(resources.iter().flat_map(|resource| secret_paths(resource)));
-        let (types, paths) =
-            (quoted_list(types.into_iter()), quoted_list(paths.iter().map(String::as_str)));
+        let (types, paths) = (quoted_list(types.into_iter()), quoted_list(paths.iter()));
         // These names have no characters with a special meaning in HCL.
         let pad = if limit.contains("accounts") { " " } else { "" };
         format!(

@@ -45,7 +45,7 @@ pub fn signer_rule(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> Stri
             } else {
                 r#"["assign"]"#
             };
-            let owners = format!("[{}]", quoted_list(owners.iter().map(String::as_str)));
+            let owners = format!("[{}]", quoted_list(owners.iter()));
             settings.extend([("may", may.to_owned()), ("owners", owners)]);
         }
     }

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use host_access::{Domain, PATH};
 use host_functions::kernel::ParameterName;
 use runtime_command::error::CommandError;
-use runtime_model::catalog::{Catalog, CatalogState, Resource};
+use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::rehearsal::Facility;
 use runtime_model::report::{Note, Outcome, RunMode, Severity};
 use runtime_model::selection::Selection;
@@ -206,7 +206,7 @@ pub(crate) fn settled_on_node(
 ) -> Result<BTreeSet<String>, NodeError> {
     let needs_node = |resource: &&Resource| {
         let mut needs = resource.needs.clone();
-        if let CatalogState::Compiled { semantics, .. } = &resource.state {
+        if let Some(semantics) = resource.state.semantics() {
             needs.extend(&semantics.needs);
         }
         needs.contains(&Facility::Device) || needs.contains(&Facility::Mounts)

@@ -5,11 +5,11 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Read as _};
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use runtime_command::error::CommandError;
+use runtime_machine::mounts::path_of;
 use runtime_model::report::{Note, Severity};
 use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, openat2};
 
@@ -142,8 +142,4 @@ fn printf_format(bytes: &[u8]) -> String {
         false => format!("\\{byte:03o}"),
     });
     escaped.collect()
-}
-
-fn path_of(object: &File) -> String {
-    format!("/proc/self/fd/{}", object.as_raw_fd())
 }

@@ -11,7 +11,7 @@ use host_functions::KnownSecrets;
 use host_functions::rehearsal::SURVEY_REQUESTS;
 use runtime_bundle::Bundle;
 use runtime_command::error::CommandError;
-use runtime_model::catalog::{Catalog, CatalogState};
+use runtime_model::catalog::Catalog;
 use runtime_model::report::{Note, Severity};
 use zeroize::Zeroizing;
 
@@ -77,13 +77,13 @@ impl<'c> Secrecy<'c> {
         secrets_dir: &Path,
         reveals: bool,
     ) -> Result<Self, CommandError> {
-        let is_sensitive = |state: &CatalogState| match state {
-            CatalogState::Compiled { semantics, .. } => semantics.sensitive,
-            _ => false,
-        };
         let has_secrets = !catalog.secrets.is_empty()
             || !catalog.node_secrets.is_empty()
-            || catalog.resources.iter().any(|it| is_sensitive(&it.state));
+            || catalog
+                .resources
+                .iter()
+                .filter_map(|it| it.state.semantics())
+                .any(|it| it.sensitive);
         let mut values = Vec::from_iter(bundle.secrets().values().flat_map(|value| value.texts()));
         values.extend(runtime_node::secrets::texts_to_mask(secrets_dir));
         values.retain(|value| !value.trim().is_empty());

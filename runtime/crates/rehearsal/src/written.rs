@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ffi::{CStr, OsStr};
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use runtime_machine::Machine;
+use runtime_machine::mounts::path_of;
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat, statat};
 
 const MAX_ENTRIES: usize = 500_000;
@@ -83,7 +84,6 @@ fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut 
 
 /// Returns true if the overlay has copied this entry from its lower layer.
 fn has_origin(directory: &OwnedFd, name: &CStr) -> bool {
-    let directory = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
-    let path = directory.join(OsStr::from_bytes(name.to_bytes()));
+    let path = PathBuf::from(path_of(directory)).join(OsStr::from_bytes(name.to_bytes()));
     rustix::fs::lgetxattr(path, "trusted.overlay.origin", &mut [0_u8; 0]).is_ok()
 }

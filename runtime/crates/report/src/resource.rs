@@ -129,23 +129,23 @@ fn describe_refresh(refresh: &Refresh, view: &ReportStyle) -> String {
         0 => named.join(", "),
         more => format!("{} and {more} more, shown with -v", named.join(", ")),
     };
-    match refresh.ending {
-        RefreshEnding::Would => format!("planned, triggered by {changed}"),
-        RefreshEnding::Refreshed => format!("done, triggered by {changed}"),
-        RefreshEnding::Handled => format!("included in this change, triggered by {changed}"),
-        RefreshEnding::Suppressed => format!("not needed, triggered by {changed}"),
-        RefreshEnding::Owed => format!("pending until the next run, triggered by {changed}"),
-    }
+    let ending = match refresh.ending {
+        RefreshEnding::Would => "planned",
+        RefreshEnding::Refreshed => "done",
+        RefreshEnding::Handled => "included in this change",
+        RefreshEnding::Suppressed => "not needed",
+        RefreshEnding::Owed => "pending until the next run",
+    };
+    format!("{ending}, triggered by {changed}")
 }
 
 fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style) {
     match resource.outcome.class() {
         OutcomeClass::Changed | OutcomeClass::WouldChange => match resource.action {
             Action::Create => ("+", palette.create),
-            Action::Update => ("~", palette.update),
+            Action::Update | Action::Unchanged | Action::Skip => ("~", palette.update),
             Action::Replace => ("-/+", palette.delete),
             Action::Delete => ("-", palette.delete),
-            Action::Unchanged | Action::Skip => ("~", palette.update),
         },
         OutcomeClass::Unchanged => ("=", palette.dim),
         OutcomeClass::Failed => ("!", palette.error),
@@ -209,13 +209,11 @@ const MAX_NAME_COLUMN_CHARS: usize = 80;
 
 /// Returns the changed attributes with aligned values, followed by the diffs.
 fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
-    let visible_changes: Vec<&Change> = resource
+    let (diffs, values): (Vec<&Change>, Vec<&Change>) = resource
         .changes
         .iter()
         .filter(|change| view.details || !is_implied(change, resource))
-        .collect();
-    let (diffs, values): (Vec<&Change>, Vec<&Change>) =
-        visible_changes.into_iter().partition(|change| change.diff.is_some());
+        .partition(|change| change.diff.is_some());
     let width = values
         .iter()
         .map(|change| line(&change.attribute).chars().count())

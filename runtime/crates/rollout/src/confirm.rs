@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use runtime_command::warning;
 use runtime_controller::remote::protocol::HostStatus;
 use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_error};
 use runtime_model::catalog::{AccessKind, Resource};
 use runtime_model::confirm::ConfirmMode;
-use runtime_model::report::{Note, NoteKind, Outcome, Report, Severity};
+use runtime_model::report::{Note, NoteKind, Outcome, Report};
 
 use crate::estate::{QUERY_TIMEOUT, invocation};
 use crate::host::{HostRun, LOGIN_INTERVAL};
@@ -18,10 +19,6 @@ const UNDO_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Number of further accounts to try. Each refused login counts towards a ban.
 const MAX_OTHER_USERS: usize = 2;
-
-fn warning(message: String, hint: Option<&str>) -> Note {
-    Note { kind: None, severity: Severity::Warning, message, hint: hint.map(str::to_owned) }
-}
 
 impl HostRun<'_> {
     /// Logs in again to confirm an apply that awaits that. `before` is the status from before the apply.

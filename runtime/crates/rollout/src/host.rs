@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use host_access::Domain;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
-use runtime_command::set_flags;
+use runtime_command::{set_flags, warning};
 use runtime_controller::HostBundle;
 use runtime_controller::manifest::{Host, StepPhase};
 use runtime_controller::remote::protocol::{BootPhase, CommandInput, HostStatus, Invocation};
@@ -15,7 +15,7 @@ use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_e
 use runtime_model::author::RunAuthor;
 use runtime_model::catalog::Resource;
 use runtime_model::ids::OwnerName;
-use runtime_model::report::{EffectClass, Note, NoteKind, Outcome, Report, RunMode, Severity};
+use runtime_model::report::{EffectClass, Note, NoteKind, Outcome, Report, RunMode};
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
 use serde_json::{Value as Json, json};
@@ -217,11 +217,6 @@ impl HostRun<'_> {
         self.converge("rehearse", options.to_vec(), Invocation::default()).0
     }
 
-    /// Runs the health checks of the selected resources.
-    fn check_selected_health(&mut self) -> HostResult {
-        self.converge("apply", vec!["--health-only".to_owned()], Invocation::default()).0
-    }
-
     /// Runs all health checks, also in a partial run: each can show that the host does not serve.
     pub(crate) fn check_health(&mut self) -> HostResult {
         self.check_whole_health(&["--health-only"])
@@ -237,7 +232,8 @@ impl HostRun<'_> {
 
     /// Runs the health checks for `--health-only`. A host that a rollout has left out of service fails.
     pub(crate) fn report_health(&mut self) -> HostResult {
-        let mut result = self.check_selected_health();
+        let (mut result, _) =
+            self.converge("apply", vec!["--health-only".to_owned()], Invocation::default());
         match self.read_open_steps() {
             _ if !result.has_succeeded() => {}
             Err(error) => result.fail(Exit::Failed, message(&error)),
@@ -311,12 +307,7 @@ impl HostRun<'_> {
             .map(|reason| CommandError::Refused(format!("the saved plan is outdated: {reason}")));
         match checked.err().or(outdated) {
             Some(CommandError::Refused(reason)) if self.settings.apply.is_none() => {
-                result.notes.push(Note {
-                    kind: None,
-                    severity: Severity::Warning,
-                    message: reason,
-                    hint: None,
-                });
+                result.notes.push(warning(reason, None));
                 (result, saved)
             }
             Some(error) => (HostResult::of_error(&self.host.name, &error), None),
@@ -401,7 +392,7 @@ impl HostRun<'_> {
         };
         let message = format!("{user} has applied the commit {commit}, {gap}");
         if is_own || !is_certain || !is_manifest || !is_grave {
-            self.notes.push(Note { kind: None, severity: Severity::Warning, message, hint: None });
+            self.notes.push(warning(message, None));
             return Ok(());
         }
         Err(CommandError::Refused(format!("{message}: get those changes, or pass `--allow-older`")))
@@ -473,10 +464,7 @@ impl HostRun<'_> {
                 Err(error) => done.push(message(&error)),
             }
         }
-        done.extend(is_open.then(|| {
-            "the host may be out of service: the next apply that succeeds finishes its steps"
-                .to_owned()
-        }));
+        done.extend(is_open.then(|| steps::LEFT_OPEN.to_owned()));
         result.steps = done;
         if result.outcome == HostOutcome::Unchanged {
             result.outcome = HostOutcome::WithChanges;
@@ -650,14 +638,10 @@ fn failure(health: HostResult) -> Option<String> {
 }
 
 fn open_steps_note(owner: &OwnerName) -> Note {
-    Note {
-        kind: None,
-        severity: Severity::Warning,
-        message: format!(
-            "a run of `{owner}` has not finished its steps, so the host may be out of service"
-        ),
-        hint: Some(format!(
-            "a complete apply of `{owner}` runs all of them again, before those of other hosts"
-        )),
-    }
+    let message =
+        format!("a run of `{owner}` has not finished its steps, so the host may be out of service");
+    let hint = format!(
+        "a complete apply of `{owner}` runs all of them again, before those of other hosts"
+    );
+    warning(message, Some(&hint))
 }

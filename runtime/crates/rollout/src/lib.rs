@@ -21,12 +21,11 @@ use std::time::Duration;
 
 use runtime_bundle::BundleFile;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::live::LiveResults;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::{CommandOutput, CommandResult};
-use runtime_command::question;
+use runtime_command::{question, warning};
 use runtime_controller::git::Checkout;
 use runtime_controller::manifest::Host;
 use runtime_controller::remote::{Login, RemoteError, Session};
@@ -36,7 +35,7 @@ use runtime_language::suggest;
 use runtime_model::author::RunAuthor;
 use runtime_model::catalog::{CatalogState, Resource};
 use runtime_model::ids::SecretSlot;
-use runtime_model::report::{Note, Outcome, Report, RunMode, Severity};
+use runtime_model::report::{Note, Outcome, Report, RunMode};
 use runtime_model::selection::{Selection, selectors};
 use runtime_report::ReportStyle;
 use serde_json::Value as Json;
@@ -187,11 +186,10 @@ pub fn run(
         && apply.is_some()
         && (bundle.catalog.has_rollout || !estate.inventory.rollouts.is_empty())
     {
-        return Err(CommandError::Usage {
-            message: "a bundle cannot run the `rollout` blocks of its manifest or of the inventory"
-                .to_owned(),
-            hint: "pass the manifest instead".to_owned(),
-        });
+        return Err(usage(
+            "a bundle cannot run the `rollout` blocks of its manifest or of the inventory",
+            "pass the manifest instead",
+        ));
     }
     refuse_shared_address(hosts)?;
     let settings = RunSettings {
@@ -204,10 +202,9 @@ pub fn run(
     let selection = options.selection.clone();
     let run = EstateRun { settings: &settings, hosts, payload, purpose, selection, output };
     let mut planned = run.plan_all(run.connect_all(facts, approved), approved)?;
-    let mut as_markdown = false;
+    let as_markdown = matches!(purpose, RunPurpose::Plan { as_markdown: true, .. });
     match purpose {
-        RunPurpose::Plan { out, as_markdown: wanted } => {
-            as_markdown = *wanted;
+        RunPurpose::Plan { out, .. } => {
             out.filter(|_| !estate.is_interrupted())
                 .map_or(Ok(()), |path| run.save(&mut planned, path))?;
         }
@@ -239,13 +236,13 @@ pub fn run(
 fn refuse_shared_address(hosts: &[Host]) -> Result<(), CommandError> {
     let groups = overview::group_by(hosts.iter().map(|host| (&host.address, host)));
     match groups.iter().find(|group| group.len() > 1).map(Vec::as_slice) {
-        Some([first, second, ..]) => Err(CommandError::Usage {
-            message: format!(
+        Some([first, second, ..]) => Err(usage(
+            format!(
                 "`{}` and `{}` have the same address, so each would undo the other",
                 first.name, second.name
             ),
-            hint: "describe the machine once, with the labels of both".to_owned(),
-        }),
+            "describe the machine once, with the labels of both",
+        )),
         _ => Ok(()),
     }
 }
@@ -345,7 +342,7 @@ impl<'a> EstateRun<'a> {
             let bundle = match &self.payload {
                 HostPayload::Bundle(bundle) => Arc::clone(bundle),
                 HostPayload::Manifest(manifest) => {
-                    let downloads = Arc::new(DownloadBar::new(self.output.options()));
+                    let downloads = self.output.download_bar();
                     let bundle = manifest.compile_for(host, facts.as_ref(), downloads);
                     Arc::new(
                         bundle.map_err(|error| HostResult::of_error(&host.name, &error.into()))?,
@@ -367,13 +364,11 @@ impl<'a> EstateRun<'a> {
             return Ok(());
         };
         let known = BTreeSet::from_iter(bundles.iter().flat_map(|it| selectors(&it.catalog)));
-        Err(CommandError::Usage {
-            message: format!(
-                "`{selector}` is neither the address of a resource or role, nor a tag"
-            ),
-            hint: suggest::one_of(selector, known.iter().map(String::as_str))
+        Err(usage(
+            format!("`{selector}` is neither the address of a resource or role, nor a tag"),
+            suggest::one_of(selector, known.iter().map(String::as_str))
                 .unwrap_or_else(|| "`runtime plan -v` lists all addresses".to_owned()),
-        })
+        ))
     }
 
     fn plan_all(
@@ -419,7 +414,6 @@ impl<'a> EstateRun<'a> {
         if only.is_empty() && !self.selection.only.is_empty() {
             return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
         }
-        let (change, open_steps, notes, is_settled, is_unhealthy, has_drift) = Default::default();
         let (settings, selection) = (self.settings, Selection { only, skip });
         let mut run = HostRun {
             settings,
@@ -428,12 +422,12 @@ impl<'a> EstateRun<'a> {
             selection,
             session: None,
             approved,
-            change,
-            open_steps,
-            notes,
-            is_settled,
-            is_unhealthy,
-            has_drift,
+            change: Default::default(),
+            open_steps: BTreeSet::new(),
+            notes: Vec::new(),
+            is_settled: false,
+            is_unhealthy: false,
+            has_drift: false,
         };
         if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
             return ended(HostResult::unreachable(&host.name, &error.into()));
@@ -604,7 +598,7 @@ fn not_rehearsed_notes(report: &Report) -> impl Iterator<Item = Note> {
     report.resources.iter().filter(|it| it.outcome == Outcome::NotRehearsed).map(|it| {
         let message =
             format!("`{}` was not rehearsed: {}", it.id, runtime_report::describe_failure(it));
-        Note { kind: None, severity: Severity::Warning, message, hint: None }
+        warning(message, None)
     })
 }
 

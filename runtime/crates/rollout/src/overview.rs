@@ -300,7 +300,7 @@ pub(crate) fn answer(
             ]
         });
     }
-    let style = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+    let style = output.report_style();
     let text =
         if as_markdown { render_markdown(results, style.details) } else { render(results, &style) };
     let (exit, data) = conclusion(results.iter().map(|result| (result.host.as_str(), result.exit)));

@@ -3,9 +3,9 @@
 //! A peer is a host of the same `rollout` block that does not apply in this run.
 
 use runtime_command::error::CommandError;
+use runtime_command::warning;
 use runtime_controller::manifest::Host;
 use runtime_controller::remote::{Login, RemoteError, Session};
-use runtime_model::report::{Note, Severity};
 
 use crate::PlannedHost;
 use crate::estate::{PARALLEL_HOSTS, map_parallel};
@@ -107,11 +107,6 @@ fn check(
             "no host of its rollout would be left in service: bring back {names} first"
         )));
     }
-    run.notes.push(Note {
-        kind: None,
-        severity: Severity::Warning,
-        message: format!("{names} of the same rollout may be out of service"),
-        hint: None,
-    });
+    run.notes.push(warning(format!("{names} of the same rollout may be out of service"), None));
     Ok(())
 }

@@ -16,6 +16,9 @@ use crate::overview::message;
 /// Number of lines at the end of the output that a failure shows.
 const MAX_OUTPUT_LINES: usize = 10;
 
+pub(crate) const LEFT_OPEN: &str =
+    "the host may be out of service: the next apply that succeeds finishes its steps";
+
 /// Returns the name of a step for messages: before `drain`.
 pub(crate) fn title(step: &HostStep) -> String {
     let phase = match step.settings.phase {
@@ -82,10 +85,7 @@ pub fn around_undo(
         run_phase(steps, StepPhase::After, host, place, done)?;
         session.mark_steps(owner, false)?;
     } else {
-        done.push(
-            "the host may be out of service: the next apply that succeeds finishes its steps"
-                .to_owned(),
-        );
+        done.push(LEFT_OPEN.to_owned());
     }
     drained
 }

@@ -9,7 +9,7 @@ use rusqlite::{Connection, OptionalExtension, Row, params};
 use super::claims::{ClaimConflicts, ClaimIndex, OwnedClaim};
 use super::error::StoreError;
 use super::recorded::DroppedPart;
-use super::rows::{canonical_json_or_null, parsed};
+use super::rows::{canonical_json_or_null, claim_in, parsed};
 use super::runs::Receipt;
 use super::store::{StateView, Store};
 use crate::journal::entry::JournalEvent;
@@ -322,11 +322,7 @@ pub(super) fn delete_unclaimed_declarations(
 
 fn owned_claim(row: &Row<'_>) -> rusqlite::Result<OwnedClaim> {
     Ok(OwnedClaim {
-        claim: Claim {
-            domain: row.get("domain")?,
-            key: Key(row.get("key")?),
-            qualifier: row.get("qualifier")?,
-        },
+        claim: claim_in(row)?,
         owner: parsed(row, "owner")?,
         resource: parsed(row, "resource")?,
         declared: canonical_json_or_null(row, "attributes")?,

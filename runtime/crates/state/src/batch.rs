@@ -164,21 +164,14 @@ impl<'s> Batch<'s> {
             )
             .map_err(&failed)?;
         }
-        if matches!(operation, IntentOperation::Perform(_)) {
-            // A shared action does not change the object, so the recorded state stays valid.
-            self.log(
-                run,
-                Some((intent, resource)),
-                JournalEvent::Intent(IntentEvent::Intended),
-                None,
-            )?;
-            return Ok((intent, staging_name));
+        // A shared action does not change the object, so the recorded state stays valid.
+        if !matches!(operation, IntentOperation::Perform(_)) {
+            self.execute(
+                "UPDATE recorded SET converged = 0 WHERE owner = ?1 AND resource = ?2 AND converged = 1",
+                params![owner.as_str(), resource.to_string()],
+            )
+            .map_err(&failed)?;
         }
-        self.execute(
-            "UPDATE recorded SET converged = 0 WHERE owner = ?1 AND resource = ?2 AND converged = 1",
-            params![owner.as_str(), resource.to_string()],
-        )
-        .map_err(&failed)?;
         self.log(run, Some((intent, resource)), JournalEvent::Intent(IntentEvent::Intended), None)?;
         Ok((intent, staging_name))
     }

@@ -4,14 +4,13 @@
 
 use runtime_model::catalog::{Claim, ClaimedObject, RESOURCE_DOMAIN};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
-use runtime_model::key::Key;
 use rusqlite::{Row, params};
 use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
 use super::error::StoreError;
 use super::intents::OpenIntent;
-use super::rows::{canonical, parsed};
+use super::rows::{canonical, claim_in, parsed};
 use super::runs;
 use super::runs::{RunEnding, RunKind, RunStart};
 use super::store::{StateView, Store};
@@ -76,17 +75,17 @@ impl StateView {
         owner: Option<&OwnerName>,
         object: Option<&ClaimedObject>,
     ) -> Result<Vec<ClaimHolding>, StoreError> {
-        let failed = self.failed("read claims");
         let sql = "SELECT owner, resource, domain, key, qualifier FROM claims \
                    WHERE (?1 IS NULL OR owner = ?1) AND (?2 IS NULL OR (domain = ?2 AND key = ?3)) \
                    ORDER BY owner, resource, domain, key, qualifier";
-        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
         let (domain, key) =
             (object.map(|object| &object.domain), object.map(|object| &object.key.0));
-        let rows = statement
-            .query_map(params![owner.map(OwnerName::as_str), domain, key], holding)
-            .map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        self.query_all(
+            "read claims",
+            sql,
+            params![owner.map(OwnerName::as_str), domain, key],
+            holding,
+        )
     }
 
     /// Returns true if `owner` has disowned `object` manually, in a run that is still recorded.
@@ -245,14 +244,9 @@ pub(super) fn forget(
 }
 
 fn holding(row: &Row<'_>) -> rusqlite::Result<ClaimHolding> {
-    let claim = Claim {
-        domain: row.get("domain")?,
-        key: Key(row.get("key")?),
-        qualifier: row.get("qualifier")?,
-    };
     Ok(ClaimHolding {
         owner: parsed(row, "owner")?,
-        held: HeldClaim { resource: parsed(row, "resource")?, claim },
+        held: HeldClaim { resource: parsed(row, "resource")?, claim: claim_in(row)? },
     })
 }
 

@@ -68,9 +68,7 @@ impl FingerprintKey {
         }
         hex::encode(mac.finalize().into_bytes())
     }
-}
 
-impl FingerprintKey {
     /// Returns the keyed digest of `parts`, which may be sensitive. Each use has its own `purpose`.
     pub fn digest<'p>(
         &self,

@@ -147,8 +147,8 @@ fn snapshot_leaves_directory_unchanged() {
         let before = look_at(base.path());
         let snapshot = StateSnapshot::open(&location, scratch.path()).unwrap();
         assert_eq!(
-            snapshot.view().last_report(&name("site")).unwrap().unwrap().0,
-            run,
+            snapshot.view().report(&run).unwrap().as_deref(),
+            Some(r#"{"n":1}"#),
             "the newest commit is seen"
         );
         assert!(

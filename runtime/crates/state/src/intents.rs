@@ -58,18 +58,10 @@ pub struct OpenWork {
 impl StateView {
     /// Returns the open intents of `owner`, or of all owners, oldest first.
     pub fn open_intents(&self, owner: Option<&OwnerName>) -> Result<Vec<OpenIntent>, StoreError> {
-        let failed = self.failed("read open intents");
-        let mut statement = self
-            .connection
-            .prepare(
-                "SELECT * FROM intents INDEXED BY one_open_intent \
-                     WHERE status IN ('intended', 'partial', 'unknown', 'partial_unknown') \
-                     AND (?1 IS NULL OR owner = ?1) ORDER BY intent",
-            )
-            .map_err(&failed)?;
-        let rows =
-            statement.query_map([owner.map(OwnerName::as_str)], open_intent).map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        let sql = "SELECT * FROM intents INDEXED BY one_open_intent \
+                   WHERE status IN ('intended', 'partial', 'unknown', 'partial_unknown') \
+                   AND (?1 IS NULL OR owner = ?1) ORDER BY intent";
+        self.query_all("read open intents", sql, [owner.map(OwnerName::as_str)], open_intent)
     }
 
     /// Returns the resources whose last creation was interrupted or failed, each with the state
@@ -78,10 +70,8 @@ impl StateView {
         &self,
         owner: &OwnerName,
     ) -> Result<BTreeMap<ResourceId, IntendedState>, StoreError> {
-        let failed = self.failed("read the journal");
         let query =
             format!("SELECT * FROM ({INTERRUPTED_CREATIONS}) WHERE owner = ?1 ORDER BY intent");
-        let mut statement = self.connection.prepare(&query).map_err(&failed)?;
         let intended = |row: &Row<'_>| {
             Ok((
                 parsed(row, "resource")?,
@@ -92,8 +82,7 @@ impl StateView {
                 },
             ))
         };
-        let rows = statement.query_map([owner.as_str()], intended).map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        self.query_all("read the journal", &query, [owner.as_str()], intended)
     }
 
     /// Returns the open refresh obligations of `owner`, oldest first.
@@ -117,23 +106,18 @@ impl StateView {
         condition: &str,
         values: &[&str],
     ) -> Result<Vec<OpenObligation>, StoreError> {
-        let failed = self.failed("read open obligations");
         let query = format!(
             "SELECT obligation, subscriber, obligations.status AS status, resource FROM obligations JOIN intents USING (intent) \
              WHERE {condition} ORDER BY obligation"
         );
-        let mut statement = self.connection.prepare(&query).map_err(&failed)?;
-        let rows = statement
-            .query_map(rusqlite::params_from_iter(values), |row| {
-                Ok(OpenObligation {
-                    obligation: row.get("obligation")?,
-                    because_of: parsed(row, "resource")?,
-                    subscriber: parsed(row, "subscriber")?,
-                    status: word(row, "status", ObligationStatus::parse)?,
-                })
+        self.query_all("read open obligations", &query, rusqlite::params_from_iter(values), |row| {
+            Ok(OpenObligation {
+                obligation: row.get("obligation")?,
+                because_of: parsed(row, "resource")?,
+                subscriber: parsed(row, "subscriber")?,
+                status: word(row, "status", ObligationStatus::parse)?,
             })
-            .map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        })
     }
 
     /// Counts the open intents and obligations of all owners.
@@ -151,26 +135,17 @@ impl StateView {
 
     /// Returns the journal entries of `run`, in order.
     pub fn entries(&self, run: &RunId) -> Result<Vec<JournalEntry>, StoreError> {
-        let failed = self.failed("read the journal");
-        let mut statement = self
-            .connection
-            .prepare(
-                "SELECT sequence, events.run AS run, resource, event, detail FROM events LEFT JOIN intents USING (intent) \
-                 WHERE events.run = ?1 ORDER BY sequence",
-            )
-            .map_err(&failed)?;
-        let rows = statement
-            .query_map([run.as_str()], |row| {
-                Ok(JournalEntry {
-                    sequence: row.get("sequence")?,
-                    run: parsed(row, "run")?,
-                    resource: super::rows::parsed_or_null(row, "resource")?,
-                    event: word(row, "event", JournalEvent::parse)?,
-                    detail: row.get("detail")?,
-                })
+        let sql = "SELECT sequence, events.run AS run, resource, event, detail FROM events LEFT JOIN intents USING (intent) \
+                   WHERE events.run = ?1 ORDER BY sequence";
+        self.query_all("read the journal", sql, [run.as_str()], |row| {
+            Ok(JournalEntry {
+                sequence: row.get("sequence")?,
+                run: parsed(row, "run")?,
+                resource: super::rows::parsed_or_null(row, "resource")?,
+                event: word(row, "event", JournalEvent::parse)?,
+                detail: row.get("detail")?,
             })
-            .map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        })
     }
 }
 

@@ -89,7 +89,8 @@ impl Store {
             .map_err(self.view().failed("record the earlier records"))
     }
 
-    /// Gives each resource the records and claims that it had before `run`, except those in `kept`.
+    /// Gives each resource the records and claims that it had before `run`, except the
+    /// `excluded_resources`.
     pub fn apply_inverse(
         &mut self,
         run: &RunId,
@@ -137,7 +138,7 @@ impl Store {
         batch.commit()
     }
 
-    /// Deletes the statements of all runs except those in `kept`.
+    /// Deletes the statements of all runs except `runs`.
     pub fn keep_inverse_of(&mut self, runs: &BTreeSet<RunId>) -> Result<(), StoreError> {
         let sql = "DELETE FROM inverse WHERE run NOT IN (SELECT value FROM json_each(?1))";
         let deleted = self.view().connection.execute(sql, [serde_json::json!(runs).to_string()]);

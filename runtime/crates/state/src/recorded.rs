@@ -9,9 +9,7 @@ use rusqlite::{OptionalExtension as _, Row, params};
 
 use super::batch::Batch;
 use super::error::StoreError;
-use super::rows::{
-    canonical_json, canonical_json_or_null, digest, json_or_null, parsed, read_or_null,
-};
+use super::rows::{canonical_json, canonical_json_or_null, digest, parsed, read_or_null};
 use super::store::{StateView, Store};
 use crate::journal::entry::ResourceRecord;
 
@@ -53,14 +51,10 @@ impl StateView {
         &self,
         owner: &OwnerName,
     ) -> Result<BTreeMap<ResourceId, RunId>, StoreError> {
-        let failed = self.failed("read recorded state");
-        let mut statement = self
-            .connection
-            .prepare("SELECT resource, run FROM recorded WHERE owner = ?1")
-            .map_err(&failed)?;
-        let rows = statement
-            .query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, parsed(row, "run")?)));
-        rows.map_err(&failed)?.collect::<rusqlite::Result<_>>().map_err(&failed)
+        let sql = "SELECT resource, run FROM recorded WHERE owner = ?1";
+        self.query_all("read recorded state", sql, [owner.as_str()], |row| {
+            Ok((parsed(row, "resource")?, parsed(row, "run")?))
+        })
     }
 
     /// Returns the recorded state of every resource of `owner`.
@@ -68,15 +62,10 @@ impl StateView {
         &self,
         owner: &OwnerName,
     ) -> Result<BTreeMap<ResourceId, ResourceRecord>, StoreError> {
-        let failed = self.failed("read recorded state");
         let sql = format!("SELECT {COLUMNS} FROM recorded WHERE owner = ?1");
-        let mut statement = self.connection.prepare(&sql).map_err(&failed)?;
-        let rows = statement.query_map([owner.as_str()], from_row).map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        self.query_all("read recorded state", &sql, [owner.as_str()], from_row)
     }
-}
 
-impl StateView {
     /// Returns the components that have recorded objects which `owner` wants deleted one day, each
     /// with one such resource.
     pub fn deleting_components(
@@ -99,15 +88,12 @@ impl StateView {
         condition: &str,
         owner: &OwnerName,
     ) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
-        let failed = self.failed("read recorded state");
         let sql = format!(
             "SELECT resource, component FROM recorded WHERE {condition} GROUP BY component"
         );
-        let mut statement = self.connection.prepare(&sql).map_err(&failed)?;
-        let rows = statement.query_map([owner.as_str()], |row| {
+        self.query_all("read recorded state", &sql, [owner.as_str()], |row| {
             Ok((parsed(row, "resource")?, digest(row, "component")?))
-        });
-        rows.map_err(&failed)?.collect::<rusqlite::Result<_>>().map_err(&failed)
+        })
     }
 
     /// Returns true if a record names the component with this hexadecimal digest, or one that an
@@ -200,15 +186,12 @@ impl StateView {
         &self,
         owner: &OwnerName,
     ) -> Result<Vec<(ResourceId, String)>, StoreError> {
-        let failed = self.failed("read records");
         let sql = "SELECT resource, inputs FROM recorded WHERE owner = ?1 AND instr(inputs, '\"command\"') \
                    AND json_extract(inputs, '$.command') IS NOT NULL \
                    AND resource NOT IN (SELECT resource FROM claims WHERE owner = ?1)";
-        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let rows = statement
-            .query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, row.get("inputs")?)))
-            .map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        self.query_all("read records", sql, [owner.as_str()], |row| {
+            Ok((parsed(row, "resource")?, row.get("inputs")?))
+        })
     }
 }
 
@@ -324,7 +307,7 @@ fn from_row(row: &Row<'_>) -> rusqlite::Result<(ResourceId, ResourceRecord)> {
         component: digest(row, 1)?,
         schema_version: row.get(2)?,
         inputs: canonical_json(row, 3)?,
-        outputs: json_or_null(row, 4)?,
+        outputs: read_or_null(row, 4)?,
         observed: canonical_json_or_null(row, 5)?,
         secrets: row.get(6)?,
         removal: read_or_null(row, 7)?.unwrap_or_default(),

@@ -6,7 +6,9 @@ use std::str::FromStr;
 
 use runtime_model::canonical;
 use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::Claim;
 use runtime_model::digest::TypedDigest;
+use runtime_model::key::Key;
 use rusqlite::types::Type;
 use rusqlite::{Row, RowIndex};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -81,9 +83,13 @@ fn checked_json(
     Ok(CanonicalJson::from_canonical(text))
 }
 
-/// Parses JSON from a column that may be null.
-pub(super) fn json_or_null(row: &Row<'_>, column: impl Column) -> rusqlite::Result<Option<Json>> {
-    read_or_null(row, column)
+/// Reads a row of the table `claims`.
+pub(super) fn claim_in(row: &Row<'_>) -> rusqlite::Result<Claim> {
+    Ok(Claim {
+        domain: row.get("domain")?,
+        key: Key(row.get("key")?),
+        qualifier: row.get("qualifier")?,
+    })
 }
 
 /// Deserializes a value from the JSON in a column that may be null.

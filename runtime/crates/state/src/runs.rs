@@ -141,22 +141,18 @@ impl StateView {
         condition: &str,
         values: &[&dyn ToSql],
     ) -> Result<Vec<RunRecord>, StoreError> {
-        let failed = self.failed("read runs");
-        let mut statement = self
-            .connection
-            .prepare(&format!("{SELECT_RUN_RECORDS} {condition}"))
-            .map_err(&failed)?;
-        let rows = statement.query_map(values, run_record).map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        self.query_all(
+            "read runs",
+            &format!("{SELECT_RUN_RECORDS} {condition}"),
+            values,
+            run_record,
+        )
     }
 
     /// Returns every owner that has a run or a receipt, sorted.
     pub fn owners(&self) -> Result<Vec<OwnerName>, StoreError> {
-        let failed = self.failed("read owners");
         let sql = "SELECT owner FROM runs WHERE owner IS NOT NULL UNION SELECT owner FROM receipts ORDER BY owner";
-        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let rows = statement.query_map([], |row| parsed(row, "owner")).map_err(&failed)?;
-        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+        self.query_all("read owners", sql, [], |row| parsed(row, "owner"))
     }
 
     /// Returns the stored text of the report of `run`, if it has one.
@@ -167,18 +163,6 @@ impl StateView {
             })
             .optional()
             .map_err(self.failed("read a report"))
-    }
-
-    /// Returns the newest run of `owner` that has a report, and the report as JSON.
-    pub fn last_report(&self, owner: &OwnerName) -> Result<Option<(RunId, String)>, StoreError> {
-        self.connection
-            .query_row(
-                "SELECT run, report FROM reports JOIN runs USING (run) WHERE owner = ?1 ORDER BY sequence DESC LIMIT 1",
-                [owner.as_str()],
-                |row| Ok((parsed(row, "run")?, row.get("report")?)),
-            )
-            .optional()
-            .map_err(self.failed("read the last report"))
     }
 }
 

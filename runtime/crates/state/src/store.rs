@@ -1,8 +1,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use rusqlite::Connection;
 use rusqlite::config::DbConfig;
+use rusqlite::{Connection, Params, Row};
 
 use super::batch::Batch;
 use super::database::CheckedPages;
@@ -31,6 +31,20 @@ impl StateView {
     /// Returns a function that converts errors of SQLite and adds the path of the database.
     pub(crate) fn failed(&self, doing: &'static str) -> impl Fn(rusqlite::Error) -> StoreError {
         error::database(self.path.clone(), doing)
+    }
+
+    /// Returns all rows of a query. An error says that the program cannot do `doing`.
+    pub(super) fn query_all<T, C: FromIterator<T>>(
+        &self,
+        doing: &'static str,
+        sql: &str,
+        values: impl Params,
+        read: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
+    ) -> Result<C, StoreError> {
+        let failed = self.failed(doing);
+        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
+        let rows = statement.query_map(values, read).map_err(&failed)?;
+        rows.collect::<rusqlite::Result<C>>().map_err(&failed)
     }
 }
 

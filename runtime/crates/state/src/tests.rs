@@ -235,11 +235,8 @@ fn receipts_runs_and_reports_round_trip() {
     let store = Store::open(&location).unwrap();
     let view = store.view();
     assert_eq!(view.newest_receipt(&name("site")).unwrap().unwrap(), accepted);
-    assert_eq!(
-        view.last_report(&name("site")).unwrap().unwrap(),
-        (run.clone(), r#"{"new":1}"#.into())
-    );
-    assert_eq!(view.last_report(&name("other")).unwrap(), None);
+    assert_eq!(view.report(&run).unwrap().as_deref(), Some(r#"{"new":1}"#));
+    assert_eq!(view.report(&lost).unwrap(), None);
     let runs = view.runs(None, 10).unwrap();
     assert_eq!((&runs[0].run, runs[0].ending, runs[0].bundle), (&lost, None, None));
     assert_eq!(

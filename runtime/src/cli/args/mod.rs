@@ -31,7 +31,7 @@ pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use project::{HelpArgs, InitArgs, RoleCommand, RoleCopyArgs};
 pub use publish::{
     BundleCommand, BundlePullArgs, BundlePushArgs, BundleRenewArgs, KeyCommand, KeyNewArgs,
-    KeyOption, KeyShowArgs, ModulePushArgs, ModuleSignArgs, SigningOptions,
+    KeyOption, KeyShowArgs, ModulePushArgs, ModuleSignArgs, RegistryOptions, SigningOptions,
 };
 pub use record::{DisownArgs, HistoryArgs, ShowArgs, WhyArgs};
 use runtime_command::set_flags;
@@ -266,10 +266,9 @@ impl NodeCommand {
                     ("--packages", args.packages),
                     ("--forget", args.forget),
                 ];
-                let flags = set_flags(flags);
                 (
                     &args.hosts,
-                    args.node.arguments().chain(flags).collect(),
+                    args.node.arguments().chain(set_flags(flags)).collect(),
                     args.run.iter().cloned().collect(),
                 )
             }
@@ -285,8 +284,11 @@ impl NodeCommand {
                     ("--manual-packages", args.manual_packages),
                     ("--enabled-services", args.enabled_services),
                 ];
-                let flags = set_flags(flags);
-                (&args.hosts, args.node.arguments().chain(flags).collect(), args.objects.clone())
+                (
+                    &args.hosts,
+                    args.node.arguments().chain(set_flags(flags)).collect(),
+                    args.objects.clone(),
+                )
             }
             Self::Run(args) => {
                 let flags = [("--stdin", args.stdin), ("--sensitive", args.sensitive)];

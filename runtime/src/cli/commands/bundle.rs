@@ -1,10 +1,10 @@
 //! `runtime bundle`: pushes, renews and pulls releases.
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use runtime_distribution::{
-    AssignedBundle, Assignment, BundleUpload, DistributionError, PushOptions, Registry,
+    AssignedBundle, Assignment, BundleUpload, DistributionError, PushOptions,
 };
 use runtime_signing::SecretKey;
 use serde_json::json;
@@ -30,10 +30,7 @@ pub(super) fn push(
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.signing.key.key, environment)?;
-    let registry = Registry::new(
-        args.address.clone(),
-        &environment.client(args.signing.registry.ca_file.as_deref()),
-    );
+    let registry = args.signing.registry.open(args.address.clone(), environment);
     let bundles = args.bundles.iter().map(BundleUpload::open).collect::<Result<Vec<_>, _>>()?;
     let description =
         format!("by {}", crate::cli::context::author(&args.bundles[0].path, environment));
@@ -60,10 +57,7 @@ pub(super) fn renew(
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let key = key::read(&args.signing.key.key, environment)?;
-    let registry = Registry::new(
-        args.address.clone(),
-        &environment.client(args.signing.registry.ca_file.as_deref()),
-    );
+    let registry = args.signing.registry.open(args.address.clone(), environment);
     let assignment = registry.renew_release(&push_options(&args.signing, &key))?;
     Ok(answer("renewed", &assignment))
 }
@@ -72,8 +66,7 @@ pub(super) fn pull(
     args: &BundlePullArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
-    let registry =
-        Registry::new(args.address.clone(), &environment.client(args.registry.ca_file.as_deref()));
+    let registry = args.registry.open(args.address.clone(), environment);
     let (_, assignment) = registry.assignment(None)?.expect("no assignment is known");
     if assignment.signer != args.signer {
         let message =
@@ -116,10 +109,7 @@ pub(super) fn pull(
                 selected.len(),
                 bundle_lines(&assignment).trim_end()
             );
-            return Err(CommandError::Usage {
-                message,
-                hint: "select one with `--owner` or `--digest`".to_owned(),
-            });
+            return Err(usage(message, "select one with `--owner` or `--digest`"));
         }
     }
     result.remark += &format!("wrote `{}`\n", path.display());

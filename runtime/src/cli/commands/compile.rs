@@ -1,12 +1,9 @@
 //! `runtime compile`.
 
-use std::sync::Arc;
-
 use host_access::terminal::line;
 use runtime_command::count;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::warning_note;
 use runtime_controller::CompileSummary;
@@ -23,8 +20,7 @@ pub(super) fn run(
 ) -> Result<CommandResult, CommandError> {
     super::key::refuse_as_output(&args.output)?;
     let request = context::compile_request(args, environment)?;
-    let summary =
-        runtime_controller::compile(&request, Arc::new(DownloadBar::new(output.options())))?;
+    let summary = runtime_controller::compile(&request, output.download_bar())?;
     let output = line(&args.output.display().to_string());
     let remark = format!(
         "compiled `{}` to `{output}`: {}\n{}",

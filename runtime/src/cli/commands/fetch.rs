@@ -1,11 +1,8 @@
 //! `runtime fetch`.
 
-use std::sync::Arc;
-
 use host_access::terminal::line;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::{FetchedModule, ModuleFetchOptions};
 use runtime_distribution::DistributionError;
@@ -57,11 +54,7 @@ pub(super) fn run(
         modules.iter().map(|it| json!({ "name": it.name, "locked": it.locked, "new": it.is_new })),
     );
     let mut downloads = Vec::new();
-    for one in runtime_controller::pin(
-        &request,
-        args.update,
-        Arc::new(DownloadBar::new(output.options())),
-    )? {
+    for one in runtime_controller::pin(&request, args.update, output.download_bar())? {
         let word = if one.is_new { "pinned   " } else { "unchanged" };
         text += &format!("{word}  {}  {}\n", line(&one.address), one.checksum.short());
         downloads

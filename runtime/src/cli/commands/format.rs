@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host_access::terminal::line;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::files;
 use runtime_command::output::CommandResult;
@@ -28,11 +28,10 @@ const MAX_DIRECTORY_DEPTH: usize = 32;
 
 pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CommandError> {
     if args.paths.len() > 1 && args.paths.iter().any(|path| is_standard_input(path)) {
-        let hint = "format the standard input alone: `runtime fmt -`".to_owned();
-        return Err(CommandError::Usage {
-            message: "`-` cannot be combined with files".to_owned(),
-            hint,
-        });
+        return Err(usage(
+            "`-` cannot be combined with files",
+            "format the standard input alone: `runtime fmt -`",
+        ));
     }
     let mut paths = Vec::new();
     for path in &args.paths {
@@ -107,8 +106,8 @@ fn collect_manifests(
     }
     for name in files::names(path)?.iter().filter(|name| !name.starts_with('.')) {
         let inner = files::within(path, name);
-        let is_directory = inner.is_dir() && !inner.is_symlink() && depth < MAX_DIRECTORY_DEPTH;
-        if is_directory || inner.is_file() && name.ends_with(".hcl") {
+        let is_directory = inner.is_dir() && depth < MAX_DIRECTORY_DEPTH;
+        if !inner.is_symlink() && (is_directory || inner.is_file() && name.ends_with(".hcl")) {
             collect_manifests(&inner, depth + 1, into)?;
         }
     }

@@ -2,7 +2,7 @@
 
 use clap::builder::styling::Style;
 use include_dir::{Dir, include_dir};
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::wrap::fill;
 use runtime_language::suggest;
@@ -101,7 +101,7 @@ fn unknown_page(name: &str) -> CommandError {
     let hint = runtime_controller::advice_for_type(name)
         .or_else(|| suggest::did_you_mean(name, names))
         .unwrap_or_else(|| "`runtime help` lists the pages".to_owned());
-    CommandError::Usage { message: format!("there is no page `{name}`"), hint }
+    usage(format!("there is no page `{name}`"), hint)
 }
 
 /// Turns the Markdown of our pages into text. Each row of a table becomes a paragraph below its first cell.

@@ -1,11 +1,8 @@
 //! `runtime inspect`.
 
-use std::sync::Arc;
-
 use runtime_command::count;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
-use runtime_command::observe::DownloadBar;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::CompileRequest;
 use runtime_language::suggest;
@@ -31,7 +28,7 @@ pub(super) fn run(
             output: scratch.path().join("site.wasm.tar"),
             ..context::validate_request(&args.subject, &args.options, environment)?
         };
-        runtime_controller::compile(&request, Arc::new(DownloadBar::new(output.options())))?;
+        runtime_controller::compile(&request, output.download_bar())?;
         runtime_controller::inspect_bundle(&request.output)?
     } else {
         runtime_controller::inspect_bundle(&args.subject)
@@ -58,19 +55,18 @@ fn draw(
             catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
         let hint = suggest::one_of_addresses(&address, '.', known.iter().map(String::as_str))
             .unwrap_or_else(|| "the bundle has no resources".to_owned());
-        CommandError::Usage { message: format!("the bundle has no resource `{address}`"), hint }
+        usage(format!("the bundle has no resource `{address}`"), hint)
     })?;
     let text = graph.render(format).ok_or_else(|| {
         let (resources, arrows) = graph.counts();
-        CommandError::Usage {
-            message: format!(
+        usage(
+            format!(
                 "the graph is too large for `svg`: {} and {}",
                 count(resources, "resource"),
                 count(arrows, "arrow")
             ),
-            hint: "draw a part of it with `--around ADDRESS`, or use `--graph dot` with Graphviz"
-                .to_owned(),
-        }
+            "draw a part of it with `--around ADDRESS`, or use `--graph dot` with Graphviz",
+        )
     })?;
     Ok(CommandResult::data(
         text.clone(),

@@ -6,7 +6,7 @@ use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use runtime_signing::{KeyError, PublicKey, SecretKey};
 use serde_json::json;
@@ -28,7 +28,7 @@ pub(super) fn new(
         [&secret_path, &public_path].into_iter().find(|it| it.symlink_metadata().is_ok())
     {
         let message = format!("`{}` exists already", path.display());
-        return Err(CommandError::Usage { message, hint: "choose another name".to_owned() });
+        return Err(usage(message, "choose another name"));
     }
     let password = args.password.then(|| new_password(environment)).transpose()?;
     let (secret, public) = SecretKey::generate(password)
@@ -60,10 +60,7 @@ fn answer(key: &PublicKey) -> CommandResult {
 pub(super) fn refuse_as_output(path: &Path) -> Result<(), CommandError> {
     if path.is_file() && read_file(path).is_ok_and(|it| it.starts_with("untrusted comment:")) {
         let message = format!("`{}` is a key", path.display());
-        return Err(CommandError::Usage {
-            message,
-            hint: "name another file for the output".to_owned(),
-        });
+        return Err(usage(message, "name another file for the output"));
     }
     Ok(())
 }
@@ -76,10 +73,10 @@ pub(super) fn read(path: &Path, environment: &Environment) -> Result<SecretKey, 
 fn parse(text: &str, path: &Path, environment: &Environment) -> Result<SecretKey, CommandError> {
     let prompt = format!("Password of `{}`: ", path.display());
     SecretKey::parse(text, || password(&prompt, environment).ok()).map_err(|source| match source {
-        KeyError::NoPassword => CommandError::Usage {
-            message: format!("the key `{}` has a password", path.display()),
-            hint: "run the command in a terminal, or set $RUNTIME_KEY_PASSWORD".to_owned(),
-        },
+        KeyError::NoPassword => usage(
+            format!("the key `{}` has a password", path.display()),
+            "run the command in a terminal, or set $RUNTIME_KEY_PASSWORD",
+        ),
         source => CommandError::Key { path: path.to_owned(), source },
     })
 }
@@ -92,8 +89,7 @@ fn password(prompt: &str, environment: &Environment) -> Result<String, CommandEr
 fn new_password(environment: &Environment) -> Result<String, CommandError> {
     let first = password("Password: ", environment)?;
     if first.is_empty() || first != password("Password again: ", environment)? {
-        let message = "the passwords are empty or differ".to_owned();
-        return Err(CommandError::Usage { message, hint: "run the command again".to_owned() });
+        return Err(usage("the passwords are empty or differ", "run the command again"));
     }
     Ok(first)
 }

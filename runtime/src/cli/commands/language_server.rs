@@ -4,12 +4,12 @@ use std::path::Path;
 
 use lsp_server::Connection;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use runtime_controller::DraftChecker;
 use serde_json::Value as Json;
 
-use crate::cli::args::{CompileOptions, LanguageServerArgs};
+use crate::cli::args::LanguageServerArgs;
 use crate::cli::context;
 use crate::language_server::serve;
 
@@ -17,17 +17,13 @@ pub(super) fn run(
     args: &LanguageServerArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
-    let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
     let drafts =
-        DraftChecker::new(context::validate_request(Path::new(""), &options, environment)?)?;
+        DraftChecker::new(context::inputs_request(Path::new(""), &args.inputs, environment)?)?;
     let (connection, threads) = Connection::stdio();
     let served = serve(&connection, drafts);
     // The threads end once the connection is closed.
     drop(connection);
-    served.map_err(|error| CommandError::Usage {
-        message: error.to_string(),
-        hint: "an editor starts this command".to_owned(),
-    })?;
+    served.map_err(|error| usage(error.to_string(), "an editor starts this command"))?;
     threads
         .join()
         .map_err(|source| CommandError::Read { path: "standard input".into(), source })?;

@@ -1,7 +1,7 @@
 //! The commands. Each has a file that turns its arguments into an answer.
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_rollout::RunPurpose;
 use runtime_rollout::saved_plans::HostPlans;
@@ -103,9 +103,6 @@ fn run_on_node(
         NodeCommand::Show(args) => args.plan(),
         _ => None,
     };
-    let usage = |message: &str, hint: &str| {
-        Err(CommandError::Usage { message: message.to_owned(), hint: hint.to_owned() })
-    };
     match (command, plan_file.map(HostPlans::read).transpose()?.flatten()) {
         (NodeCommand::Show(args), Some(plans)) => Ok(plans.show(args.markdown, output)),
         (NodeCommand::Rehearse(args), _) if !args.run.hosts.on.is_empty() => hosts::run(
@@ -121,10 +118,10 @@ fn run_on_node(
         (NodeCommand::Apply(args), None)
             if !args.run.hosts.on.is_empty() && args.plan.is_some() =>
         {
-            usage(
+            Err(usage(
                 "`--plan` names no plan for hosts",
                 "save one with `runtime plan --on HOST --out FILE`",
-            )
+            ))
         }
         (NodeCommand::Apply(args), approved)
             if approved.is_some() || !args.run.hosts.on.is_empty() =>
@@ -141,15 +138,14 @@ fn run_on_node(
             | NodeCommand::Rehearse(RehearseArgs { run, .. }),
             _,
         ) if run.hosts != HostOptions::default() => {
-            usage("an option for hosts has no effect on this machine", "add `--on HOST`")
+            Err(usage("an option for hosts has no effect on this machine", "add `--on HOST`"))
         }
         #[cfg(target_os = "linux")]
         _ => super::node::run(command, environment, output),
         #[cfg(not(target_os = "linux"))]
-        _ => Err(CommandError::Usage {
-            message: format!("`{}` only works on Linux", command.name()),
-            hint: "run it on the machine itself, or add `--on HOST` if the command has that option"
-                .to_owned(),
-        }),
+        _ => Err(usage(
+            format!("`{}` only works on Linux", command.name()),
+            "run it on the machine itself, or add `--on HOST` if the command has that option",
+        )),
     }
 }

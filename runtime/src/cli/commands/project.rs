@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use host_access::terminal::line;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use runtime_controller::manifest::BuiltinRole;
 use serde_json::json;
@@ -63,10 +63,10 @@ fn write_new(directory: &Path, files: &[(&str, &str)]) -> Result<Vec<String>, Co
         line(&path.strip_prefix(".").unwrap_or(&path).display().to_string())
     };
     if let Some((name, _)) = files.iter().find(|(name, _)| exists(&directory.join(name))) {
-        return Err(CommandError::Usage {
-            message: format!("`{}` already exists, so nothing was written", shown(name)),
-            hint: "name another directory as the last argument".to_owned(),
-        });
+        return Err(usage(
+            format!("`{}` already exists, so nothing was written", shown(name)),
+            "name another directory as the last argument",
+        ));
     }
     for (name, text) in files {
         scaffold::write_file(&directory.join(name), text)?;

@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use host_access::terminal::line;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::{count, files};
 use runtime_controller::manifest_tests::TestRun;
@@ -18,7 +17,7 @@ use runtime_controller::{TestFile, TestResult};
 use runtime_rehearsal::role_test::run as run_on_machine;
 use serde_json::json;
 
-use crate::cli::args::{CompileOptions, TestArgs};
+use crate::cli::args::TestArgs;
 use crate::cli::context;
 
 /// End of the names of test files.
@@ -29,11 +28,10 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let progress: Arc<dyn DownloadProgress> = Arc::new(DownloadBar::new(output.options()));
-    let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
+    let progress: Arc<dyn DownloadProgress> = output.download_bar();
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
     for (manifest, file) in test_files(&args.subject)? {
-        let request = context::validate_request(&manifest, &options, environment)?;
+        let request = context::inputs_request(&manifest, &args.inputs, environment)?;
         let filter = args.filter.as_deref().unwrap_or_default();
         let Some(tests_of_file) = TestFile::open(&request, &file, filter, Arc::clone(&progress))?
         else {
@@ -70,10 +68,10 @@ pub(super) fn run(
         }
     }
     if tests.is_empty() {
-        return Err(CommandError::Usage {
-            message: "no test has this name".to_owned(),
-            hint: "remove `--filter`, or use a part of the name of a `run` block".to_owned(),
-        });
+        return Err(usage(
+            "no test has this name",
+            "remove `--filter`, or use a part of the name of a `run` block",
+        ));
     }
     text += &format!(
         "\n{}: {} passed, {failed} failed\n",
@@ -92,10 +90,7 @@ fn run_on_machine<T>(
     _: &Environment,
     _: &CommandOutput,
 ) -> Result<TestResult, CommandError> {
-    Err(CommandError::Usage {
-        message: "a test with an `image` needs Linux".to_owned(),
-        hint: "select other tests with `--filter`".to_owned(),
-    })
+    Err(usage("a test with an `image` needs Linux", "select other tests with `--filter`"))
 }
 
 fn render_result(result: &TestResult) -> String {
@@ -139,11 +134,10 @@ fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CommandError> {
     };
     if found.is_empty() {
         let display_path = line(&subject.display().to_string());
-        return Err(CommandError::Usage {
-            message: format!("there are no tests for `{display_path}`"),
-            hint: "write them in a file whose name ends in `.test.hcl`, beside the manifest: `site.test.hcl` for `site.hcl`"
-                .to_owned(),
-        });
+        return Err(usage(
+            format!("there are no tests for `{display_path}`"),
+            "write them in a file whose name ends in `.test.hcl`, beside the manifest: `site.test.hcl` for `site.hcl`",
+        ));
     }
     Ok(found)
 }

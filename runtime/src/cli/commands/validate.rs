@@ -1,13 +1,11 @@
 //! `runtime validate`.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use host_access::terminal::line;
 use runtime_command::count;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::{CommandOutput, CommandResult};
 use serde_json::json;
 
@@ -35,8 +33,7 @@ fn validate_manifest(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(path, options, environment)?;
-    let summary =
-        runtime_controller::validate(&request, Arc::new(DownloadBar::new(output.options())))?;
+    let summary = runtime_controller::validate(&request, output.download_bar())?;
     let text = format!(
         "`{}` is valid: {}\n",
         line(&path.display().to_string()),

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_controller::sources;
 use zeroize::Zeroizing;
 
@@ -31,9 +31,11 @@ pub(super) fn settings(environment: &Environment) -> Result<sources::SourceSetti
 fn logins(path: &Path) -> Result<sources::Logins, CommandError> {
     let text = std::fs::read_to_string(path)
         .map_err(|source| CommandError::Read { path: path.to_owned(), source })?;
-    Zeroizing::new(text).parse().map_err(|line| CommandError::Usage {
-        message: format!("line {line} of `{}` is not a login", path.display()),
-        hint: "write `https://HOST/PATH/ login USER:PASSWORD` or `https://HOST/PATH/ header NAME: VALUE`".to_owned(),
+    Zeroizing::new(text).parse().map_err(|line| {
+        usage(
+            format!("line {line} of `{}` is not a login", path.display()),
+            "write `https://HOST/PATH/ login USER:PASSWORD` or `https://HOST/PATH/ header NAME: VALUE`",
+        )
     })
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use host_access::terminal::line;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::files;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_language::edit::{EditError, set_attribute};
@@ -30,7 +30,7 @@ pub(super) fn run(
     };
     let request = apply::request(&run, RunMode::Noop, environment, output)?;
     let Some(observed) = runtime_node::observe(&request, resource)? else {
-        return Err(usage_error(
+        return Err(usage(
             format!("the manifest has no resource `{resource}`"),
             "`runtime plan -v` lists all resources",
         ));
@@ -62,14 +62,14 @@ fn edited_manifest(
 ) -> Result<String, CommandError> {
     let AcceptArgs { manifest, resource, .. } = args;
     if observed.outcome != Outcome::WouldChange {
-        return Err(usage_error(
+        return Err(usage(
             format!("`{resource}` cannot be compared with the node"),
             "`runtime plan` shows the reason",
         ));
     }
     if observed.action != Action::Update {
         let message = format!("the object of `{resource}` is missing, or of another kind");
-        return Err(usage_error(
+        return Err(usage(
             message,
             "remove the resource from the manifest, or declare `ensure = \"absent\"`",
         ));
@@ -80,7 +80,7 @@ fn edited_manifest(
         .values
         .iter()
         .try_fold(text.to_owned(), set)
-        .map_err(|error| usage_error(error.to_string(), &hint(manifest, &error)))
+        .map_err(|error| usage(error.to_string(), hint(manifest, &error)))
 }
 
 fn hint(manifest: &Path, error: &EditError) -> String {
@@ -91,8 +91,4 @@ fn hint(manifest: &Path, error: &EditError) -> String {
         EditError::NoBlock(_) => "edit the block that declares it, or its `for_each`".to_owned(),
         EditError::NoValue { .. } => "`runtime plan` shows the difference".to_owned(),
     }
-}
-
-fn usage_error(message: String, hint: &str) -> CommandError {
-    CommandError::Usage { message, hint: hint.to_owned() }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::live::LiveResults;
 use runtime_command::manifest::LocalManifest;
@@ -13,7 +13,7 @@ use runtime_command::progress::RunProgress;
 use runtime_command::signals::Interruptions;
 use runtime_command::{files, markdown, question};
 use runtime_model::error_kind::ErrorKind;
-use runtime_model::report::{Note, RunMode, Severity};
+use runtime_model::report::{Note, RunMode};
 use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;
 
@@ -102,14 +102,15 @@ fn image_scratch(
     {
         return Ok(None);
     }
-    let directory =
-        tempfile::tempdir_in(&environment.scratch).map_err(|error| CommandError::Usage {
-            message: format!(
+    let directory = tempfile::tempdir_in(&environment.scratch).map_err(|error| {
+        usage(
+            format!(
                 "cannot make a temporary directory in `{}`: {error}",
                 environment.scratch.display()
             ),
-            hint: "set `$TMPDIR`".to_owned(),
-        })?;
+            "set `$TMPDIR`",
+        )
+    })?;
     Ok(Some(directory))
 }
 
@@ -161,7 +162,7 @@ fn tell_agent(request: &NodeRequest, owner: &runtime_model::ids::OwnerName) -> O
         ),
         _ => return None,
     };
-    Some(Note { kind: None, severity: Severity::Warning, message, hint: Some(hint.to_owned()) })
+    Some(runtime_command::warning(message, Some(hint)))
 }
 
 /// Runs `request` and returns its report as the answer.
@@ -205,7 +206,7 @@ pub(super) fn report(
     if let Some(revealed) = &request.revealed {
         output.remark(&revealed.take());
     }
-    let view = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+    let view = output.report_style();
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
     let text = match as_markdown {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_controller::{CompileRequest, TargetFacts};
 use runtime_model::report::RunMode;
 use runtime_node::{NodeRequest, StateRequest};
@@ -133,10 +133,11 @@ pub fn state_request(
 fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf, CommandError> {
     let beneath_root = || state.root.as_ref().map(|root| root.join("var/lib/runtime"));
     let chosen = state.state_dir.clone().or_else(beneath_root).or_else(|| environment.state_dir());
-    chosen.ok_or_else(|| CommandError::Usage {
-        message: "no state directory: neither `XDG_STATE_HOME` nor `HOME` is an absolute path"
-            .to_owned(),
-        hint: "set `--state-dir`".to_owned(),
+    chosen.ok_or_else(|| {
+        usage(
+            "no state directory: neither `XDG_STATE_HOME` nor `HOME` is an absolute path",
+            "set `--state-dir`",
+        )
     })
 }
 

@@ -1,7 +1,7 @@
 //! `runtime export`.
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use runtime_model::report::RunMode;
 use runtime_node::{ExportRequest, ExportedObject};
@@ -15,10 +15,9 @@ pub(super) fn run(
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let hint = "run `runtime export --help` for examples";
-    let usage = |message: String| CommandError::Usage { message, hint: hint.to_owned() };
     let objects = args.objects.iter().map(|text| {
         text.parse::<ExportedObject>()
-            .map_err(|why| usage(format!("invalid object `{text}`: {why}")))
+            .map_err(|why| usage(format!("invalid object `{text}`: {why}"), hint))
     });
     let request = ExportRequest {
         node: context::node_request(None, &args.node, RunMode::Noop, environment)?,

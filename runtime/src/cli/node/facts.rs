@@ -2,7 +2,7 @@
 
 use host_access::terminal::line;
 use host_functions::facts::Facts;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use runtime_language::suggest;
 use serde_json::{Value as Json, json};
@@ -59,7 +59,7 @@ fn unknown_fact_error(query: &str, within: &Json, name: &str) -> CommandError {
     let names = within.as_object().into_iter().flatten().map(|(known, _)| known.as_str());
     let hint = suggest::one_of(name, names)
         .unwrap_or_else(|| "run `runtime facts` to list all facts".to_owned());
-    CommandError::UnknownFact { query: query.to_owned(), hint }
+    usage(format!("unknown fact `{query}`"), hint)
 }
 
 #[cfg(test)]

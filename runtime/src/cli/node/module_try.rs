@@ -15,7 +15,6 @@ use runtime_bundle::Bundle;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::CommandOutput;
 use runtime_command::progress::RunProgress;
 use runtime_controller::manifest_tests::{TRY_PREAMBLE, TryFile, TryStep, read_try_file};
@@ -94,11 +93,7 @@ pub(in crate::cli) fn run(
 ) -> Result<TrialReport, CommandError> {
     let file = read_try_file(&input.path.display().to_string(), &input.text)
         .map_err(ControllerError::Manifest)?;
-    let (digest, described) = runtime_controller::describe_component(
-        &input.component,
-        crate::builtins::ALL,
-        environment.cache(),
-    )?;
+    let (digest, described) = context::describe(&input.component, environment)?;
     let description = described.into_type();
     runtime_policy::Reach::of_requests(&description.capabilities).map_err(|problem| {
         CommandError::Refused(format!("no policy can grant all requests of the module: {problem}"))
@@ -230,11 +225,8 @@ impl Trial<'_> {
                 unsaved: Arc::new([(input.path.clone(), text.to_owned())].into()),
                 ..shared.clone()
             };
-            let (bundle, _) = runtime_controller::compile_here(
-                &request,
-                &|_| None,
-                Arc::new(DownloadBar::new(self.output.options())),
-            )?;
+            let (bundle, _) =
+                runtime_controller::compile_here(&request, &|_| None, self.output.download_bar())?;
             let catalog = bundle.catalog().map_err(NodeError::from)?;
             Ok(Declarations { bundle, catalog })
         };

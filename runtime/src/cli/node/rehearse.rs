@@ -12,7 +12,6 @@ use runtime_controller::{CompileRequest, TargetFacts};
 use runtime_model::report::{Report, RunMode};
 use runtime_node::NodeRequest;
 use runtime_rehearsal::{CopyOptions, CopyRequest, NodeCopy, image, rehearse};
-use runtime_report::ReportStyle;
 
 use super::apply;
 use crate::cli::args::{MachineOptions, RehearsalOptions, RehearseArgs};
@@ -93,13 +92,12 @@ fn copy_node(
 }
 
 fn render(report: &Report, output: &CommandOutput) -> String {
-    let style = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
-    runtime_report::render(report, &style)
+    runtime_report::render(report, &output.report_style())
 }
 
 fn answer(report: &Report, detailed_exitcode: bool, output: &CommandOutput) -> CommandResult {
     for resource in &report.resources {
-        output.record("resource", || [("resource", runtime_report::resource_record(resource))]);
+        output.record_resource(resource);
     }
     CommandResult {
         exit: Exit::of_report(report, detailed_exitcode),

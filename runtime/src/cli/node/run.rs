@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use host_access::terminal::{block, paragraph};
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::interrupts::Interrupts;
 use runtime_command::manifest::LocalManifest;
@@ -78,10 +78,11 @@ fn find_program(name: &str) -> Result<String, CommandError> {
     } else {
         paths.find(|it| it.is_file())
     };
-    found.map(|path| path.to_string_lossy().into_owned()).ok_or_else(|| CommandError::Usage {
-        message: format!("there is no program `{name}`"),
-        hint: "name it by its absolute path; for pipes and variables, write `-- sh -c '…'`"
-            .to_owned(),
+    found.map(|path| path.to_string_lossy().into_owned()).ok_or_else(|| {
+        usage(
+            format!("there is no program `{name}`"),
+            "name it by its absolute path; for pipes and variables, write `-- sh -c '…'`",
+        )
     })
 }
 

@@ -3,12 +3,11 @@
 use std::io::ErrorKind;
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::markdown;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_model::report::Report;
 use runtime_node::NodeError;
-use runtime_report::ReportStyle;
 use serde_json::json;
 
 use super::context;
@@ -20,21 +19,16 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let report_style =
-        ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+    let report_style = output.report_style();
     let record_resources = |report: &Report| {
-        report.resources.iter().for_each(|resource| {
-            output.record("resource", || [("resource", runtime_report::resource_record(resource))])
-        });
+        report.resources.iter().for_each(|resource| output.record_resource(resource));
     };
     if let Some(path) = args.plan() {
         let plan = runtime_node::read_plan(path).map_err(|error| match error {
-            NodeError::ReadPlan { source, .. } if source.kind() == ErrorKind::NotFound => {
-                CommandError::Usage {
-                    message: format!("`{}` is neither the id of a run nor a file", path.display()),
-                    hint: "`runtime history` lists the ids".to_owned(),
-                }
-            }
+            NodeError::ReadPlan { source, .. } if source.kind() == ErrorKind::NotFound => usage(
+                format!("`{}` is neither the id of a run nor a file", path.display()),
+                "`runtime history` lists the ids",
+            ),
             error => error.into(),
         })?;
         record_resources(&plan.report);

@@ -10,7 +10,6 @@ use runtime_command::question;
 use runtime_command::signals::Interruptions;
 use runtime_model::report::{Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
-use runtime_report::ReportStyle;
 use serde_json::json;
 
 use super::context;
@@ -30,12 +29,9 @@ pub(super) fn run(
             json!({ "runs": runs }),
         ));
     }
-    let report_style =
-        ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+    let report_style = output.report_style();
     let answer = |report: &Report| {
-        report.resources.iter().for_each(|resource| {
-            output.record("resource", || [("resource", runtime_report::resource_record(resource))])
-        });
+        report.resources.iter().for_each(|resource| output.record_resource(resource));
         CommandResult {
             exit: Exit::of_report(report, false),
             ..CommandResult::data(

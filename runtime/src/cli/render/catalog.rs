@@ -3,21 +3,20 @@
 use host_access::terminal::line;
 use runtime_command::count;
 use runtime_model::catalog::{
-    Catalog, CatalogModule, CatalogState, Claim, Control, DeferredPart, Edge, Effect,
-    ProviderCandidates, ProviderOptions, Resource,
+    Catalog, CatalogModule, CatalogState, Control, DeferredPart, Edge, Effect, ProviderCandidates,
+    ProviderOptions, Resource,
 };
 use runtime_model::digest::BundleDigest;
 use runtime_model::health::Health;
 use runtime_model::ids::ProviderName;
 use runtime_report::{size, value};
 
-use super::{reason, table};
+use super::{claim_text, heading, reason, row, table};
 
 /// Returns the catalog of `bundle` as text.
 pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String {
     let mut lines = table(&header_rows(bundle, catalog), "");
-    lines.push(String::new());
-    lines.push("modules".to_owned());
+    lines.extend(heading("modules"));
     let module = |(name, module): (&_, &CatalogModule)| {
         vec![
             format!("{name}"),
@@ -27,13 +26,11 @@ pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String
     };
     lines.extend(table(&catalog.modules.iter().map(module).collect::<Vec<_>>(), "  "));
     if !catalog.providers.is_empty() {
-        lines.push(String::new());
-        lines.push("providers, selected on the node".to_owned());
+        lines.extend(heading("providers, selected on the node"));
         lines.extend(table(&provider_rows(catalog), "  "));
     }
     if !catalog.target_facts.is_empty() {
-        lines.push(String::new());
-        lines.push("required facts".to_owned());
+        lines.extend(heading("required facts"));
         lines.extend(
             catalog
                 .target_facts
@@ -42,17 +39,14 @@ pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String
         );
     }
     if !catalog.secrets.is_empty() {
-        lines.push(String::new());
-        lines.push("secrets in the bundle".to_owned());
+        lines.extend(heading("secrets in the bundle"));
         lines.extend(catalog.secrets.iter().map(|slot| format!("  {slot}")));
     }
     if !catalog.node_secrets.is_empty() {
-        lines.push(String::new());
-        lines.push("secrets on the node".to_owned());
+        lines.extend(heading("secrets on the node"));
         lines.extend(catalog.node_secrets.iter().map(|name| format!("  {name}")));
     }
-    lines.push(String::new());
-    lines.push("resources, in order".to_owned());
+    lines.extend(heading("resources, in order"));
     for resource in &catalog.resources {
         let edges = catalog.edges.iter().filter(|edge| edge.dependent == resource.id);
         lines.extend(resource_lines(resource, edges));
@@ -66,14 +60,13 @@ fn header_rows(bundle: &BundleDigest, catalog: &Catalog) -> Vec<Vec<String>> {
         names => names.iter().map(|name| line(name)).collect::<Vec<_>>().join(", "),
     };
     let bytes = catalog.assets.values().map(|asset| asset.size).sum();
-    let rows = [
-        ("bundle", bundle.to_string()),
-        ("owner", catalog.owner.to_string()),
-        ("serial", catalog.serial.to_string()),
-        ("nodes", audience),
-        ("assets", format!("{}, {}", count(catalog.assets.len(), "asset"), size(bytes))),
-    ];
-    rows.into_iter().map(|(name, text)| vec![name.to_owned(), text]).collect()
+    vec![
+        row("bundle", bundle.to_string()),
+        row("owner", catalog.owner.to_string()),
+        row("serial", catalog.serial.to_string()),
+        row("nodes", audience),
+        row("assets", format!("{}, {}", count(catalog.assets.len(), "asset"), size(bytes))),
+    ]
 }
 
 fn provider_rows(catalog: &Catalog) -> Vec<Vec<String>> {
@@ -115,10 +108,6 @@ fn resource_lines<'a>(resource: &Resource, edges: impl Iterator<Item = &'a Edge>
     lines
 }
 
-fn row(name: &str, text: String) -> Vec<String> {
-    vec![name.to_owned(), text]
-}
-
 fn state_rows(state: &CatalogState) -> Vec<Vec<String>> {
     match state {
         CatalogState::Compiled { desired, semantics } => {
@@ -150,15 +139,6 @@ fn state_rows(state: &CatalogState) -> Vec<Vec<String>> {
             vec![row("deferred", format!("evaluated on the node: {}", names.join(", ")))]
         }
     }
-}
-
-fn claim_text(claim: &Claim) -> String {
-    let qualifier = if claim.qualifier.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", line(&claim.qualifier))
-    };
-    format!("{} {}{qualifier}", line(&claim.domain), claim.key)
 }
 
 fn effect_text(effect: &Effect) -> String {

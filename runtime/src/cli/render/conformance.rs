@@ -106,19 +106,11 @@ fn display_input(finding: &Finding) -> Option<String> {
 }
 
 fn totals(report: &CheckReport) -> String {
-    let counted = |verdict: &str, words: &str| (report.count(verdict), words.to_owned());
-    let parts = [
-        counted("passed", "passed"),
-        counted("failed", "failed"),
-        counted("not-tried", "not tried"),
-    ];
-    let parts: Vec<String> =
-        parts.iter().map(|(count, words)| format!("{count} {words}")).collect();
+    let [passed, failed, not_tried, not_applicable] =
+        ["passed", "failed", "not-tried", "not-applicable"].map(|verdict| report.count(verdict));
     format!(
-        "{}: {}, {} not applicable",
-        count(report.rules.len(), "rule"),
-        parts.join(", "),
-        report.count("not-applicable")
+        "{}: {passed} passed, {failed} failed, {not_tried} not tried, {not_applicable} not applicable",
+        count(report.rules.len(), "rule")
     )
 }
 

@@ -7,7 +7,7 @@ use runtime_model::description::{
 use runtime_model::digest::ComponentDigest;
 use runtime_report::value;
 
-use super::table;
+use super::{heading, row, table};
 
 /// Returns the description of the component `digest`, with the policy rule that allows it.
 pub(in crate::cli) fn render(
@@ -15,11 +15,10 @@ pub(in crate::cli) fn render(
     description: &Description,
     builtin: bool,
 ) -> String {
-    let reach = (!builtin).then(|| vec!["reach".to_owned(), reach(description)]);
+    let reach = (!builtin).then(|| row("reach", reach(description)));
     let mut lines =
         table(&reach.into_iter().chain(head(digest, description)).collect::<Vec<_>>(), "");
-    lines.push(String::new());
-    lines.push("attributes".to_owned());
+    lines.extend(heading("attributes"));
     lines.extend(attribute_lines(&description.attributes, "  "));
     lines.extend(description.ensure.as_ref().map(ensure_lines).unwrap_or_default());
     lines.extend(block_lines(&description.blocks));
@@ -34,7 +33,7 @@ pub(super) fn permission_lines(
     description: &Description,
     builtin: bool,
 ) -> Vec<String> {
-    let mut lines = vec![String::new(), "requested permissions".to_owned()];
+    let mut lines = heading("requested permissions");
     lines.extend(table(
         &description.capabilities.iter().map(capability_row).collect::<Vec<_>>(),
         "  ",
@@ -57,10 +56,7 @@ pub(super) fn permission_lines(
             &description.capabilities,
         );
         if let Some(rule) = secret_rule {
-            lines.extend([
-                String::new(),
-                "policy rule for each secret of the node that it uses".to_owned(),
-            ]);
+            lines.extend(heading("policy rule for each secret of the node that it uses"));
             lines.extend(rule.lines().map(indented));
         }
     }
@@ -73,7 +69,7 @@ pub(in crate::cli) fn policy_rule(digest: &ComponentDigest, description: &Descri
 }
 
 /// Returns the reach of a module that is not built in, if it gets what it requests.
-pub(in crate::cli) fn reach(description: &Description) -> String {
+fn reach(description: &Description) -> String {
     match runtime_policy::Reach::of_requests(&description.capabilities) {
         Ok(reach) => reach.to_string(),
         Err(problem) => line(&format!("no policy can grant all its requests: {problem}")),
@@ -81,13 +77,12 @@ pub(in crate::cli) fn reach(description: &Description) -> String {
 }
 
 fn head(digest: &ComponentDigest, description: &Description) -> Vec<Vec<String>> {
-    let rows = [
-        ("type", description.type_name.to_string()),
-        ("summary", line(&description.summary)),
-        ("schema", description.schema_version.to_string()),
-        ("digest", digest.to_string()),
-    ];
-    rows.into_iter().map(|(name, text)| vec![name.to_owned(), text]).collect()
+    vec![
+        row("type", description.type_name.to_string()),
+        row("summary", line(&description.summary)),
+        row("schema", description.schema_version.to_string()),
+        row("digest", digest.to_string()),
+    ]
 }
 
 pub(super) fn attribute_lines(attributes: &[Attribute], indent: &str) -> Vec<String> {
@@ -138,7 +133,7 @@ fn output_lines(outputs: &[Output]) -> Vec<String> {
         vec![line(&output.name), line(&output.output_type.to_string()), flags.to_owned()]
     };
     let rows: Vec<_> = outputs.iter().map(|output| (row(output), output.doc.as_str())).collect();
-    let mut lines = vec![String::new(), "outputs, known after apply".to_owned()];
+    let mut lines = heading("outputs, known after apply");
     lines.extend(table_with_docs(&rows, "  "));
     lines
 }
@@ -183,7 +178,7 @@ fn ensure_lines(ensure: &Ensure) -> Vec<String> {
         }
         vec![line(word), notes.join(", "), line(meaning)]
     };
-    let mut lines = vec![String::new(), "ensure".to_owned()];
+    let mut lines = heading("ensure");
     lines.extend(table(&ensure.values.iter().map(row).collect::<Vec<_>>(), "  "));
     lines
 }

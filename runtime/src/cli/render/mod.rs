@@ -2,7 +2,7 @@
 //! side effects.
 
 use host_access::terminal::line;
-use runtime_model::catalog::EdgeReason;
+use runtime_model::catalog::{Claim, EdgeReason};
 
 pub(super) mod catalog;
 pub(super) mod conformance;
@@ -27,6 +27,20 @@ fn reason(reason: &EdgeReason) -> String {
         EdgeReason::Derived(words) => line(words),
         EdgeReason::Action(key) => format!("action {}", line(key)),
     }
+}
+
+fn claim_text(claim: &Claim) -> String {
+    let Claim { domain, key, qualifier, .. } = claim;
+    let part = if qualifier.is_empty() { String::new() } else { format!(" ({})", line(qualifier)) };
+    format!("{} {key}{part}", line(domain))
+}
+
+fn heading(text: &str) -> Vec<String> {
+    vec![String::new(), text.to_owned()]
+}
+
+fn row(name: &str, text: String) -> Vec<String> {
+    vec![name.to_owned(), text]
 }
 
 /// Maximum width to which cells are padded, in characters.

@@ -5,7 +5,7 @@ use runtime_model::digest::ComponentDigest;
 use runtime_model::provider::{ANY_SYSTEM, ProviderDescription, System};
 
 use super::description::{attribute_lines, permission_lines};
-use super::table;
+use super::{row, table};
 
 /// Returns the description of the provider `digest`, with the policy rule that allows it.
 pub(in crate::cli) fn render(
@@ -17,17 +17,15 @@ pub(in crate::cli) fn render(
     let conditions: Vec<String> =
         description.conditions.iter().map(|condition| line(&condition.needs())).collect();
     let mut rows = vec![
-        ("provider", format!("{} of {}", description.name, description.type_name)),
-        ("summary", line(&description.summary)),
-        ("schema", description.schema_version.to_string()),
-        ("digest", digest.to_string()),
-        ("systems", systems.join("; ")),
+        row("provider", format!("{} of {}", description.name, description.type_name)),
+        row("summary", line(&description.summary)),
+        row("schema", description.schema_version.to_string()),
+        row("digest", digest.to_string()),
+        row("systems", systems.join("; ")),
     ];
     if !conditions.is_empty() {
-        rows.push(("needs", conditions.join("; ")));
+        rows.push(row("needs", conditions.join("; ")));
     }
-    let rows: Vec<Vec<String>> =
-        rows.into_iter().map(|(name, text)| vec![name.to_owned(), text]).collect();
     let mut lines = table(&rows, "");
     lines.extend([String::new(), format!("options, in a block `{} {{ … }}`", description.name)]);
     lines.extend(attribute_lines(&description.options, "  "));

@@ -3,7 +3,7 @@
 use host_access::terminal::{block, line, paragraph, shortened};
 use runtime_command::count;
 use runtime_node::RunOnRecord;
-use runtime_report::{Palette, ReportStyle, duration};
+use runtime_report::{FailureCause, Palette, ReportStyle, duration};
 use runtime_state::journal::{JournalEntry, JournalEvent};
 use runtime_state::{HeldClaim, RunEnding};
 use serde_json::{Value as Json, json};
@@ -13,12 +13,6 @@ use super::history::{outcome, run_duration, start_time_text};
 
 /// Maximum length of the cause at the top, in characters. Its resource shows the full text.
 const MAX_CAUSE_CHARS: usize = 400;
-
-/// Reason why a run did not succeed.
-struct Cause {
-    message: String,
-    hint: Option<String>,
-}
 
 /// Returns the run as text. If it did not succeed, the cause is on the second line and a hint
 /// follows.
@@ -74,13 +68,12 @@ fn times(run: &RunOnRecord) -> String {
     parts.join(", ")
 }
 
-fn cause(run: &RunOnRecord) -> Option<Cause> {
+fn cause(run: &RunOnRecord) -> Option<FailureCause> {
     let Some(ending) = run.record.ending else { return Some(interruption_cause(run)) };
     if matches!(ending, RunEnding::Converged | RunEnding::Disowned) {
         return None;
     }
     let reported = run.report.as_ref().and_then(runtime_report::cause);
-    let reported = reported.map(|cause| Cause { message: cause.message, hint: cause.hint });
     reported.or_else(|| {
         let why = run
             .entries
@@ -93,7 +86,7 @@ fn cause(run: &RunOnRecord) -> Option<Cause> {
             one_line(why),
             (ending == RunEnding::Unresolved).then(|| "run `runtime recover`".to_owned()),
         );
-        Some(Cause { message, hint })
+        Some(FailureCause { message, hint })
     })
 }
 
@@ -107,14 +100,14 @@ fn one_line(text: &str) -> String {
     }
 }
 
-fn interruption_cause(run: &RunOnRecord) -> Cause {
+fn interruption_cause(run: &RunOnRecord) -> FailureCause {
     let began = "the run was interrupted: its process was killed, the machine stopped, or the state could not be written";
     match run.open.as_slice() {
-        [] => Cause { message: began.to_owned(), hint: None },
+        [] => FailureCause { message: began.to_owned(), hint: None },
         open => {
             let names: Vec<String> = open.iter().map(|id| format!("`{id}`")).collect();
             let message = format!("{began}; not recovered: {}", names.join(", "));
-            Cause {
+            FailureCause {
                 message,
                 hint: Some("apply the bundle again, or run `runtime recover`".to_owned()),
             }
@@ -124,10 +117,9 @@ fn interruption_cause(run: &RunOnRecord) -> Cause {
 
 /// Returns the journal as text, for a run without a report.
 fn journal(entries: &[JournalEntry]) -> String {
-    let entry_lines: Vec<String> = entries.iter().filter_map(entry).collect();
     let disowned = entries.iter().filter(|entry| entry.event == JournalEvent::Disowned).count();
     let mut lines = vec![String::new()];
-    lines.extend(entry_lines);
+    lines.extend(entries.iter().filter_map(entry));
     if disowned > 0 {
         lines.push(String::new());
         lines.push(format!("disown: {} given up", count(disowned, "claim")));
@@ -160,13 +152,7 @@ fn disowned_claim_text(detail: &str) -> String {
 
 /// Returns a claim and its resource as text.
 pub(in crate::cli) fn claim(held: &HeldClaim) -> String {
-    let HeldClaim { resource, claim } = held;
-    let part = if claim.qualifier.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", line(&claim.qualifier))
-    };
-    format!("{resource}: {} {}{part}", line(&claim.domain), claim.key)
+    format!("{}: {}", held.resource, super::claim_text(&held.claim))
 }
 
 /// Returns the run as JSON, without its resources. Their records are written earlier, as in

@@ -5,8 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use include_dir::{Dir, File};
-use runtime_command::error::{CommandError, OtherError};
-use runtime_command::exit::Exit;
+use runtime_command::error::{CommandError, usage};
 use runtime_model::ids::TypeName;
 
 mod embedded;
@@ -16,43 +15,6 @@ const NAME_PLACEHOLDER: &str = "@NAME@";
 
 /// Placeholder for the name of the Rust type.
 const STRUCT_PLACEHOLDER: &str = "@STRUCT@";
-
-/// Reason why a crate cannot be written.
-#[derive(Debug, thiserror::Error)]
-pub enum ScaffoldError {
-    #[error("`{}` is not an empty directory", directory.display())]
-    NotEmpty { directory: PathBuf },
-    #[error("cannot write `{}`", path.display())]
-    Io {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-}
-
-impl From<ScaffoldError> for CommandError {
-    fn from(error: ScaffoldError) -> Self {
-        Self::Other(Box::new(error))
-    }
-}
-
-impl OtherError for ScaffoldError {
-    fn exit(&self) -> Exit {
-        match self {
-            Self::NotEmpty { .. } => Exit::Usage,
-            Self::Io { .. } => Exit::Io,
-        }
-    }
-
-    fn hint(&self) -> Option<String> {
-        match self {
-            Self::NotEmpty { .. } => {
-                Some("choose another directory: `runtime module new NAME DIR`".to_owned())
-            }
-            Self::Io { .. } => None,
-        }
-    }
-}
 
 /// Returns the files of a crate for the type `name`, each with its relative path and its text.
 pub fn files(name: &TypeName) -> Vec<(PathBuf, String)> {
@@ -81,7 +43,7 @@ fn copy(to: &Path, directory: &Dir<'_>, files: &mut Vec<(PathBuf, String)>) {
 /// # Errors
 /// If the directory is not empty, or a file cannot be written. Files that are already written
 /// remain.
-pub fn write(name: &TypeName, directory: &Path) -> Result<usize, ScaffoldError> {
+pub fn write(name: &TypeName, directory: &Path) -> Result<usize, CommandError> {
     check_empty(directory)?;
     let files = files(name);
     for (path, text) in &files {
@@ -95,9 +57,9 @@ pub const SDK_DIRECTORY: &str = "vendor/runtime-sdk";
 
 /// Replaces the copy of the SDK in a crate. The old copy is deleted only when the new one is complete.
 #[allow(clippy::disallowed_methods, reason = "writes to the crate of an author")]
-pub fn update_sdk(directory: &Path) -> Result<(), ScaffoldError> {
+pub fn update_sdk(directory: &Path) -> Result<(), CommandError> {
     let sdk = directory.join(SDK_DIRECTORY);
-    let error = |source| ScaffoldError::Io { path: sdk.clone(), source };
+    let error = |source| CommandError::Write { path: sdk.clone(), source };
     let staging = tempfile::tempdir_in(directory.join("vendor")).map_err(error)?;
     let [old, new] = ["old", "new"].map(|name| staging.path().join(name));
     for (path, text) in files(&"sdk".parse().expect("this is a name")) {
@@ -112,8 +74,8 @@ pub fn update_sdk(directory: &Path) -> Result<(), ScaffoldError> {
     clippy::disallowed_methods,
     reason = "writes a crate to the directory of its author, never to a node"
 )]
-pub fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
-    let error = |source| ScaffoldError::Io { path: path.to_owned(), source };
+pub fn write_file(path: &Path, text: &str) -> Result<(), CommandError> {
+    let error = |source| CommandError::Write { path: path.to_owned(), source };
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent).map_err(error)?;
     }
@@ -125,17 +87,18 @@ pub fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
     clippy::disallowed_methods,
     reason = "reads the directory where the author wants the crate"
 )]
-fn check_empty(directory: &Path) -> Result<(), ScaffoldError> {
-    let error = |source| ScaffoldError::Io { path: directory.to_owned(), source };
-    match std::fs::read_dir(directory).map(|mut entries| entries.next().is_none()) {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(ScaffoldError::NotEmpty { directory: directory.to_owned() }),
-        Err(source) if source.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(source) if source.kind() == io::ErrorKind::NotADirectory => {
-            Err(ScaffoldError::NotEmpty { directory: directory.to_owned() })
-        }
-        Err(source) => Err(error(source)),
+fn check_empty(directory: &Path) -> Result<(), CommandError> {
+    let is_empty = match std::fs::read_dir(directory) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(source) if source.kind() == io::ErrorKind::NotFound => true,
+        Err(source) if source.kind() == io::ErrorKind::NotADirectory => false,
+        Err(source) => return Err(CommandError::Write { path: directory.to_owned(), source }),
+    };
+    if !is_empty {
+        let message = format!("`{}` is not an empty directory", directory.display());
+        return Err(usage(message, "choose another directory: `runtime module new NAME DIR`"));
     }
+    Ok(())
 }
 
 /// Converts `nginx_vhost` to `NginxVhost`.

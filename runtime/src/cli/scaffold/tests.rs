@@ -1,5 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use runtime_command::exit::Exit;
+
 use super::*;
 
 fn repository() -> PathBuf {
@@ -132,6 +134,6 @@ fn write_refuses_non_empty_directory() {
     assert_eq!(error.exit(), Exit::Usage);
     let file = directory.path().join("file");
     std::fs::write(&file, "mine").unwrap();
-    assert!(matches!(write(&name, &file), Err(ScaffoldError::NotEmpty { .. })));
+    assert!(matches!(write(&name, &file), Err(CommandError::Usage { .. })));
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "mine");
 }

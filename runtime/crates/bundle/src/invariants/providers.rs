@@ -9,7 +9,10 @@ use runtime_model::catalog::{
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::provider::module_name;
 
-use super::{check_ascending, check_claim, check_effect, check_path, check_word, rule_error};
+use super::{
+    check_ascending, check_capability, check_claim, check_effect, check_path, check_word,
+    rule_error,
+};
 use crate::catalog::CatalogError;
 
 /// Maximum length of a provider's message, in characters.
@@ -144,17 +147,6 @@ fn check_options_entry(
             Ok(())
         }
     }
-}
-
-fn check_capability(resource: &Resource, capability: &str) -> Result<(), CatalogError> {
-    let Some((interface, action)) = capability.split_once('.') else {
-        return Err(rule_error(
-            resource,
-            &format!("the capability `{capability}` must have the form INTERFACE.ACTION"),
-        ));
-    };
-    check_word(resource, "interface", interface)?;
-    check_word(resource, "action", action)
 }
 
 fn check_added_footprint(resource: &Resource, added: &Footprint) -> Result<(), CatalogError> {

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Catalog, CatalogState, ProviderOptions, Resource};
 use runtime_model::ids::{SecretName, SecretSlot};
-use runtime_model::secret;
-use runtime_model::secret::SecretReads;
+use runtime_model::secret::{self, SecretReads};
 
 use super::{is_ascending, rule_error};
 use crate::catalog::CatalogError;
@@ -102,7 +101,7 @@ impl SecretReferences {
 fn check_control_reads_no_secret(resource: &Resource) -> Result<(), CatalogError> {
     let Some(control) = &resource.control else { return Ok(()) };
     let mut reads = SecretReads::default();
-    control.if_.iter().chain(&control.unless).for_each(|condition| reads.add(condition));
+    control.conditions().for_each(|condition| reads.add(condition));
     if reads.is_empty() {
         Ok(())
     } else {

@@ -6,13 +6,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use runtime_engine::declaration::compile::AssetNames;
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::asset::AssetRef;
-use runtime_model::digest::AssetDigest;
-use runtime_model::digest::Checksum;
+use runtime_model::digest::{AssetDigest, Checksum};
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::SecretSlot;
 
 use super::Compiler;
-use crate::sources::{AcquireError, StoredSource};
+use crate::sources::{AcquireError, AcquiredSource, StoredSource};
 
 /// Content of an asset, with its properties.
 #[derive(Debug, Clone)]
@@ -128,24 +127,20 @@ impl Compiler {
     }
 
     fn acquire_one(&self, pending: &PendingAsset) -> Option<(AssetDigest, u64, AssetLocation)> {
+        let stored = |source: AcquiredSource| {
+            (source.digest, source.size, AssetLocation::Stored(source.stored))
+        };
         let acquired = match (&pending.origin, self.checksum_of(pending)) {
-            (AssetOrigin::Directory(path), _) => self
-                .acquire
-                .directory(path)
-                .map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored))),
+            (AssetOrigin::Directory(path), _) => self.acquire.directory(path).map(stored),
             (AssetOrigin::Text(bytes), _) => Ok((
                 AssetDigest::of(bytes),
                 bytes.len() as u64,
                 AssetLocation::Bytes(Arc::clone(bytes)),
             )),
-            (AssetOrigin::Local(path), _) => self
-                .acquire
-                .local(path)
-                .map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored))),
-            (AssetOrigin::Url(address), Some(checksum)) => self
-                .acquire
-                .fetch(address, checksum)
-                .map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored))),
+            (AssetOrigin::Local(path), _) => self.acquire.local(path).map(stored),
+            (AssetOrigin::Url(address), Some(checksum)) => {
+                self.acquire.fetch(address, checksum).map(stored)
+            }
             (AssetOrigin::Url(_), None) => {
                 self.evaluation.add(missing_checksum_error(&pending.span));
                 return None;
@@ -168,13 +163,7 @@ impl Compiler {
             }
             Ok((found, size, content))
         });
-        match acquired {
-            Ok(acquired) => Some(acquired),
-            Err(error) => {
-                self.evaluation.add(acquire_diagnostic(pending, &error));
-                None
-            }
-        }
+        acquired.inspect_err(|error| self.evaluation.add(acquire_diagnostic(pending, error))).ok()
     }
 
     /// Returns the checksum from the manifest, or else from the lock file.

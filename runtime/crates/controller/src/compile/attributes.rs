@@ -185,10 +185,8 @@ impl DeclaredAttributes {
     /// Records the origins of an attribute's value.
     fn record_origins(&self, marks: &Marks, name: &str) {
         self.reads.marks.borrow_mut().join(marks);
-        self.reads
-            .origins
-            .borrow_mut()
-            .note(marks, &self.scope.0.name_span_of(&self.id, self.part, name));
+        let (name_span, _) = self.scope.0.spans_of(&self.id, self.part, name);
+        self.reads.origins.borrow_mut().note(marks, name_span);
     }
 
     /// Adds to an error about the attribute `name` why its value is sensitive, if it is and identifies the
@@ -489,35 +487,26 @@ impl Compiler {
     /// Returns the position of an attribute's value by canonical name, or of the whole part if it
     /// is not set.
     pub(super) fn span_of(&self, id: &ResourceId, part: DeclarationPart, name: &str) -> SourceSpan {
-        let declaration = self.declaration(id);
-        let spelling = self
-            .declared
-            .get(id)
-            .and_then(|declared| declared.spelling(part, name))
-            .unwrap_or(name);
-        let attribute =
-            declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
-        attribute.map_or_else(
-            || declaration.span_of(part).clone(),
-            |attribute| attribute.value.span.clone(),
-        )
+        self.spans_of(id, part, name).1.clone()
     }
 
-    /// Returns the position of an attribute's name by canonical name, or of the whole part if it
-    /// is not set.
-    fn name_span_of(&self, id: &ResourceId, part: DeclarationPart, name: &str) -> SourceSpan {
+    /// Like [`Self::span_of`], with the position of the attribute's name before that of its value.
+    fn spans_of(
+        &self,
+        id: &ResourceId,
+        part: DeclarationPart,
+        name: &str,
+    ) -> (&SourceSpan, &SourceSpan) {
         let declaration = self.declaration(id);
         let spelling = self
             .declared
             .get(id)
             .and_then(|declared| declared.spelling(part, name))
             .unwrap_or(name);
-        let attribute =
-            declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
-        attribute.map_or_else(
-            || declaration.span_of(part).clone(),
-            |attribute| attribute.name_span.clone(),
-        )
+        match declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling)) {
+            Some(attribute) => (&attribute.name_span, &attribute.value.span),
+            None => (declaration.span_of(part), declaration.span_of(part)),
+        }
     }
 
     /// Returns the position for an attribute path from a module, or of the declaration if the path

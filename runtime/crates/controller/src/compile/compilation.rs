@@ -96,15 +96,7 @@ impl<'c> Compilation<'c> {
     ) -> Result<Footprint, NotCompiled> {
         match (answer, self.attributes.deferred()) {
             (Ok(_) | Err(DefinitionError::Parameter), Some((part, name))) => {
-                let attributes = self.attributes.for_part(part);
-                let why = "it identifies the managed object";
-                self.report(self.compiler.deferred_attribute_error(
-                    &attributes,
-                    self.declaration,
-                    part,
-                    &name,
-                    why,
-                ))
+                self.needs_value(part, &name, "it identifies the managed object")
             }
             (Ok(_), None) if self.attributes.has_failed() => Err(NotCompiled::Reported),
             (answer, _) => answer.map_err(|error| self.failed(error)),
@@ -156,7 +148,24 @@ impl<'c> Compilation<'c> {
         Err(self.broken(what.to_owned()))
     }
 
-    fn report<T>(&self, message: Diagnostic) -> Result<T, NotCompiled> {
+    /// Reports an attribute that only the node knows. `why` says what the controller needs it for.
+    pub(super) fn needs_value<T>(
+        &self,
+        part: DeclarationPart,
+        name: &str,
+        why: &str,
+    ) -> Result<T, NotCompiled> {
+        let attributes = self.attributes.for_part(part);
+        self.report(self.compiler.deferred_attribute_error(
+            &attributes,
+            self.declaration,
+            part,
+            name,
+            why,
+        ))
+    }
+
+    pub(super) fn report<T>(&self, message: Diagnostic) -> Result<T, NotCompiled> {
         self.compiler.evaluation.add(message);
         Err(NotCompiled::Reported)
     }

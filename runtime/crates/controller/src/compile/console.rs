@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 
 use super::exports::ExportScope;
 use super::{CompileInputs, Compiler};
-use crate::manifest::{Declaration, Evaluation, Manifest, VariableInputs};
+use crate::manifest::{Declaration, Manifest, VariableInputs};
 
 /// The value of an expression, with its sources.
 pub struct ExplainedValue {
@@ -36,9 +36,7 @@ pub fn explain(
     let mut manifest = Arc::new(manifest.clone());
     Arc::make_mut(&mut manifest).sources.add(source.clone());
     runtime_engine::on_large_stack(|| {
-        let files = Arc::clone(&sources.files);
-        let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, files)?;
-        let compiler = Arc::new(Compiler::new(evaluation, sources));
+        let compiler = Compiler::new(manifest, sources)?;
         let (evaluation, scope) = (&compiler.evaluation, ExportScope(Arc::clone(&compiler)));
         let manifest = evaluation.manifest();
         let (value, expression) = match declared_attribute(manifest, text) {

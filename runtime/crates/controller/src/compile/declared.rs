@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use runtime_engine::Provider;
-use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
-use runtime_language::{address_hint, suggest};
+use runtime_language::diagnostic::Diagnostic;
+use runtime_language::suggest;
 use runtime_model::description;
 use runtime_model::description::{Attribute, Description};
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{ProviderName, ResourceId, TypeName};
 
 use super::ProvidersByType;
+use super::attributes::not_a_value_error;
 use crate::manifest::{AttributeMap, Declaration, DeclarationPart, Evaluation};
 use crate::other_tools;
 
@@ -81,8 +82,7 @@ fn unknown_type_error(
 ) -> Diagnostic {
     let name = declaration.id.type_name.as_str();
     let known = modules.keys().map(TypeName::as_str);
-    let role = crate::manifest::BuiltinRole::ALL.iter().find(|role| role.name == name);
-    let hint = role
+    let hint = crate::manifest::BuiltinRole::named(name)
         .map(|_| {
             format!(
                 "this is a role: write `role \"{name}\" {{ … }}`, and see `runtime help {name}`"
@@ -191,8 +191,7 @@ impl DeclarationChecker<'_> {
                         let summary = format!("`{spelling}` is deprecated");
                         let message =
                             Diagnostic::error(&attribute.name_span, summary).hint(advice.clone());
-                        self.evaluation
-                            .add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
+                        self.evaluation.add(message.into_warning());
                     }
                 }
                 None => self.refuse(self.unknown_attribute(namespace, spelling)),
@@ -256,16 +255,11 @@ impl DeclarationChecker<'_> {
         if attribute.attribute_type.holds_addresses() {
             return;
         }
-        let mut found = Vec::new();
         value.walk(&mut |part| {
             if let ExpressionKind::Address(id) = &part.kind {
-                found.push((part.span.clone(), id.clone()));
+                self.refuse(not_a_value_error(id, &part.span));
             }
         });
-        for (span, id) in found {
-            let message = Diagnostic::error(&span, format!("the resource `{id}` is not a value"));
-            self.refuse(message.hint(address_hint(&id)));
-        }
     }
 }
 

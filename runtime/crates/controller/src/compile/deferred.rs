@@ -53,12 +53,11 @@ impl Compilation<'_> {
             deferred.insert(attribute.name.clone(), expression);
             if !value.is_known() {
                 if attribute.source {
-                    self.needs_value(
-                        &attributes,
+                    return self.needs_value(
                         part,
                         &attribute.name,
                         "it identifies a file for the bundle",
-                    )?;
+                    );
                 }
                 continue;
             }
@@ -78,23 +77,6 @@ impl Compilation<'_> {
         if self.attributes.has_failed() { Err(NotCompiled::Reported) } else { Ok(deferred) }
     }
 
-    fn needs_value(
-        &self,
-        attributes: &DeclaredAttributes,
-        part: DeclarationPart,
-        name: &str,
-        why: &str,
-    ) -> Result<(), NotCompiled> {
-        self.compiler.evaluation.add(self.compiler.deferred_attribute_error(
-            attributes,
-            self.declaration,
-            part,
-            name,
-            why,
-        ));
-        Err(NotCompiled::Reported)
-    }
-
     /// Returns the declared checksum for the attribute `source`.
     fn checksum_of(
         &self,
@@ -109,12 +91,7 @@ impl Compilation<'_> {
         let value = attributes.value(name).map_err(|_| NotCompiled::Reported)?;
         let Some((value, span)) = value else { return Ok(None) };
         if !value.is_known() {
-            self.needs_value(
-                attributes,
-                part,
-                name,
-                "it is the checksum of a file for the bundle",
-            )?;
+            return self.needs_value(part, name, "it is the checksum of a file for the bundle");
         }
         let Some(value) = attributes.read(name).map_err(|_| NotCompiled::Reported)? else {
             return Ok(None);
@@ -123,8 +100,7 @@ impl Compilation<'_> {
         if digest.is_none() {
             let message = Diagnostic::error(&span, "invalid checksum");
             let hint = "write `sha256:` and 64 lower-case hex digits".to_owned();
-            self.compiler.evaluation.add(message.hint(hint));
-            return Err(NotCompiled::Reported);
+            return self.report(message.hint(hint));
         }
         Ok(digest)
     }

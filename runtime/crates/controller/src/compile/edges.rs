@@ -51,55 +51,29 @@ impl Compiler {
             let id = &compiled.resource.id;
             let others = compiled.origins.iter().filter(|(read, _)| *read != id);
             others.for_each(|(read, span)| add(read, id, EdgeReason::Reference, span));
-            declaration
-                .meta
-                .require
-                .iter()
-                .for_each(|(other, span)| add(other, id, EdgeReason::Require, span));
-            declaration
-                .meta
-                .subscribe
+            let meta = &declaration.meta;
+            meta.require.iter().for_each(|(other, span)| add(other, id, EdgeReason::Require, span));
+            meta.subscribe
                 .iter()
                 .for_each(|(other, span)| add(other, id, EdgeReason::Subscribe, span));
-            declaration
-                .meta
-                .notify
-                .iter()
-                .for_each(|(other, span)| add(id, other, EdgeReason::Notify, span));
-            declaration
-                .meta
-                .before
-                .iter()
-                .for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
-            let required =
-                BTreeSet::from_iter(declaration.meta.require.iter().map(|(other, _)| other));
-            for (other, span) in &declaration.meta.notify_role {
-                // Of a role that it requires, a resource precedes only what it refreshes.
-                if unrefreshable.contains(other) && required.contains(other) {
-                    continue;
+            meta.notify.iter().for_each(|(other, span)| add(id, other, EdgeReason::Notify, span));
+            meta.before.iter().for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
+            let required = BTreeSet::from_iter(meta.require.iter().map(|(other, _)| other));
+            for (other, span) in &meta.notify_role {
+                if !unrefreshable.contains(other) {
+                    add(id, other, EdgeReason::Notify, span);
+                } else if !required.contains(other) {
+                    // Of a role that it requires, a resource precedes only what it refreshes.
+                    add(id, other, EdgeReason::Before, span);
                 }
-                add(
-                    id,
-                    other,
-                    if unrefreshable.contains(other) {
-                        EdgeReason::Before
-                    } else {
-                        EdgeReason::Notify
-                    },
-                    span,
-                );
             }
-            for (other, span) in &declaration.meta.subscribe_role {
-                add(
-                    other,
-                    id,
-                    if unrefreshable.contains(id) {
-                        EdgeReason::Require
-                    } else {
-                        EdgeReason::Subscribe
-                    },
-                    span,
-                );
+            for (other, span) in &meta.subscribe_role {
+                let reason = if unrefreshable.contains(id) {
+                    EdgeReason::Require
+                } else {
+                    EdgeReason::Subscribe
+                };
+                add(other, id, reason, span);
             }
         }
         edges
@@ -133,21 +107,17 @@ impl Compiler {
                 "to order the resources without a refresh, use `require` or `before`".to_owned();
             self.evaluation.add(error.hint(hint));
         };
-        for declaration in &self.manifest().resources {
-            if let Some((_, span)) = declaration
-                .meta
-                .subscribe
-                .first()
-                .filter(|_| unrefreshable.contains(&declaration.id))
+        for Declaration { id, meta, .. } in &self.manifest().resources {
+            if let Some((_, span)) = meta.subscribe.first()
+                && unrefreshable.contains(id)
             {
-                report(&declaration.id, span);
+                report(id, span);
             }
-            declaration
-                .meta
-                .notify
-                .iter()
-                .filter(|(other, _)| unrefreshable.contains(other))
-                .for_each(|(other, span)| report(other, span));
+            for (other, span) in &meta.notify {
+                if unrefreshable.contains(other) {
+                    report(other, span);
+                }
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Reports errors of components, at their positions in the manifest.
 
 use runtime_engine::{DefinitionError, ModuleDiagnostic};
-use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
+use runtime_language::diagnostic::Diagnostic;
 use runtime_language::slots;
 use runtime_model::ids::TypeName;
 use runtime_model::node_query::first_query;
@@ -55,7 +55,7 @@ impl Compiler {
     /// Reports a module's warning about a declaration.
     pub(super) fn report_warning(&self, declaration: &Declaration, warning: ModuleDiagnostic) {
         let message = self.diagnostic_at_attribute(declaration, warning);
-        self.evaluation.add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
+        self.evaluation.add(message.into_warning());
     }
 
     fn diagnostic_at_attribute(

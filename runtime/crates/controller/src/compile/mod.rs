@@ -90,9 +90,7 @@ pub fn compile(
     sources: &CompileInputs<'_>,
 ) -> Result<CompiledManifest, Diagnostics> {
     runtime_engine::on_large_stack(|| {
-        let evaluation =
-            Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
-        let compiler = Arc::new(Compiler::new(evaluation, sources));
+        let compiler = Compiler::new(manifest, sources)?;
         let scope = exports::ExportScope(Arc::clone(&compiler));
         let steps = sources.rollouts.iter().flat_map(|it| compiler.evaluation.steps(it, &scope));
         let steps = steps.collect();
@@ -116,9 +114,7 @@ pub fn check(
     sources: &CompileInputs<'_>,
 ) -> Result<Diagnostics, Diagnostics> {
     runtime_engine::on_large_stack(|| {
-        let evaluation =
-            Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
-        let compiler = Arc::new(Compiler::new(evaluation, sources));
+        let compiler = Compiler::new(manifest, sources)?;
         compiler.compile_ordered_drafts();
         Ok(compiler.evaluation.diagnostics())
     })
@@ -147,7 +143,9 @@ struct Compiler {
 }
 
 impl Compiler {
-    fn new(evaluation: Evaluation, sources: &CompileInputs<'_>) -> Self {
+    fn new(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<Arc<Self>, Diagnostics> {
+        let evaluation =
+            Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
         let modules = sources.modules.clone();
         let providers = sources.providers.clone();
         let described = modules
@@ -156,7 +154,7 @@ impl Compiler {
             .collect();
         let declared = declared::check_all(&evaluation, &described, &providers);
         let acquire = Arc::clone(&sources.acquire);
-        Self {
+        Ok(Arc::new(Self {
             evaluation,
             acquire,
             modules,
@@ -165,7 +163,7 @@ impl Compiler {
             declared,
             secrets: Mutex::default(),
             cache: sources.cache.cloned(),
-        }
+        }))
     }
 
     /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use runtime_engine::{Module, OneInstance};
-use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
+use runtime_language::diagnostic::Diagnostic;
 use runtime_language::names::host_member;
 use runtime_language::slots;
 use runtime_language::value::{Taint, Value, ValueData};
@@ -235,8 +235,7 @@ impl Compiler {
                 let hint = "a host can lie about its facts: test `host.name` or `host.labels` in their place".to_owned();
                 let message =
                     Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
-                self.evaluation
-                    .add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
+                self.evaluation.add(message.into_warning());
             }
         }
     }

@@ -31,10 +31,10 @@ use runtime_model::ids::ResourceId;
 use runtime_model::node_query::NodeState;
 use serde_json::Value as Json;
 
-use super::evaluation::evaluation_stack::EvaluationFrame;
-pub use super::evaluation::evaluation_stack::EvaluationStack;
-use super::evaluation::instances::InstanceGroup;
-use super::evaluation::scope::ExpressionScope;
+use self::evaluation_stack::EvaluationFrame;
+pub use self::evaluation_stack::EvaluationStack;
+use self::instances::InstanceGroup;
+use self::scope::ExpressionScope;
 use super::{
     Declaration, DeclarationPart, Files, Manifest, OtherHosts, Repetition, VariableInputs,
 };
@@ -339,7 +339,7 @@ impl Evaluation {
         self.state().attributes.clear();
     }
 
-    /// Returns the facts that were read, by dotted path. Missing facts are null.
+    /// Returns the facts that were read, by path. Missing facts are null.
     pub fn facts_read(&self) -> BTreeMap<Vec<String>, Json> {
         self.state().facts_read.clone()
     }

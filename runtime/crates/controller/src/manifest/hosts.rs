@@ -12,7 +12,6 @@ use runtime_language::names::DeclaredNames;
 use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::value::Value;
 use runtime_language::{parse, suggest};
-use serde_json::Value as Json;
 
 use super::groups::{self, HostGroup, HostGroups, VariableLayers};
 use super::read::visible_host_entry;
@@ -189,15 +188,12 @@ pub fn read_inventory(
         }
         let Some([label]) = reader.labels::<1>(block) else { continue };
         let found = reader.content(&block.body, if is_group { &GROUP_NAMES } else { &HOST_NAMES });
-        let texts = |json: &Json| {
-            json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
-        };
-        let labels = reader.constant_as(&found, "labels", "a list of strings", texts);
+        let labels = reader.list_of_texts(&found, "labels");
         let variables = reader
             .constant_as(&found, "variables", "an object", |json| json.is_object().then_some(()));
         let variables =
             variables.and_then(|_| reader.constant_value(found.attributes["variables"]));
-        let (name, labels) = (label.as_str(), labels.map(|(labels, _)| labels).unwrap_or_default());
+        let name = label.as_str();
         let layer =
             if is_group { VariableLayer::Group } else { VariableLayer::Host }(name.to_owned());
         for (name, value) in variables.iter().flat_map(|(object, _)| object.ordered_members()) {
@@ -392,7 +388,7 @@ impl Inventory {
 #[cfg(test)]
 mod tests {
     use runtime_model::expression::ExpressionKind;
-    use serde_json::json;
+    use serde_json::{Value as Json, json};
 
     use super::*;
     use crate::manifest::read_with_hosts;

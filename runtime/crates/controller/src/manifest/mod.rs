@@ -351,13 +351,9 @@ impl MetaBlock {
 /// Relation to other resources in a `meta` block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
-    /// `require`.
     Require,
-    /// `before`.
     Before,
-    /// `subscribe`.
     Subscribe,
-    /// `notify`.
     Notify,
 }
 
@@ -383,7 +379,7 @@ impl Relation {
 }
 
 /// A `control` block, unevaluated.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Gate {
     /// The resource is managed only if this is true.
     pub if_: Option<Expression>,

@@ -584,7 +584,7 @@ impl<'s> ManifestReader<'s> {
         let (name, serial) = self.name_and_serial(file, &found);
         let [audience, systems] =
             ["audience", "systems"].map(|name| self.list_of_texts(&found, name));
-        let removed = self.removed_by_default(header);
+        let removed = self.removed_by_default(&found);
         let mut variables = BTreeMap::new();
         for (name, block) in &blocks.variables {
             let block = self.enter_source(*block);
@@ -596,17 +596,17 @@ impl<'s> ManifestReader<'s> {
         let mut locals = BTreeMap::new();
         for (name, attribute) in &blocks.locals {
             let attribute = self.enter_source(*attribute);
-            locals.insert(name.clone(), self.local(attribute, &names));
+            locals.insert(name.clone(), self.top_level_value(attribute, &names));
         }
         for (name, block) in &blocks.variables {
             let block = self.enter_source(*block);
             if let Some(default) = block.body.get_attribute("default") {
-                locals.insert(parameter(name), self.local(default, &names));
+                locals.insert(parameter(name), self.top_level_value(default, &names));
             }
             for (index, validation) in block.body.get_blocks("validation").enumerate() {
-                if let Some(check) =
-                    self.assertion(validation, |reader, condition| reader.local(condition, &names))
-                {
+                if let Some(check) = self.assertion(validation, |reader, condition| {
+                    reader.top_level_value(condition, &names)
+                }) {
                     // All locals are evaluated, so this one reports an invalid value.
                     locals.insert(format!("validation.{name}.{index}"), check);
                 }
@@ -616,7 +616,9 @@ impl<'s> ManifestReader<'s> {
             let block = self.enter_source(*block);
             let found = self.content(&block.body, &OUTPUT_NAMES);
             match found.attributes.get("value") {
-                Some(value) => drop(locals.insert(output(name), self.local(value, &names))),
+                Some(value) => {
+                    drop(locals.insert(output(name), self.top_level_value(value, &names)))
+                }
                 None => {
                     let span = self.header(block);
                     self.error(&span, format!("the output `{name}` has no `value`"));
@@ -711,7 +713,7 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn list_of_texts(&mut self, found: &BlockContent<'_>, name: &str) -> Vec<String> {
+    pub(super) fn list_of_texts(&mut self, found: &BlockContent<'_>, name: &str) -> Vec<String> {
         let texts = self.constant_as(found, name, "a list of strings", |json| {
             json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
         });
@@ -719,12 +721,8 @@ impl<'s> ManifestReader<'s> {
     }
 
     fn name_and_serial(&mut self, file: &str, found: &BlockContent<'_>) -> (OwnerName, u64) {
-        let serial = self.constant_as(
-            found,
-            "serial",
-            "a whole number from 0 to 2^53",
-            serde_json::Value::as_u64,
-        );
+        let serial =
+            self.constant_as(found, "serial", "a whole number from 0 to 2^53", Json::as_u64);
         let name = match (self.text(found, "name"), found.attributes.contains_key("name")) {
             (Some((text, span)), _) => text.parse().map_err(|error: NameError| (error, span)),
             // The value is invalid, and its error is already reported.
@@ -743,14 +741,10 @@ impl<'s> ManifestReader<'s> {
         (name, serial.map_or(0, |(serial, _)| serial))
     }
 
-    fn removed_by_default(&mut self, block: Option<&Block>) -> Removed {
-        let Some(attribute) = block.and_then(|block| block.body.get_attribute("removed")) else {
-            return Removed::Keep;
-        };
-        let found =
-            BlockContent { attributes: [("removed", attribute)].into(), ..BlockContent::default() };
-        let removed = self.removed(&found).unwrap_or_default();
-        if removed == Removed::Delete && !has_name(block) {
+    fn removed_by_default(&mut self, found: &BlockContent<'_>) -> Removed {
+        let Some(attribute) = found.attributes.get("removed") else { return Removed::Keep };
+        let removed = self.removed(found).unwrap_or_default();
+        if removed == Removed::Delete && !found.attributes.contains_key("name") {
             let span = self.span(attribute.key.span());
             // Deletions need a fixed owner. Otherwise, renaming the file would change it.
             let error = self.error(&span, "`removed = \"delete\"` needs a name for the manifest");
@@ -774,9 +768,8 @@ impl<'s> ManifestReader<'s> {
             self.errors.push(*error);
             VariableType::Any
         });
-        let sensitive =
-            self.constant_as(&found, "sensitive", "`true` or `false`", serde_json::Value::as_bool);
-        if sensitive.as_ref().is_some_and(|(sensitive, _)| *sensitive) {
+        let sensitive = self.flag(&found, "sensitive") == Some(true);
+        if sensitive {
             let range =
                 found.attributes.get("default").and_then(|attribute| attribute.value.span());
             range.into_iter().for_each(|range| self.source.hide(range));
@@ -789,7 +782,7 @@ impl<'s> ManifestReader<'s> {
                 .get("default")
                 .is_some_and(|default| default.value.is_null()),
             type_,
-            sensitive: sensitive.is_some_and(|(sensitive, _)| sensitive),
+            sensitive,
             description: description.map(|(description, _)| description),
             span,
             has_errors: self.errors.len() > errors_before,
@@ -833,16 +826,17 @@ impl<'s> ManifestReader<'s> {
         ))
     }
 
-    fn local(&mut self, attribute: &Attribute, names: &DeclaredNames) -> Expression {
+    /// Parses a value that can read no `each`, such as that of a local or of `for_each`.
+    pub(super) fn top_level_value(
+        &mut self,
+        attribute: &Attribute,
+        names: &DeclaredNames,
+    ) -> Expression {
         let mut lowering = Lowering::new(self.source, names);
         let lowered = lowering.root(&attribute.value);
         self.errors.extend(lowering.into_errors());
         lowered
     }
-}
-
-fn has_name(block: Option<&Block>) -> bool {
-    block.is_some_and(|block| block.body.has_attribute("name"))
 }
 
 /// Returns a replacement for an invalid name whose error is already reported.

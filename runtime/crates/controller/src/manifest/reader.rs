@@ -1,4 +1,4 @@
-//! The reader of a manifest's blocks. Its methods are in `read.rs`, `resource.rs` and `health.rs`.
+//! The reader of a manifest's blocks. Its methods are in the files beside this one.
 
 use std::ops::{Deref, DerefMut};
 

@@ -84,7 +84,7 @@ impl ManifestReader<'_> {
         for structure in block.body.iter() {
             match structure {
                 Structure::Attribute(attribute) if attribute.key.as_str() == FOR_EACH => {
-                    repetition = Repetition::Group(self.for_each(attribute, names));
+                    repetition = Repetition::Group(self.top_level_value(attribute, names));
                 }
                 Structure::Attribute(attribute) => {
                     attributes.insert(
@@ -124,13 +124,6 @@ impl ManifestReader<'_> {
         let meta = meta.map(|meta| self.meta(meta, &id, names)).unwrap_or_default();
         let (attributes, blocks) = (Arc::new(attributes), Arc::new(blocks));
         Declaration { id, span, type_span, repetition, attributes, blocks, meta }
-    }
-
-    fn for_each(&mut self, attribute: &Attribute, names: &DeclaredNames) -> Expression {
-        let mut lowering = Lowering::new(self.source, names);
-        let lowered = lowering.root(&attribute.value);
-        self.errors.extend(lowering.into_errors());
-        lowered
     }
 
     /// Parses a child block. Its resource type decides later whether the block is allowed.
@@ -256,8 +249,7 @@ impl ManifestReader<'_> {
             };
             // It becomes the last part of `if`, so it is tested only if neither condition skips the
             // resource.
-            let Gate { if_, unless } =
-                meta.control.as_deref().cloned().unwrap_or(Gate { if_: None, unless: None });
+            let Gate { if_, unless } = meta.control.as_deref().cloned().unwrap_or_default();
             let if_ = join_conditions(
                 if_,
                 join_conditions(unless.clone(), Some(assertion), Operator::Or),

@@ -27,11 +27,9 @@ pub trait AssetContents {
     fn read(&self, asset: &AssetRef, cap: u64) -> io::Result<Vec<u8>>;
 }
 
-/// Expectation for the content. All variants except `Unmanaged` require UTF-8 text.
+/// Expectation for the content, which must be UTF-8 text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ContentMatcher {
-    /// No content is managed.
-    Unmanaged,
     /// The content is exactly this text.
     Equals(String),
     /// The content includes this text.
@@ -45,7 +43,6 @@ pub enum ContentMatcher {
 impl ContentMatcher {
     fn holds(&self, text: &str) -> Result<bool, ExpectationError> {
         Ok(match self {
-            Self::Unmanaged => false,
             Self::Equals(expected) => text == expected,
             Self::Contains(part) => text.contains(part.as_str()),
             Self::Lacks(part) => !text.contains(part.as_str()),
@@ -73,7 +70,6 @@ impl ContentMatcher {
 
     fn description(&self) -> String {
         match self {
-            Self::Unmanaged => "none".to_owned(),
             Self::Equals(text) => quoted(text),
             Self::Contains(text) => format!("text with {}", quoted(text)),
             Self::Lacks(text) => format!("text without {}", quoted(text)),
@@ -115,25 +111,19 @@ impl<'a> ResourceContent<'a> {
         matcher: &ContentMatcher,
         id: &ResourceId,
     ) -> Result<Option<FailedExpectation>, ExpectationError> {
-        let (holds, found) = match (self.asset, matcher) {
-            (None, ContentMatcher::Unmanaged) => return Ok(None),
-            (None, _) => (false, MismatchValue::Description("not managed".to_owned())),
-            (Some(_), ContentMatcher::Unmanaged) => {
-                (false, MismatchValue::Description("managed".to_owned()))
-            }
-            (Some(asset), _) => {
-                let text = self.text(asset, id)?;
-                (matcher.holds(text)?, MismatchValue::Description(quoted(text)))
-            }
+        let found = match self.asset {
+            None => "not managed".to_owned(),
+            Some(asset) => match self.text(asset, id)? {
+                text if matcher.holds(text)? => return Ok(None),
+                text => quoted(text),
+            },
         };
-        if holds {
-            return Ok(None);
-        }
-        let redact =
-            |value: MismatchValue| if self.is_sensitive { MismatchValue::Hidden } else { value };
+        let redact = |text| {
+            if self.is_sensitive { MismatchValue::Hidden } else { MismatchValue::Description(text) }
+        };
         Ok(Some(FailedExpectation {
             attribute: None,
-            expected: redact(MismatchValue::Description(matcher.description())),
+            expected: redact(matcher.description()),
             found: redact(found),
         }))
     }

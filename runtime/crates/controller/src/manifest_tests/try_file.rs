@@ -80,7 +80,7 @@ pub fn read_try_file(file: &str, text: &str) -> Result<TryFile, Diagnostics> {
             Structure::Attribute(it) if it.has_key("spoil") => shared.spoil = reader.texts(it),
             Structure::Attribute(it) if it.has_key("check") => shared.check = reader.texts(it),
             Structure::Block(block) if block.has_ident("step") => {
-                found.steps.extend(reader.try_step(block, text))
+                found.steps.extend(reader.try_step(block, source.text()))
             }
             other => reader.unknown_part(other, &FILE),
         }

@@ -127,18 +127,15 @@ pub enum RedirectError {
 impl AcquireError {
     /// Returns a suggested fix, if there is one.
     pub fn hint(&self) -> Option<String> {
-        let allow = |prefix: &String| {
-            format!("to allow the URL, write `allow_urls = [\"{prefix}\"]` into `runtime.hcl`")
-        };
         match self {
             Self::Outside { directory } => Some(format!(
                 "move the file to the manifest's directory, or write `allow_sources = [\"{}\"]` into `runtime.hcl`",
                 directory.display()
             )),
-            Self::NotAllowed { prefix } => Some(allow(prefix)),
-            Self::Redirect { reason: RedirectError::NotAllowed { prefix }, .. } => {
-                Some(allow(prefix))
-            }
+            Self::NotAllowed { prefix }
+            | Self::Redirect { reason: RedirectError::NotAllowed { prefix }, .. } => Some(format!(
+                "to allow the URL, write `allow_urls = [\"{prefix}\"]` into `runtime.hcl`"
+            )),
             Self::TooLarge { .. } => {
                 Some("to allow larger files, raise `max_source_size` in `runtime.hcl`".to_owned())
             }

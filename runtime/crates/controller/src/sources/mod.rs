@@ -21,8 +21,7 @@ use std::time::Duration;
 pub use error::{AcquireError, RedirectError};
 pub use fetch::{Address, Logins, PrefixError, ProxySettings, UrlPrefix};
 pub(crate) use local::LocalSources;
-use runtime_model::digest::AssetDigest;
-use runtime_model::digest::Checksum;
+use runtime_model::digest::{AssetDigest, Checksum};
 use sha2::{Digest as _, Sha256};
 
 /// Default maximum size of a source, in bytes (1 GiB).

@@ -88,7 +88,7 @@ impl HttpClient {
             let error = DistributionError::transfer(format!("cannot reach {origin}: {reason}"));
             match reason.to_string() {
                 it if it.contains("UnknownIssuer") => {
-                    error.with_hint("name its authority with `--ca-file`")
+                    error.with_hint("name the certificate of its authority with `--ca-file` or the setting `ca_file`")
                 }
                 it if it.contains("InvalidContentType") => {
                     error.with_hint("for a server without TLS, write `oci+http://` or `http://`")
@@ -127,12 +127,13 @@ pub(crate) fn follow_redirects(
     url: &Url,
     send: impl Fn(&Url) -> Result<Answer, DistributionError>,
 ) -> Result<Answer, DistributionError> {
-    let mut answer = send(url)?;
+    let mut address = url.clone();
     for _ in 0..=MAX_REDIRECTS {
+        let answer = send(&address)?;
         if !matches!(answer.status(), 301 | 302 | 303 | 307 | 308) {
             return Ok(answer);
         }
-        answer = send(&answer.location()?)?;
+        address = answer.location()?;
     }
     Err(DistributionError::transfer(format!(
         "{} redirects too often",

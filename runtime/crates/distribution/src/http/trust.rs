@@ -1,12 +1,12 @@
 //! Trusted certificates: the system's (or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`), and those
-//! of `--ca-file`.
+//! of `--ca-file` or the setting `ca_file`.
 
 use std::io::Read as _;
 use std::path::Path;
 
 use ureq::tls::{Certificate, PemItem, parse_pem};
 
-/// The file of `--ca-file` cannot be used.
+/// A file of certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use the certificates in `{}`: {reason}", path.display())]
 pub struct CertificatesError {

@@ -88,10 +88,7 @@ fn spawn<'scope, 'env, R: Send + 'scope>(
 }
 
 fn join_thread<R>(thread: thread::ScopedJoinHandle<'_, R>) -> R {
-    match thread.join() {
-        Ok(result) => result,
-        Err(panic) => std::panic::resume_unwind(panic),
-    }
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 #[cfg(test)]

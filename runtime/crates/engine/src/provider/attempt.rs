@@ -15,7 +15,7 @@ use host_functions::providers::{
 use wasmtime::Store;
 
 use super::{Provider, lifecycle};
-use crate::error::{Fault, GuestCallError};
+use crate::error::Fault;
 use crate::lifecycle::{AttemptLimits, milliseconds_left};
 use crate::store::{LifecycleState, new_store};
 use crate::{clock, fault};
@@ -186,11 +186,7 @@ impl ProviderInstance {
     /// Creates the error that ends the attempt. It passes through the type's guest unchanged and
     /// names the provider.
     fn attempt_error(&self, function: &'static str, fault: Fault) -> wasmtime::Error {
-        wasmtime::Error::new(GuestCallError {
-            module: self.provider.module_name().to_string(),
-            function,
-            fault,
-        })
+        wasmtime::Error::new(self.provider.call_error(function, fault))
     }
 }
 

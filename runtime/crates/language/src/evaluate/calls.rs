@@ -31,13 +31,14 @@ const STEPS_PER_GLOB_BYTE: usize = 20;
 /// Steps that starting a Jinja template costs.
 const JINJA_START_STEPS: u64 = 200;
 
+/// Returns the mark of a file whose path has this taint.
+fn file_use(taint: Taint) -> Marks {
+    Marks::of_file(if taint == Taint::None { FileUse::Read } else { FileUse::Selected })
+}
+
 /// Returns the marks of a file's content.
 fn file_marks(path: &Value) -> Marks {
-    let mut marks = Marks::of_file(if path.marks().taint() == Taint::None {
-        FileUse::Read
-    } else {
-        FileUse::Selected
-    });
+    let mut marks = file_use(path.marks().taint());
     marks.join(&path.marks());
     marks
 }
@@ -103,11 +104,7 @@ impl Evaluator<'_> {
                 .enumerate()
                 .map(|(index, value)| value.to_expression(written(index)))
                 .collect();
-            return self.deferred(
-                ExpressionKind::Call { name: name.to_owned(), arguments, expand: false },
-                span,
-                marks,
-            );
+            return self.deferred_call(name, arguments, span, marks);
         }
         let weight: u64 = values.iter().map(Value::weight).sum();
         self.spend(weight / bytes_per_step + steps, span)?;
@@ -119,6 +116,17 @@ impl Evaluator<'_> {
             .map_err(|message| EvaluationError::catchable(span, format!("`{name}`: {message}")))?;
         self.spend(value.weight() / 64, span)?;
         Ok(value.marked(&marks))
+    }
+
+    fn deferred_call(
+        &self,
+        name: &str,
+        arguments: Vec<Expression>,
+        span: &SourceSpan,
+        marks: Marks,
+    ) -> EvaluationResult {
+        let kind = ExpressionKind::Call { name: name.to_owned(), arguments, expand: false };
+        self.deferred(kind, span, marks)
     }
 
     fn run_timed<T>(
@@ -245,11 +253,7 @@ impl Evaluator<'_> {
         for argument in rest {
             arguments.push(self.speculate(argument, &mut marks)?);
         }
-        self.deferred(
-            ExpressionKind::Call { name: "try".to_owned(), arguments, expand: false },
-            span,
-            marks,
-        )
+        self.deferred_call("try", arguments, span, marks)
     }
 
     fn can(&mut self, arguments: &[Expression], span: &SourceSpan) -> EvaluationResult {
@@ -260,11 +264,7 @@ impl Evaluator<'_> {
             Ok(value) if value.is_known() => Ok(Value::bool(true).marked(&value.marks())),
             Ok(value) => {
                 let arguments = vec![value.to_expression(&argument.span)];
-                self.deferred(
-                    ExpressionKind::Call { name: "can".to_owned(), arguments, expand: false },
-                    span,
-                    value.marks(),
-                )
+                self.deferred_call("can", arguments, span, value.marks())
             }
             Err(EvaluationError::Catchable(_)) => {
                 Ok(Value::bool(false).marked(&Marks::tainted(self.taint_of_failed(argument))))
@@ -386,11 +386,7 @@ impl Evaluator<'_> {
         let mut marks = value.marks();
         marks.join(&Marks::sensitive_at(span));
         let arguments = vec![value.to_expression(written)];
-        self.deferred(
-            ExpressionKind::Call { name: "sensitive".to_owned(), arguments, expand: false },
-            span,
-            marks,
-        )
+        self.deferred_call("sensitive", arguments, span, marks)
     }
 
     /// Removes the sensitive mark. For a deferred value, the node removes it.
@@ -406,9 +402,7 @@ impl Evaluator<'_> {
         }
         let value = &reject_failed_members(value.clone())?;
         let arguments = vec![value.to_expression(written)];
-        let kind =
-            ExpressionKind::Call { name: "nonsensitive".to_owned(), arguments, expand: false };
-        self.deferred(kind, span, revealed.marks())
+        self.deferred_call("nonsensitive", arguments, span, revealed.marks())
     }
 
     fn secret(
@@ -477,11 +471,7 @@ impl Evaluator<'_> {
         }
         let subject =
             Expression::new(ExpressionKind::Literal(Json::String(subject.to_string())), written);
-        self.deferred(
-            ExpressionKind::Call { name: name.to_owned(), arguments: vec![subject], expand: false },
-            span,
-            Marks::tainted(self.scope.taint(&[])),
-        )
+        self.deferred_call(name, vec![subject], span, Marks::tainted(self.scope.taint(&[])))
     }
 
     fn path(&self, value: &Value, span: &SourceSpan) -> Result<String, EvaluationError> {
@@ -606,11 +596,7 @@ impl Evaluator<'_> {
                 ));
             }
             let source = self.included_template(&located, &name, taint, path_at)?;
-            marks.join(&Marks::of_file(if taint == Taint::None {
-                FileUse::Read
-            } else {
-                FileUse::Selected
-            }));
+            marks.join(&file_use(taint));
             bytes += source.as_ref().map_or(0, String::len) as u64;
             request.includes.insert(name, source);
         }

@@ -13,7 +13,7 @@ const MAX_RANGE_ELEMENTS: usize = 1 << 16;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("length", &["value"], "Returns the number of elements in a list or object, or of characters in a string.", length),
-    Function::new("concat", &["list"], "Joins all lists into one.", concat).rest("lists"),
+    Function::new("concat", &["list"], "Joins all lists into one.", |a| Ok(Value::list(a.elements()?)?)).rest("lists"),
     Function::new("contains", &["list", "value"], "Returns true if the list contains the value.", contains),
     Function::new("distinct", &["list"], "Removes duplicate elements from the list.", distinct),
     Function::new("toset", &["list"], "Same as `distinct`: there is no set type, and `for_each` accepts lists.", distinct),
@@ -96,14 +96,6 @@ fn length(a: &FunctionArguments<'_>) -> FunctionResult {
         ValueData::Text(text) => text.graphemes(true).count(),
         _ => return Err(a.type_error(0, "a list, an object or a string", value)),
     }))
-}
-
-fn concat(a: &FunctionArguments<'_>) -> FunctionResult {
-    let mut all = Vec::new();
-    for index in 0..a.count() {
-        all.extend_from_slice(a.list(index)?);
-    }
-    Ok(Value::list(all)?)
 }
 
 fn contains(a: &FunctionArguments<'_>) -> FunctionResult {

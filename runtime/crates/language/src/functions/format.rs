@@ -129,7 +129,10 @@ fn write(directive: &FormatDirective, value: &Value) -> Result<String, String> {
             None => return wrong("a string, a number or a boolean"),
         },
         'q' => match value.data() {
-            ValueData::Text(_) => json(value)?,
+            ValueData::Text(text) => {
+                let most = directive.precision.unwrap_or(usize::MAX);
+                serde_json::Value::from(text.chars().take(most).collect::<String>()).to_string()
+            }
             _ => return wrong("a string"),
         },
         't' => match value.data() {
@@ -142,6 +145,9 @@ fn write(directive: &FormatDirective, value: &Value) -> Result<String, String> {
             }
             _ => return wrong("a whole number"),
         },
+        'g' if directive.precision.is_some() => {
+            return Err("`%g` takes no precision; use `%f` or `%e`".to_owned());
+        }
         'f' | 'e' | 'g' => match value.data() {
             ValueData::Number(number) => format_float(directive, *number),
             _ => return wrong("a number"),
@@ -149,7 +155,7 @@ fn write(directive: &FormatDirective, value: &Value) -> Result<String, String> {
         verb => return Err(format!("unknown verb `%{}` in `spec`", verb.escape_debug())),
     };
     Ok(match (directive.verb, directive.precision) {
-        ('s' | 'q' | 'v', Some(most)) => text.chars().take(most).collect(),
+        ('s' | 'v', Some(most)) => text.chars().take(most).collect(),
         _ => text,
     })
 }
@@ -229,6 +235,7 @@ mod tests {
                 json!(["%f %.2f %8.3f %e %g", 1.5, 2.345, 7.1416, 1500, 0.25]),
                 "1.500000 2.35    7.142 1.500000e+03 0.25",
             ),
+            (json!(["%.2q", "hello"]), "\"he\""),
             (json!(["%.2s|%4s", "héllo", "é"]), "hé|   é"),
         ] {
             assert_eq!(format(arguments.clone()), Ok(json!(expected)), "{arguments}");

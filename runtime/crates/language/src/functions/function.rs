@@ -266,6 +266,15 @@ impl<'a> FunctionArguments<'a> {
         }
     }
 
+    /// Returns the elements of all arguments, which must be lists.
+    pub(super) fn elements(&self) -> Result<Vec<Value>, String> {
+        let mut all = Vec::new();
+        for index in 0..self.count() {
+            all.extend_from_slice(self.list(index)?);
+        }
+        Ok(all)
+    }
+
     pub(super) fn object(
         &self,
         index: usize,

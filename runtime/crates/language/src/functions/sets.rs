@@ -11,7 +11,7 @@ const MAX_PRODUCT_ELEMENTS: usize = 1 << 16;
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("setunion", &["list"], "Returns the elements that any of the lists contains, without duplicates.", |a| {
         let mut unique_keys = BTreeSet::new();
-        select(a, |key| unique_keys.insert(key))
+        filter_by_key(&a.elements()?, |key| unique_keys.insert(key))
     })
     .rest("lists"),
     Function::new("setintersection", &["list"], "Returns the elements that all lists contain, without duplicates.", |a| {
@@ -89,15 +89,6 @@ fn filter_by_key(items: &[Value], mut predicate: impl FnMut(String) -> bool) -> 
         }
     }
     Ok(Value::list(matching)?)
-}
-
-/// Like [`filter_by_key`], for the elements of all arguments.
-fn select(a: &FunctionArguments<'_>, predicate: impl FnMut(String) -> bool) -> FunctionResult {
-    let mut all = Vec::new();
-    for index in 0..a.count() {
-        all.extend_from_slice(a.list(index)?);
-    }
-    filter_by_key(&all, predicate)
 }
 
 fn product(a: &FunctionArguments<'_>) -> FunctionResult {

@@ -93,9 +93,8 @@ fn indent(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn split(a: &FunctionArguments<'_>) -> FunctionResult {
     let (separator, text) = (a.text(0)?, a.text(1)?);
-    let parts: Vec<&str> = match (separator, text) {
-        (_, "") if !separator.is_empty() => vec![""],
-        ("", _) => text.graphemes(true).collect(),
+    let parts: Vec<&str> = match separator {
+        "" => text.graphemes(true).collect(),
         _ => text.split(separator).collect(),
     };
     let parts: Result<_, _> = parts.into_iter().map(Value::text).collect();

@@ -16,24 +16,6 @@ const UNKNOWN_LETTERS_MESSAGE: &str =
 
 const RFC_3339: &str = "YYYY-MM-DD'T'hh:mm:ssZ";
 
-const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
-
-const DAYS: [&str; 7] =
-    ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
-
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new(
         "formatdate",
@@ -102,6 +84,11 @@ impl OffsetTime {
     fn write(&self, spec: &str) -> FunctionResult {
         let (mut text, mut rest) = (BoundedText::default(), spec);
         while let Some(first) = rest.chars().next() {
+            if let Some(after) = rest.strip_prefix("''") {
+                text.push("'")?;
+                rest = after;
+                continue;
+            }
             if first == '\'' {
                 rest = copy_quoted_text(&rest[1..], &mut text)?;
                 continue;
@@ -124,10 +111,7 @@ impl OffsetTime {
     /// Returns the text for equal letters of a format.
     fn format_field(&self, letters: &str) -> Result<String, String> {
         let local = self.local;
-        let names =
-            |names: &[&str], index: i8| names[usize::from(index.unsigned_abs()) - 1].to_owned();
-        let (month, day) =
-            (names(&MONTHS, local.month()), names(&DAYS, local.weekday().to_monday_one_offset()));
+        let [month, day] = ["%B", "%A"].map(|field| local.strftime(field).to_string());
         let half = if local.hour() < 12 { "AM" } else { "PM" };
         let short = |number: i8| match letters.len() {
             1 => Ok(number.to_string()),
@@ -191,6 +175,7 @@ mod tests {
     #[test]
     fn times_are_written() {
         for (spec, time, expected) in [
+            ("D''YY", "2018-01-04T23:12:01Z", "4'18"),
             ("DD MMM YYYY hh:mm ZZZ", "2018-01-04T23:12:01Z", "04 Jan 2018 23:12 UTC"),
             ("EEEE, D-M-YY H aa", "2018-01-04T00:12:01Z", "Thursday, 4-1-18 12 am"),
             (

@@ -40,18 +40,11 @@ pub(super) fn test(
                 .is_true()?
         }
         "abs" | "is_abs" => input.text()?.starts_with('/'),
-        "any" => input
-            .items()?
-            .iter()
-            .map(JinjaValue::is_true)
-            .collect::<JinjaResult<Vec<_>>>()?
-            .contains(&true),
-        "all" => !input
-            .items()?
-            .iter()
-            .map(JinjaValue::is_true)
-            .collect::<JinjaResult<Vec<_>>>()?
-            .contains(&false),
+        "any" | "all" => {
+            let truths =
+                input.items()?.iter().map(JinjaValue::is_true).collect::<JinjaResult<Vec<_>>>()?;
+            if name == "any" { truths.contains(&true) } else { !truths.contains(&false) }
+        }
         "match" => return Ok(patterns::find(input, arguments)? == Some(0)),
         "search" | "regex" => return Ok(patterns::find(input, arguments)?.is_some()),
         "version" | "version_compare" => return version(input, arguments),

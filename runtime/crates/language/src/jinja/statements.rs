@@ -471,11 +471,11 @@ fn assign(target: &Expr<'_>, value: JinjaValue, scope: &JinjaScope) -> JinjaResu
             return Ok(());
         }
         Expr::GetAttr(attribute) => {
-            return match if let Expr::Var(variable) = &attribute.expr {
-                scope.get(variable.id)
-            } else {
-                None
-            } {
+            let object = match &attribute.expr {
+                Expr::Var(variable) => scope.get(variable.id),
+                _ => None,
+            };
+            return match object {
                 Some(JinjaValue::Namespace(namespace)) => {
                     namespace.borrow_mut().insert(attribute.name.into(), value)
                 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::text_form::TextForm;
+use crate::expression::json_depth;
 use crate::kind::kind_of;
 
 /// Maximum nesting of an attribute type.
@@ -53,7 +54,7 @@ impl AttributeType {
     /// # Errors
     /// If it is not a type, nests too deep, or has a union or enum that is empty or too large.
     pub fn parse(json: &Json) -> Result<Self, InvalidTypeError> {
-        if nesting_depth(json) > 2 * MAX_TYPE_DEPTH {
+        if json_depth(json) > 2 * MAX_TYPE_DEPTH {
             return Err(InvalidTypeError {
                 reason: format!("the type is nested deeper than {MAX_TYPE_DEPTH} levels"),
             });
@@ -154,9 +155,7 @@ impl AttributeType {
             Self::Text(form) => value.as_str().is_some_and(|text| form.matches(text)),
         }
     }
-}
 
-impl AttributeType {
     /// Returns the resource addresses in a value of this type. Text that a union also accepts as a
     /// plain string is not an address.
     pub fn addresses<'v>(&self, value: &'v Json) -> Vec<&'v str> {
@@ -212,14 +211,6 @@ pub fn holds_reserved_key(value: &Json) -> bool {
             .iter()
             .any(|(key, value)| key == crate::secret::SECRET_KEY || holds_reserved_key(value)),
         _ => false,
-    }
-}
-
-fn nesting_depth(json: &Json) -> usize {
-    match json {
-        Json::Array(list) => 1 + list.iter().map(nesting_depth).max().unwrap_or(0),
-        Json::Object(map) => 1 + map.values().map(nesting_depth).max().unwrap_or(0),
-        _ => 0,
     }
 }
 

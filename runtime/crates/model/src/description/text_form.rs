@@ -30,7 +30,7 @@ pub struct TextForm {
 impl TextForm {
     /// Returns true if the whole `text` matches the pattern.
     pub fn matches(&self, text: &str) -> bool {
-        self.regex().is_ok_and(|regex| regex.is_match(text))
+        build(&self.anchored()).is_ok_and(|regex| regex.is_match(text))
     }
 
     /// Returns the pattern with anchors at both ends.
@@ -54,14 +54,15 @@ impl TextForm {
             ));
         }
         // The parser's own message quotes the pattern over several lines.
-        self.regex().map(drop).or_else(|_| {
+        // `a)|(b` is valid only between the anchors, and would escape them.
+        build(&self.anchored()).and_then(|_| build(&self.pattern)).map(drop).or_else(|_| {
             refuse("the pattern of a text is not a valid regular expression, or is too large")
         })
     }
+}
 
-    fn regex(&self) -> Result<Regex, regex::Error> {
-        RegexBuilder::new(&self.anchored()).size_limit(MAX_COMPILED_BYTES).build()
-    }
+fn build(pattern: &str) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build()
 }
 
 impl fmt::Display for TextForm {
@@ -92,6 +93,7 @@ mod tests {
         form("[a-z]+", "a word").check().unwrap();
         let bad = [
             form("(", "a word"),
+            form("a)|(b", "a word"),
             form("[a-z]{1,60}{1,60}{1,60}", "a word"),
             form(&"a".repeat(MAX_PATTERN_BYTES + 1), "a word"),
             form("a", ""),

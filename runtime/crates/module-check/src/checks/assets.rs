@@ -12,7 +12,7 @@ use crate::probe::Probe;
 use crate::rule::ContractRule;
 use crate::sample::Sample;
 use crate::subject::{CompiledSample, asset_for, refusal_message};
-use crate::values::UNKNOWN_NAME;
+use crate::values::{UNKNOWN_NAME, map_texts};
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let mut asked = false;
@@ -176,18 +176,8 @@ fn check_sensitive_content(probe: &Probe<'_>, subject: &CompiledSample) {
 
 /// Returns a state with its assets renamed.
 fn with_renamed_assets(state: &Json, names: &[(String, String)]) -> Json {
-    match state {
-        Json::String(text) => {
-            let other =
-                names.iter().find(|(name, _)| name == text).map_or(text, |(_, other)| other);
-            Json::from(other.as_str())
-        }
-        Json::Array(list) => list.iter().map(|member| with_renamed_assets(member, names)).collect(),
-        Json::Object(map) => map
-            .iter()
-            .map(|(key, value)| (key.clone(), with_renamed_assets(value, names)))
-            .collect::<serde_json::Map<_, _>>()
-            .into(),
-        other => other.clone(),
-    }
+    map_texts(state, &|text| {
+        let renamed = names.iter().find(|(name, _)| name == text);
+        renamed.map_or_else(|| text.to_owned(), |(_, other)| other.clone())
+    })
 }

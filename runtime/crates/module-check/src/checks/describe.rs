@@ -3,27 +3,26 @@ use std::collections::BTreeSet;
 
 use host_access::text::escape;
 use host_access::{CapabilityRequest, is_qualifier};
-use runtime_model::description::Description;
+use runtime_model::description::{Capability, Description};
 
 use crate::probe::Probe;
+use crate::report::Ledger;
 use crate::rule::ContractRule;
 use crate::subject::CompiledSample;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    check_documentation(probe);
+    check_documentation(probe.ledger, documentation_texts(probe.description()));
     check_capability_requests(probe);
     check_needed_capabilities(probe, subjects);
 }
 
-fn check_documentation(probe: &Probe<'_>) {
-    probe.ledger.tried(ContractRule::DescribeDocumented);
-    for (name, text) in documentation_texts(probe.description()) {
+/// Checks that no text is empty. Each text follows the name of what it documents.
+pub(crate) fn check_documentation(ledger: &Ledger, texts: Vec<(String, &str)>) {
+    ledger.tried(ContractRule::DescribeDocumented);
+    for (name, text) in texts {
         if text.trim().is_empty() {
-            probe.fail(
-                ContractRule::DescribeDocumented,
-                None,
-                format!("{name} has no documentation"),
-            );
+            let what = format!("{name} has no documentation");
+            ledger.fail(ContractRule::DescribeDocumented, None, what);
         }
     }
 }
@@ -63,35 +62,28 @@ fn check_capability_requests(probe: &Probe<'_>) {
     }
     let mut unique_requests = BTreeSet::new();
     for capability in capabilities {
-        probe.ledger.tried(ContractRule::CapabilityAsks);
-        let label =
-            format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
-        if let Err(error) =
-            CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope)
-        {
-            probe.fail(
-                ContractRule::CapabilityAsks,
-                None,
-                format!("{label}: {}", escape(&error.to_string())),
-            );
-        }
-        if capability.reason.trim().is_empty() {
-            probe.fail(
-                ContractRule::CapabilityAsks,
-                None,
-                format!("{label} is requested without a reason"),
-            );
-        }
-        let program = format!("{:?}", capability.program);
-        if !unique_requests.insert((
-            &capability.interface,
-            &capability.action,
-            &capability.scope,
-            program,
-        )) {
+        let label = check_capability(probe.ledger, capability);
+        let Capability { interface, action, scope, program, .. } = capability;
+        if !unique_requests.insert((interface, action, scope, program)) {
             probe.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested twice"));
         }
     }
+}
+
+/// Checks that a requested permission exists and has a reason. Returns its name for messages.
+pub(crate) fn check_capability(ledger: &Ledger, capability: &Capability) -> String {
+    let Capability { interface, action, scope, reason, .. } = capability;
+    ledger.tried(ContractRule::CapabilityAsks);
+    let label = format!("{interface}.{action} `{scope}`");
+    if let Err(error) = CapabilityRequest::parse(interface, action, scope) {
+        let what = format!("{label}: {}", escape(&error.to_string()));
+        ledger.fail(ContractRule::CapabilityAsks, None, what);
+    }
+    if reason.trim().is_empty() {
+        let what = format!("{label} is requested without a reason");
+        ledger.fail(ContractRule::CapabilityAsks, None, what);
+    }
+    label
 }
 
 /// Checks that the type requests every capability that its resources need. Otherwise they could

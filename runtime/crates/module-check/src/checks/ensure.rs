@@ -7,13 +7,12 @@ use serde_json::Value as Json;
 use crate::probe::{DefinitionRefusal, Probe};
 use crate::rule::ContractRule;
 use crate::sample::Sample;
-use crate::subject;
-use crate::subject::{CompiledSample, refusal_message};
+use crate::subject::{self, CompiledSample, refusal_message};
 
 const ENSURE: &str = "ensure";
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    let Some(ensure) = probe.description().ensure.clone() else {
+    let Some(ensure) = &probe.description().ensure else {
         for rule in [ContractRule::EnsureWords, ContractRule::EnsureCanonical] {
             probe.ledger.not_applicable(rule, "the type has no `ensure`");
         }
@@ -26,7 +25,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
         .chain(ensure.aliases.iter().map(|(alias, _)| alias));
     for word in words {
         is_of_type(probe, word);
-        check_word_accepted(probe, subjects, &ensure, word);
+        check_word_accepted(probe, subjects, ensure, word);
     }
     for (alias, word) in &ensure.aliases {
         check_alias_state(probe, subjects, alias, word);

@@ -10,7 +10,7 @@ const MAX_SUBJECTS: usize = 8;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     for subject in subjects.iter().take(MAX_SUBJECTS) {
-        for attribute in probe.description().attributes.clone() {
+        for attribute in &probe.description().attributes {
             for value in values::marked(&attribute.attribute_type) {
                 let sample = subject.sample.with(&attribute.name, Some(value));
                 // A sensitive attribute becomes a slot here, as it does in a run.

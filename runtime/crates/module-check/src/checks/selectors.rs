@@ -9,14 +9,13 @@ use serde_json::{Value as Json, json};
 use crate::probe::{Probe, ProbeResult, RefusalKind};
 use crate::rule::ContractRule;
 use crate::subject::{CompiledSample, refusal_message};
-use crate::values;
-use crate::values::UNKNOWN_NAME;
+use crate::values::{self, UNKNOWN_NAME};
 
 /// Maximum number of values of one attribute that are compared with each other.
 const MAX_VALUES: usize = 4;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    let description = probe.description().clone();
+    let description = probe.description();
     let selectors = &description.selectors;
     let equal = ComparisonFunction { function: "equal", call: TypeSession::equal };
     let replace = ComparisonFunction { function: "must-replace", call: TypeSession::must_replace };

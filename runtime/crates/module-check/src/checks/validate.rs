@@ -14,7 +14,7 @@ use crate::report::FindingSeverity;
 use crate::rule::ContractRule;
 use crate::sample::Sample;
 use crate::subject::CompiledSample;
-use crate::{mutate, subject};
+use crate::{mutate, subject, values};
 
 /// Rules that a module must follow for this method to be conclusive.
 const REQUIRED_RULES: [ContractRule; 3] =
@@ -75,7 +75,7 @@ fn check_mutation(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutati
         RoundTrip::Rejected | RoundTrip::OtherState => FindingSeverity::Failure,
     };
     let what = format!("`validate` accepts a state in which {}", mutation.what);
-    probe.find(
+    probe.ledger.record(
         rule,
         severity,
         Some(&subject.sample),
@@ -86,18 +86,10 @@ fn check_mutation(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutati
 
 /// Shortens very long texts in a state for display.
 fn truncate_long_texts(state: &Json) -> Json {
-    match state {
-        Json::String(text) if text.len() > 200 => {
-            Json::from(format!("{}… ({} bytes)", truncate(text, 40), text.len()))
-        }
-        Json::Array(list) => list.iter().map(truncate_long_texts).collect(),
-        Json::Object(map) => map
-            .iter()
-            .map(|(key, value)| (key.clone(), truncate_long_texts(value)))
-            .collect::<serde_json::Map<_, _>>()
-            .into(),
-        other => other.clone(),
-    }
+    values::map_texts(state, &|text| match text.len() {
+        ..=200 => text.to_owned(),
+        bytes => format!("{}… ({bytes} bytes)", truncate(text, 40)),
+    })
 }
 
 /// Result of compiling the test view of a state.

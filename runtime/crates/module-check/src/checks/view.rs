@@ -24,9 +24,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
             probe.ledger.not_applicable(rule, "the type exports nothing");
         }
     }
-    for attribute in
-        probe.description().attributes.clone().iter().filter(|attribute| attribute.exported)
-    {
+    for attribute in probe.description().attributes.iter().filter(|attribute| attribute.exported) {
         subjects.iter().for_each(|subject| check_exported_value(probe, subject, attribute));
     }
 }
@@ -75,7 +73,7 @@ fn view_of(
                     "`test-view` shows a value for `{}`, which is omitted and has no default",
                     attribute.name
                 );
-                probe.find(
+                probe.ledger.record(
                     ContractRule::ViewDeclared,
                     FindingSeverity::Warning,
                     Some(&subject.sample),
@@ -141,7 +139,7 @@ fn check_exported_value(probe: &Probe<'_>, subject: &CompiledSample, attribute: 
     }
     if !others.is_empty() {
         let list = others.iter().map(|other| format!("`{other}`")).collect::<Vec<_>>().join(", ");
-        probe.find(
+        probe.ledger.record(
             ContractRule::ExportReads,
             FindingSeverity::Note,
             None,

@@ -14,8 +14,9 @@ const DIALECT_URI: &str = "https://json-schema.org/draft/2020-12/schema";
 /// Largest whole number that JSON represents exactly.
 const MAX_INTEGER: i64 = 1 << 53;
 
-/// Pattern of a resource address: a type and a name, with a dot between them.
-const ADDRESS_PATTERN: &str = "^[a-z][a-z0-9_]{0,62}\\.[A-Za-z0-9_][A-Za-z0-9_.:-]{0,254}$";
+/// Pattern of a resource address: a type and a name, with a dot between them. The name of an
+/// instance contains a key of any text.
+const ADDRESS_PATTERN: &str = "^[a-z][a-z0-9_]{0,62}\\.[A-Za-z0-9_].{0,254}$";
 
 /// Returns the schema of a declaration of the type.
 pub fn schema(description: &Description) -> Json {
@@ -87,8 +88,8 @@ fn any_spelling_required(attribute: &Attribute) -> Option<Json> {
     if attribute.aliases.is_empty() {
         return None;
     }
-    let names = || std::iter::once(&attribute.name).chain(&attribute.aliases);
-    let mut choices: Vec<Json> = names().map(|name| json!({ "required": [name] })).collect();
+    let mut choices: Vec<Json> =
+        attribute.spellings().map(|name| json!({ "required": [name] })).collect();
     if !attribute.required {
         choices.push(json!({ "not": { "anyOf": choices.clone() } }));
     }

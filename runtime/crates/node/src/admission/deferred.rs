@@ -91,14 +91,8 @@ pub(super) fn check_options(
 
 /// Deferred options, with the values that are known without the node.
 pub(super) struct OptionLiterals {
-    attributes: BTreeMap<String, Expression>,
-    options: Vec<Attribute>,
-}
-
-impl OptionLiterals {
-    pub(super) fn new(attributes: BTreeMap<String, Expression>, options: Vec<Attribute>) -> Self {
-        Self { attributes, options }
-    }
+    pub(super) attributes: BTreeMap<String, Expression>,
+    pub(super) options: Vec<Attribute>,
 }
 
 impl Parameters for OptionLiterals {

@@ -204,10 +204,10 @@ fn check_candidate(
         }
         ProviderOptions::Deferred { attributes, added, .. } => {
             check_options(resource, provider.description(), attributes)?;
-            let literals = Rc::new(OptionLiterals::new(
-                attributes.clone(),
-                provider.description().options.clone(),
-            ));
+            let literals = Rc::new(OptionLiterals {
+                attributes: attributes.clone(),
+                options: provider.description().options.clone(),
+            });
             let footprint = provider.footprint(&resource.id, base, literals).map_err(failed)?;
             if footprint == *added {
                 Ok(())

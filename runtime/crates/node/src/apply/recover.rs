@@ -160,14 +160,13 @@ async fn run_module_recovery(
     node: &Arc<Node>,
     token: &IntentToken,
 ) -> Result<(), UnresolvedIntent> {
-    let unresolved = |reason: String| UnresolvedIntent { reason, hint: None, has_leftover: false };
     let recorded: Json =
-        serde_json::from_str(&intent.desired).map_err(|error| unresolved(error.to_string()))?;
+        serde_json::from_str(&intent.desired).map_err(|error| without_hint(error.to_string()))?;
     let desired_state = DesiredState::read(recorded, admitted.module.description().has_providers)
-        .map_err(unresolved)?;
+        .map_err(without_hint)?;
     let desired = &desired_state.desired;
     let validated = on_large_stack(|| admitted.module.validate(desired))
-        .map_err(|error| unresolved(error.to_string()))?;
+        .map_err(|error| without_hint(error.to_string()))?;
     let limits = permissions::limits_for(admitted, &validated.semantics, None);
     let mut permissions = permissions::for_effects(
         admitted,
@@ -195,7 +194,7 @@ async fn run_module_recovery(
     open_gate(&mut host, token);
     let mut attempt = Attempt::start(&admitted.module, host, limits)
         .await
-        .map_err(|error| unresolved(error.to_string()))?;
+        .map_err(|error| without_hint(error.to_string()))?;
     let staging_name = token.staging_name().to_string();
     let operation = InterruptedOperation {
         staging_name: staging_name.clone(),
@@ -203,7 +202,7 @@ async fn run_module_recovery(
     };
     let reason =
         LifecycleContext { staging_name: Some(staging_name), ..LifecycleContext::default() };
-    let desired = canonical_json(desired).map_err(unresolved)?;
+    let desired = canonical_json(desired).map_err(without_hint)?;
     let ended = attempt.recover(&desired, &operation, &reason).await;
     let activity = denials::attempt_activity(&mut attempt);
     let module = intent.resource.type_name.as_str();
@@ -250,11 +249,7 @@ fn usable_provider(
     let validated_options = on_large_stack(|| {
         admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired))
     });
-    let validated_options = validated_options.map_err(|error| UnresolvedIntent {
-        reason: error.to_string(),
-        hint: None,
-        has_leftover: false,
-    })?;
+    let validated_options = validated_options.map_err(|error| without_hint(error.to_string()))?;
     let effects: Vec<_> = validated
         .footprint
         .effects
@@ -270,7 +265,11 @@ fn usable_provider(
         (recorded.options.clone(), &validated_options.semantics),
         limits,
     )
-    .map_err(|reason| UnresolvedIntent { reason, hint: None, has_leftover: false })
+    .map_err(without_hint)
+}
+
+fn without_hint(reason: String) -> UnresolvedIntent {
+    UnresolvedIntent { reason, hint: None, has_leftover: false }
 }
 
 fn operation_reason(operation: &IntentOperation) -> OperationReason {

@@ -32,6 +32,25 @@ pub(super) struct DeniedCall {
     pub(super) hint: Option<String>,
 }
 
+/// Returns a failure without attribute, hint or limit.
+fn plain_failure(
+    module: &str,
+    phase: ReportedPhase,
+    effect: EffectClass,
+    message: String,
+) -> Failure {
+    Failure {
+        module: module.into(),
+        phase,
+        effect,
+        attribute: None,
+        message,
+        hint: None,
+        limit: None,
+        is_change_in_check: false,
+    }
+}
+
 /// Returns the verdict on a failed call.
 pub(super) fn of_error(
     module: &str,
@@ -73,31 +92,17 @@ pub(super) fn refusal(
     activity: &AttemptActivity,
 ) -> FailureVerdict {
     let effect = corrected_effect(EffectClass::BeforeChange, activity.changed);
-    let failure = Failure {
-        module: module.into(),
-        phase,
-        effect,
-        attribute: None,
-        message,
-        hint,
-        limit: None,
-        is_change_in_check: false,
-    };
+    let failure = Failure { hint, ..plain_failure(module, phase, effect, message) };
     FailureVerdict { outcome: Outcome::Refused, failure }
 }
 
 /// Returns the verdict on a check that requests a shared action without permission. Continuing
 /// without the action would make a change that the module did not plan.
 pub(super) fn unpermitted_action(module: &str, action: &str, why: &str) -> FailureVerdict {
+    let message = format!("the module requested the shared action `{action}`, {why}");
     let failure = Failure {
-        module: module.into(),
-        phase: ReportedPhase::Check,
-        effect: EffectClass::BeforeChange,
-        attribute: None,
-        message: format!("the module requested the shared action `{action}`, {why}"),
         hint: Some("this is a bug in the module".into()),
-        limit: None,
-        is_change_in_check: false,
+        ..plain_failure(module, ReportedPhase::Check, EffectClass::BeforeChange, message)
     };
     FailureVerdict { outcome: Outcome::Failed, failure }
 }
@@ -141,15 +146,11 @@ fn of_call(
     error: GuestCallError,
     activity: &AttemptActivity,
 ) -> FailureVerdict {
+    let effect = corrected_effect(EffectClass::UnknownOutcome, activity.changed);
     let failure = Failure {
-        module: module.into(),
-        phase,
-        effect: corrected_effect(EffectClass::UnknownOutcome, activity.changed),
-        attribute: None,
-        message: error.to_string(),
         hint: error.fault.hint(),
         limit: error.fault.limit(),
-        is_change_in_check: false,
+        ..plain_failure(module, phase, effect, error.to_string())
     };
     with_denial(FailureVerdict { outcome: Outcome::Failed, failure }, activity)
 }
@@ -197,16 +198,10 @@ fn corrected_effect(reported: EffectClass, changed: bool) -> EffectClass {
 /// Turns the report of a resource that cannot be planned into a failure that has changed nothing.
 pub(super) fn fail_unplanned(report: &mut runtime_model::report::ResourceReport) {
     report.outcome = Outcome::Failed;
-    report.failure = Some(Failure {
-        module: report.id.type_name.to_string(),
-        phase: ReportedPhase::Check,
-        effect: EffectClass::BeforeChange,
-        attribute: None,
-        message: report.reason.take().unwrap_or_default(),
-        hint: None,
-        limit: None,
-        is_change_in_check: false,
-    });
+    let (module, message) =
+        (report.id.type_name.as_str(), report.reason.take().unwrap_or_default());
+    report.failure =
+        Some(plain_failure(module, ReportedPhase::Check, EffectClass::BeforeChange, message));
 }
 
 #[cfg(test)]

@@ -25,25 +25,13 @@ pub struct PolicyNeeds<'c> {
 
 impl<'c> PolicyNeeds<'c> {
     pub fn of(catalog: &'c Catalog, builtins: Builtins) -> Self {
-        let resources = |name: &TypeName| {
-            catalog
-                .resources
-                .iter()
-                .map(|resource| &resource.id)
-                .filter(|id| id.type_name == *name)
-                .collect()
+        let needs = |type_name: &TypeName, digest, required| {
+            let ids = catalog.resources.iter().map(|resource| &resource.id);
+            let resources = ids.filter(|id| id.type_name == *type_name).collect();
+            ModuleNeeds { digest, required, resources, capabilities: Vec::new(), signer: None }
         };
         let types = required_access::by_type(catalog).into_iter().map(|(name, required)| {
-            (
-                name.clone(),
-                ModuleNeeds {
-                    digest: catalog.modules[name].component,
-                    required,
-                    resources: resources(name),
-                    capabilities: Vec::new(),
-                    signer: None,
-                },
-            )
+            (name.clone(), needs(name, catalog.modules[name].component, required))
         });
         let mut modules: BTreeMap<TypeName, ModuleNeeds<'c>> = types.collect();
         let providers = catalog.providers.iter().flat_map(|(type_name, providers)| {
@@ -57,13 +45,7 @@ impl<'c> PolicyNeeds<'c> {
             }
             Some((
                 module_name(type_name, name).ok()?,
-                ModuleNeeds {
-                    digest: provider.component,
-                    required,
-                    resources: resources(type_name),
-                    capabilities: Vec::new(),
-                    signer: None,
-                },
+                needs(type_name, provider.component, required),
             ))
         });
         modules.extend(providers.collect::<Vec<_>>());

@@ -16,7 +16,10 @@ use crate::resolve::{NodeResource, RunSecrets, resolve};
 
 /// Returns the text of a policy that allows what the bundle of `request` needs, and little else.
 /// Reads no secret.
-pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
+///
+/// # Errors
+/// If the bundle is not valid for this node.
+pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
     let bundle = request.open_bundle()?;
     let catalog = bundle.catalog()?;
     let mut needs = PolicyNeeds::of(&catalog, request.builtins);

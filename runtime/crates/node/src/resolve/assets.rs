@@ -59,10 +59,6 @@ impl AssetSource for RunAssets {
         self.secrets.content(slot)
     }
 
-    fn has_secrets(&self) -> bool {
-        !self.secrets.is_empty()
-    }
-
     fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>> {
         if let Some(bytes) = self.node_asset(to_asset_digest(digest)) {
             return Ok(Box::new(Cursor::new(bytes)));

@@ -44,11 +44,6 @@ impl RunSecrets {
         &self.node
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.node.is_empty()
-            && self.values.read().unwrap_or_else(PoisonError::into_inner).is_empty()
-    }
-
     /// Stores the sensitive values of a resource that was compiled on this node.
     pub(super) fn store(&self, slots: &SlotValues) {
         let values = slots

@@ -110,7 +110,11 @@ impl JournalHandle {
     }
 
     /// Blocking form of [`JournalHandle::intend`]. Panics in asynchronous code.
-    pub fn intend_blocking(&self, intention: NewIntent) -> Result<IntentToken, JournalError> {
+    #[cfg(test)]
+    pub(crate) fn intend_blocking(
+        &self,
+        intention: NewIntent,
+    ) -> Result<IntentToken, JournalError> {
         self.request_intent(intention)?.blocking_recv().map_err(|_| JournalError::Closed)?
     }
 
@@ -127,7 +131,7 @@ impl JournalHandle {
     /// Returns a token for an intent that an earlier run left open, so that recovery can make
     /// changes under it.
     pub fn adopt(&self, open: &OpenIntent) -> IntentToken {
-        IntentToken::new(open.intent, open.resource.clone(), open.staging_name.clone())
+        IntentToken::new(open.intent, open.staging_name.clone())
     }
 
     /// Settles an adopted intent. The write is deferred as in [`JournalHandle::settle`].
@@ -157,13 +161,8 @@ impl JournalHandle {
 
     /// Closes an owed refresh obligation that lapses without a change. The write is deferred as in
     /// [`JournalHandle::settle`].
-    pub fn close(
-        &self,
-        obligation: i64,
-        closing: CloseReason,
-        detail: Option<String>,
-    ) -> Result<(), JournalError> {
-        self.write(DeferredWrite::Close { obligation, closing, detail })
+    pub fn close(&self, obligation: i64, closing: CloseReason) -> Result<(), JournalError> {
+        self.write(DeferredWrite::Close { obligation, closing })
     }
 
     /// Waits until all earlier entries are on disk, then returns the refreshes that `subscriber`

@@ -2,7 +2,7 @@
 //!
 //! `status` defines the legal order of events as one transition function. [`Journal`] is the actor
 //! that writes them, many in one commit. The journal does not open the database (see
-//! `node::state`), choose changes, or order anything by a clock.
+//! [`Store`](crate::Store)), choose changes, or order anything by a clock.
 
 pub mod entry;
 pub mod obligation;

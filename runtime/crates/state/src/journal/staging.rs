@@ -26,7 +26,7 @@ pub struct RecordedStagingNameError {
 impl RecordedStagingName {
     /// Returns a new name from the kernel's random numbers.
     pub fn random() -> Self {
-        Self(format!("{PREFIX}{}", random_hex()))
+        Self(format!("{PREFIX}{}", random_name()))
     }
 
     pub fn as_str(&self) -> &str {
@@ -62,15 +62,11 @@ impl fmt::Display for RecordedStagingName {
 
 /// Returns a new run id from the kernel's random numbers.
 pub fn random_run_id() -> RunId {
-    random_hex().parse().expect("32 hex digits are a valid run id")
+    random_name().parse().expect("32 hex digits are a valid run id")
 }
 
 /// Returns a unique name of 32 lower-case hex digits.
 pub fn random_name() -> String {
-    random_hex()
-}
-
-fn random_hex() -> String {
     let mut bytes = [0_u8; HEX_DIGITS / 2];
     let mut filled = 0;
     while filled < bytes.len() {

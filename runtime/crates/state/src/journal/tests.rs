@@ -78,7 +78,7 @@ async fn concurrent_intents_share_commits() {
                         .intend(intention(&format!("file.w{worker}_{number}")))
                         .await
                         .unwrap();
-                    assert!(token.is_open());
+                    assert!(token.witness().is_open());
                     tokio::task::yield_now().await;
                     handle.settle(token, ended(IntentOutcome::Done)).unwrap();
                 }
@@ -214,8 +214,7 @@ fn flush_reports_second_settlement_once() {
     let (journal, _) = journal(base.path());
     let handle = journal.handle();
     let token = handle.intend_blocking(intention("file.a")).unwrap();
-    let twin =
-        IntentToken::new(token.intent(), token.resource().clone(), token.staging_name().clone());
+    let twin = IntentToken::new(token.intent(), token.staging_name().clone());
     let other = handle.intend_blocking(intention("file.b")).unwrap();
     handle.settle(token, ended(IntentOutcome::Done)).unwrap();
     handle.settle(twin, ended(IntentOutcome::NotStarted)).unwrap();

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use runtime_model::ids::ResourceId;
-
 use super::staging::RecordedStagingName;
 use super::status::IntentId;
 
@@ -16,36 +14,22 @@ use super::status::IntentId;
 #[derive(Debug)]
 pub struct IntentToken {
     intent: IntentId,
-    resource: ResourceId,
     staging_name: RecordedStagingName,
     open: Arc<AtomicBool>,
 }
 
 impl IntentToken {
-    pub(super) fn new(
-        intent: IntentId,
-        resource: ResourceId,
-        staging_name: RecordedStagingName,
-    ) -> Self {
-        Self { intent, resource, staging_name, open: Arc::new(AtomicBool::new(true)) }
+    pub(super) fn new(intent: IntentId, staging_name: RecordedStagingName) -> Self {
+        Self { intent, staging_name, open: Arc::new(AtomicBool::new(true)) }
     }
 
     pub fn intent(&self) -> IntentId {
         self.intent
     }
 
-    pub fn resource(&self) -> &ResourceId {
-        &self.resource
-    }
-
     /// Name under which the change stages its object.
     pub fn staging_name(&self) -> &RecordedStagingName {
         &self.staging_name
-    }
-
-    /// Returns true while changes may be made, which is as long as this value exists.
-    pub fn is_open(&self) -> bool {
-        self.open.load(Ordering::Acquire)
     }
 
     /// Returns a witness for the code that makes the change.

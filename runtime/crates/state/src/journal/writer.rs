@@ -51,7 +51,7 @@ pub(super) enum DeferredWrite {
     Settle { intent: IntentId, settlement: Box<Settlement> },
     Resolve { intent: IntentId, resolution: IntentResolution, detail: Option<String> },
     Record { owner: OwnerName, resource: ResourceId, record: Box<ResourceRecord> },
-    Close { obligation: i64, closing: CloseReason, detail: Option<String> },
+    Close { obligation: i64, closing: CloseReason },
 }
 
 type IntentResult = Result<(IntentId, RecordedStagingName), StoreError>;
@@ -238,11 +238,11 @@ impl JournalWriter {
     }
 
     fn send_tokens(&mut self, intends: Vec<IntentRequest>, intended: Vec<IntentResult>) {
-        for ((intention, reply), answer) in intends.into_iter().zip(intended) {
+        for ((_, reply), answer) in intends.into_iter().zip(intended) {
             let answer = answer.map_err(|error| JournalError::Store(Arc::new(error))).map(
                 |(intent, staging_name)| {
                     self.open_intents.insert(intent);
-                    IntentToken::new(intent, intention.resource, staging_name)
+                    IntentToken::new(intent, staging_name)
                 },
             );
             if let Err(Ok(token)) = reply.send(answer) {
@@ -279,8 +279,8 @@ fn write_deferred(
         DeferredWrite::Resolve { intent, resolution, detail } => {
             batch.resolve(run, *intent, *resolution, detail.as_deref())
         }
-        DeferredWrite::Close { obligation, closing, detail } => {
-            batch.close_obligation(*obligation, *closing, detail.as_deref())
+        DeferredWrite::Close { obligation, closing } => {
+            batch.close_obligation(*obligation, *closing, None)
         }
         DeferredWrite::Record { owner, resource, record } => {
             batch.record(run, owner, resource, record)

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::CommandOutput;
 use runtime_controller::manifest::{Host, Inventory, OtherHosts as _};
 use runtime_controller::{HostBundle, HostsFile, KnownFacts, Preparation};
@@ -153,9 +152,7 @@ impl ReleaseCompiler<'_> {
         let (mut bundles, mut errors, mut notes, mut without_facts) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for host in hosts {
-            let compile = |facts| {
-                preparation.compile_for(host, facts, Arc::new(DownloadBar::new(output.options())))
-            };
+            let compile = |facts| preparation.compile_for(host, facts, output.download_bar());
             let known = facts.facts(&host.name).ok().map(|it| it.facts);
             without_facts.extend(
                 (known.is_none() && preparation.reads_facts()).then_some(host.name.as_str()),

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use runtime_command::count;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::HostsFile;
@@ -30,10 +30,6 @@ use crate::cli::args::{
 
 /// The limit of a secret on a node, in bytes.
 const MAX_SECRET_BYTES: usize = 64 << 10;
-
-fn usage(message: impl Into<String>, hint: &str) -> CommandError {
-    CommandError::Usage { message: message.into(), hint: hint.to_owned() }
-}
 
 /// Returns a line about some hosts. Empty if there are none.
 fn warning<'n>(text: &str, hosts: impl IntoIterator<Item = &'n str>) -> String {
@@ -165,6 +161,13 @@ fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, Command
         directory.display()
     );
     Ok(CommandResult::remark(remark, json!({ "servers": servers })))
+}
+
+fn load_view(mut fleet: FleetDirectory) -> runtime_fleet::Result<FleetView> {
+    block_on(async {
+        let broker = fleet.connect().await?;
+        FleetView::load(fleet, &broker).await
+    })
 }
 
 fn unknown_node(name: &str) -> CommandError {

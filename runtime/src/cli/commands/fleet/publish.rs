@@ -40,15 +40,12 @@ impl<'a> Publisher<'a> {
     /// Also returns the fleet as it is now.
     fn new(
         options: &'a RolloutOptions,
-        mut fleet: FleetDirectory,
+        fleet: FleetDirectory,
         environment: &Environment,
         output: &'a CommandOutput,
     ) -> Result<(Self, FleetView), CommandError> {
         let key = key::read(&options.key.key, environment)?;
-        let view = block_on(async {
-            let broker = fleet.connect().await?;
-            FleetView::load(fleet, &broker).await
-        })?;
+        let view = super::load_view(fleet)?;
         let name = view.fleet.operator(&key.public_key())?.to_owned();
         let (signers, registry) =
             (view.fleet.keys.keys().cloned().collect(), view.fleet.registry()?);

@@ -26,7 +26,7 @@ fn labels(node: &Enrolment) -> String {
 
 pub(super) fn status(
     words: &[String],
-    mut fleet: FleetDirectory,
+    fleet: FleetDirectory,
 ) -> Result<CommandResult, CommandError> {
     let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|it| it.as_str() != *status);
     if let Some(status) = words.iter().filter_map(|it| it.strip_prefix("status=")).find(is_unknown)
@@ -36,10 +36,7 @@ pub(super) fn status(
             "write `failed`, `silent`, `warning`, `paused` or `ok`",
         ));
     }
-    let view = block_on(async {
-        let broker = fleet.connect().await?;
-        FleetView::load(fleet, &broker).await
-    })?;
+    let view = super::load_view(fleet)?;
     let problems = view.problems();
     let nodes = view.search(&words.join(" "));
     let row = |it: &&NodeView| {

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::manifest::{Host, Inventory};
@@ -33,10 +33,10 @@ pub(in crate::cli::commands) fn run(
 ) -> Result<CommandResult, CommandError> {
     let hosts = inventory.select_known(&args.selectors.join(","))?;
     if args.interval.is_some_and(|it| 2 * it.as_secs() > fleet.settings.silent_after) {
-        let message = "with this `--interval`, the nodes would count as silent".to_owned();
-        let hint =
-            "raise `silent_after` in `fleet.json` to more than twice as many seconds".to_owned();
-        return Err(CommandError::Usage { message, hint });
+        return Err(usage(
+            "with this `--interval`, the nodes would count as silent",
+            "raise `silent_after` in `fleet.json` to more than twice as many seconds",
+        ));
     }
     let policy = args.policy.as_deref().map(runtime_controller::read_text).transpose()?;
     if let Some((path, text)) = args.policy.as_ref().zip(policy.as_ref()) {

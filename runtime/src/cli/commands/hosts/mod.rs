@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::set_flags;
 use runtime_controller::remote::Login;
@@ -61,9 +61,7 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     if args.node.policy.is_some() && !args.node.is_without_policy() {
-        let (message, hint) =
-            ("with `--on`, each host uses its own policy".into(), "remove `--policy`".into());
-        return Err(CommandError::Usage { message, hint });
+        return Err(usage("with `--on`, each host uses its own policy", "remove `--policy`"));
     }
     let approved = purpose.approved();
     let file = HostsFile::find(args.inputs.hosts.as_deref(), Some(&args.subject));

@@ -1,7 +1,7 @@
 //! `runtime module try --on HOST`: the host makes the throwaway machines.
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandOutput;
 use runtime_controller::HostsFile;
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
@@ -22,7 +22,7 @@ pub(in crate::cli::commands) fn run(
     let inventory = HostsFile::find(None, None).read()?;
     let [host] = &inventory.select(&[selector.to_owned()])?[..] else {
         let message = format!("`{selector}` names several hosts");
-        return Err(CommandError::Usage { message, hint: "name one".to_owned() });
+        return Err(usage(message, "name one"));
     };
     let estate = Estate::open(inventory, &args.connection.login(environment), environment, output)?;
     let image = args.image.iter().map(|it| format!("--image={}", it.display()));

@@ -1,7 +1,7 @@
 //! Runs a command on hosts, and prints what it has printed there. Equal outputs are shown once.
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::question;
@@ -180,16 +180,16 @@ fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, Comman
             (host_list(group.iter().map(|it| it.0.name.as_str())), &group[0]);
         format!("\n{} of {time} on {hosts}", &id[..8])
     };
-    Err(CommandError::Usage {
-        message: format!(
+    Err(usage(
+        format!(
             "the newest changes of these hosts are from different runs:{}",
             String::from_iter(groups.iter().map(line))
         ),
-        hint: format!(
+        format!(
             "name the run, as in `runtime undo {} --on …`; hosts that it has not changed stay as they are",
             &groups[0][0].1[..8]
         ),
-    })
+    ))
 }
 
 /// Returns the texts for standard output and standard error.

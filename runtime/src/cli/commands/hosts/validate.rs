@@ -6,9 +6,8 @@ use std::sync::Arc;
 use host_access::terminal::paragraph;
 use runtime_command::count;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
-use runtime_command::observe::DownloadBar;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_controller::git::ExportedTree;
 use runtime_controller::manifest::{COPIES_DIRECTORY, Host};
@@ -65,11 +64,7 @@ pub(in crate::cli::commands) fn run(
     });
     let compile = |version: &Version, host: &Host| {
         let facts = facts.saved(host).map(|saved| saved.facts);
-        version.preparation.compile_for(
-            host,
-            facts.as_ref(),
-            Arc::new(DownloadBar::new(output.options())),
-        )
+        version.preparation.compile_for(host, facts.as_ref(), output.download_bar())
     };
     let (mut records, mut texts, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
     for host in &current.hosts {
@@ -119,9 +114,11 @@ fn differences(bundle: &HostBundle, earlier: Option<&HostBundle>) -> Vec<String>
 }
 
 fn export(request: &CompileRequest, revision: &str) -> Result<ExportedTree, CommandError> {
-    let failed = |reason: String| CommandError::Usage {
-        message: format!("cannot read the revision `{revision}`: {reason}"),
-        hint: "name a commit, branch or tag of the git repository around the manifest".to_owned(),
+    let failed = |reason: String| {
+        usage(
+            format!("cannot read the revision `{revision}`: {reason}"),
+            "name a commit, branch or tag of the git repository around the manifest",
+        )
     };
     let checkout = context::checkout(&request.manifest)
         .ok_or_else(|| failed("there is no repository".to_owned()))?;

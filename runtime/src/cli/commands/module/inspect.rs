@@ -4,13 +4,14 @@ use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
 use runtime_controller::ComponentDescription;
-use runtime_distribution::{Address, Registry};
+use runtime_distribution::Address;
 use runtime_signing::ModuleMetadata;
 use serde_json::json;
 
 use super::subject;
 use crate::builtins;
 use crate::cli::args::ModuleInspectArgs;
+use crate::cli::context;
 use crate::cli::render::{description, provider};
 
 pub(in crate::cli) fn run(
@@ -23,13 +24,15 @@ pub(in crate::cli) fn run(
                 message: "invalid address".to_owned(),
                 hint,
             })?;
-            let client = environment.client(args.registry.ca_file.as_deref());
-            Registry::new(Address::Registry(reference), &client).pull_module()?.bytes.into()
+            args.registry
+                .open(Address::Registry(reference), environment)
+                .pull_module()?
+                .bytes
+                .into()
         }
         None => subject::component(&args.subject)?,
     };
-    let (digest, described) =
-        runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
+    let (digest, described) = context::describe(&bytes, environment)?;
     let builtin = builtins::ALL.with_digest(&digest).is_some();
     let as_type = described.clone().into_type();
     let (mut text, fields, rule) = match described {

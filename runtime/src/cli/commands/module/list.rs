@@ -4,24 +4,17 @@ use host_access::terminal::line;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
-use runtime_controller::ComponentDescription;
 use serde_json::json;
 
 use crate::builtins;
+use crate::cli::context;
 use crate::cli::render::table;
 
 pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CommandError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
     for builtin in builtins::ALL.iter() {
-        let (digest, described) = runtime_controller::describe_component(
-            builtin.bytes(),
-            builtins::ALL,
-            environment.cache(),
-        )?;
-        let description = match described {
-            ComponentDescription::Type(description) => description,
-            ComponentDescription::Provider(provider) => provider.options_as_type(),
-        };
+        let (digest, described) = context::describe(builtin.bytes(), environment)?;
+        let description = described.into_type();
         rows.push(vec![builtin.name.to_owned(), line(&description.summary)]);
         modules.push(json!({
             "name": builtin.name,

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use host_access::terminal::line;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use serde_json::json;
 
@@ -12,10 +12,10 @@ use crate::cli::scaffold;
 
 pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, CommandError> {
     if crate::builtins::ALL.named(args.name.as_str()).is_some() {
-        return Err(CommandError::Usage {
-            message: format!("`{}` is the name of a built-in module", args.name),
-            hint: format!("choose another one, such as `acme_{}`", args.name),
-        });
+        return Err(usage(
+            format!("`{}` is the name of a built-in module", args.name),
+            format!("choose another one, such as `acme_{}`", args.name),
+        ));
     }
     let directory = args.directory.clone().unwrap_or_else(|| PathBuf::from(args.name.as_str()));
     let count = scaffold::write(&args.name, &directory)?;
@@ -36,10 +36,10 @@ pub(in crate::cli) fn update_sdk(directory: &Path) -> Result<CommandResult, Comm
     let sdk = directory.join(scaffold::SDK_DIRECTORY);
     let display_path = line(&sdk.display().to_string());
     if !sdk.join("Cargo.toml").is_file() {
-        return Err(CommandError::Usage {
-            message: format!("`{display_path}` is not a copy of the SDK"),
-            hint: "run this in a crate that `runtime module new` has created".to_owned(),
-        });
+        return Err(usage(
+            format!("`{display_path}` is not a copy of the SDK"),
+            "run this in a crate that `runtime module new` has created",
+        ));
     }
     scaffold::update_sdk(directory)?;
     let version = env!("CARGO_PKG_VERSION");

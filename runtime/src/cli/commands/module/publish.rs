@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::files;
 use runtime_command::output::{CommandOutput, CommandResult};
-use runtime_distribution::{Address, ModuleInterfaces, Registry, SignedModule};
+use runtime_distribution::{Address, ModuleInterfaces, SignedModule};
 use runtime_model::digest::ComponentDigest;
 use runtime_signing::{ModuleMetadata, Version, request_lines, unsigned_module};
 use serde_json::json;
@@ -15,6 +15,7 @@ use serde_json::json;
 use super::check;
 use crate::cli::args::{ModuleCheckArgs, ModulePushArgs, ModuleSignArgs};
 use crate::cli::commands::key;
+use crate::cli::context;
 
 fn signed(
     file: &Path,
@@ -23,18 +24,14 @@ fn signed(
     environment: &Environment,
 ) -> Result<SignedModule, CommandError> {
     let (bytes, key) = (files::read_component(file)?, key::read(key, environment)?);
-    let (_, description) = runtime_controller::describe_component(
-        unsigned_module(&bytes),
-        crate::builtins::ALL,
-        environment.cache(),
-    )?;
+    let (_, description) = context::describe(unsigned_module(&bytes), environment)?;
     let description = description.into_type();
     let requests = request_lines(&description.capabilities);
     let metadata =
         ModuleMetadata { name: description.type_name, requests, signer: key.public_key(), version };
     let bytes = metadata.sign(&bytes, &key);
     // The signature may take the module over a limit of size.
-    runtime_controller::describe_component(&bytes, crate::builtins::ALL, environment.cache())?;
+    context::describe(&bytes, environment)?;
     Ok(SignedModule { bytes, metadata })
 }
 
@@ -62,19 +59,18 @@ pub(in crate::cli) fn push(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let version = args.address.tag.parse().map_err(|_| CommandError::Usage {
-        message: format!("the tag `{}` is not a version", args.address.tag),
-        hint: "write all three numbers, as in `1.3.0`; the tags `1.3` and `1` follow by themselves"
-            .to_owned(),
+    let version = args.address.tag.parse().map_err(|_| {
+        usage(
+            format!("the tag `{}` is not a version", args.address.tag),
+            "write all three numbers, as in `1.3.0`; the tags `1.3` and `1` follow by themselves",
+        )
     })?;
     let module = signed(&args.file, version, &args.key.key, environment)?;
     let check = ModuleCheckArgs {
         // A bare name would be that of a built-in module.
         subject: Path::new(".").join(&args.file),
         declarations: args.declarations.clone(),
-        rules: Vec::new(),
-        cache_dir: None,
-        transcript: false,
+        ..ModuleCheckArgs::default()
     };
     let checked = check::run(&check, environment, output)?;
     let mut remark = String::new();
@@ -94,10 +90,7 @@ pub(in crate::cli) fn push(
         exports: it.exports.into_iter().collect(),
         imports: it.imports.into_iter().collect(),
     });
-    let registry = Registry::new(
-        Address::Registry(args.address.clone()),
-        &environment.client(args.registry.ca_file.as_deref()),
-    );
+    let registry = args.registry.open(Address::Registry(args.address.clone()), environment);
     let metadata = module.metadata.clone();
     let (digest, tags) = registry.push_module(module, &interfaces.unwrap_or_default())?;
     remark += &format!(

@@ -8,16 +8,13 @@ use runtime_module_check::descriptors;
 
 use super::subject;
 use crate::cli::args::ModuleSchemaArgs;
+use crate::cli::context;
 
 pub(in crate::cli) fn run(
     args: &ModuleSchemaArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
-    let (_, described) = runtime_controller::describe_component(
-        &subject::component(&args.subject)?,
-        crate::builtins::ALL,
-        environment.cache(),
-    )?;
+    let (_, described) = context::describe(&subject::component(&args.subject)?, environment)?;
     let schema = match described {
         ComponentDescription::Type(description) => descriptors::schema(&description),
         ComponentDescription::Provider(provider) => descriptors::options_schema(&provider),

@@ -12,8 +12,7 @@ use crate::builtins;
 /// Returns the built-in module with this name. Any other text is the path of a file, such as
 /// `./file`.
 pub(super) fn builtin(subject: &Path) -> Option<&'static Builtin> {
-    let name = subject.to_str()?;
-    builtins::ALL.iter().find(|builtin| builtin.name == name)
+    builtins::ALL.named(subject.to_str()?)
 }
 
 /// Returns the bytes of the component.

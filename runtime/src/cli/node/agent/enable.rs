@@ -8,7 +8,7 @@ use std::time::Duration;
 use private_directory::Durability;
 use runtime_agent::{AgentSettings, SETTINGS_PATH, Source};
 use runtime_command::environment::{Environment, POLICY_PATH};
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::interrupts::Interrupts;
 use runtime_command::output::CommandResult;
 use runtime_command::{files, program, set_flags};
@@ -46,10 +46,6 @@ manifest { read = ["/", "/**"] }
 const GIT_NOTICE: &str = "note: with git, this node compiles the manifest itself. It can read the whole repository, \
     and nothing is signed: whoever can push to that branch decides what runs here\n";
 
-fn usage(message: impl Into<String>, hint: &str) -> CommandError {
-    CommandError::Usage { message: message.into(), hint: hint.to_owned() }
-}
-
 fn require_systemd(environment: &Environment) -> Result<(), CommandError> {
     if !environment.is_root {
         Err(usage("only root can set up the agent", "run it with `sudo`"))
@@ -70,7 +66,7 @@ pub(super) fn enable(
     let is_given = !args.settings.from.is_empty();
     let source = is_given
         .then(|| {
-            args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))
+            args.settings.source().map_err(|reason| usage("invalid options for the agent", reason))
         })
         .transpose()?;
     require_systemd(environment)?;
@@ -179,7 +175,7 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
         replace: request.replace,
         signs_secrets: true,
     };
-    args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))?;
+    args.settings.source().map_err(|reason| usage("invalid options for the agent", reason))?;
     let mut environment = environment.clone();
     if let Some(policy) = &request.policy {
         files::make_directory(Path::new("/etc/runtime"))?;

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use runtime_agent::fleet_directory;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_fleet::{Member, block_on};
 use serde_json::json;
@@ -30,12 +30,8 @@ pub(super) fn listen(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let member = Member::open(&directory(&args.node.state, environment)?)?.ok_or_else(|| {
-        CommandError::Usage {
-            message: "this node is in no fleet".to_owned(),
-            hint: "run `runtime fleet enrol` for it".to_owned(),
-        }
-    })?;
+    let member = Member::open(&directory(&args.node.state, environment)?)?
+        .ok_or_else(|| usage("this node is in no fleet", "run `runtime fleet enrol` for it"))?;
     let next_run = || {
         let mut command = Command::new("systemctl");
         if args.systemd {

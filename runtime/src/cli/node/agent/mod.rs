@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use runtime_agent::AgentRunRequest;
 use runtime_command::environment::Environment;
-use runtime_command::error::CommandError;
+use runtime_command::error::{CommandError, usage};
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_model::report::RunMode;
 use runtime_node::NodeRequest;
@@ -44,11 +44,10 @@ pub(super) fn run(
 
 fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf, CommandError> {
     if !environment.is_root && state.root.is_none() && state.state_dir.is_none() {
-        let message = "only root can read the state of the agent".to_owned();
-        return Err(CommandError::Usage {
-            message,
-            hint: "run it with `sudo`, or name a `--state-dir`".to_owned(),
-        });
+        return Err(usage(
+            "only root can read the state of the agent",
+            "run it with `sudo`, or name a `--state-dir`",
+        ));
     }
     Ok(context::state_request(state, environment)?.state_dir)
 }

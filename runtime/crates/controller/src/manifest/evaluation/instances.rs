@@ -176,6 +176,18 @@ impl Evaluation {
         Ok(())
     }
 
+    /// Evaluates an expression before the instances of resources are known.
+    pub(super) fn early_value(
+        &self,
+        expression: &Expression,
+        repetition: &Repetition,
+    ) -> Result<Value, EvaluationError> {
+        let stack = &EvaluationStack::default();
+        let scope =
+            ExpressionScope { evaluation: self, exports: &DeferredExports, stack, repetition };
+        evaluate(expression, &scope, 0)
+    }
+
     pub(super) fn spend(&self, steps: usize, span: &SourceSpan) -> Result<(), EvaluationError> {
         self.budget.spend(steps as u64).map_err(|limit| EvaluationError::fatal(span, limit))
     }
@@ -213,20 +225,14 @@ impl Evaluation {
         if !declaration.repeats_blocks() {
             return Ok(());
         }
-        let repetition = &declaration.repetition;
-        let scope = ExpressionScope {
-            evaluation: self,
-            exports: &DeferredExports,
-            stack: &EvaluationStack::default(),
-            repetition,
-        };
         let mut blocks = Vec::new();
         for block in declaration.blocks.iter() {
             let Some(expression) = &block.for_each else {
                 blocks.push(block.clone());
                 continue;
             };
-            let members = evaluate(expression, &scope, 0)
+            let members = self
+                .early_value(expression, &declaration.repetition)
                 .and_then(|value| for_each_members(&value, &expression.span))?;
             self.spend(members.len() * (1 + block.attributes.len()), &expression.span)?;
             for member in members {
@@ -263,14 +269,7 @@ impl Evaluation {
     /// Evaluates the computed addresses in a `meta` block.
     fn resolve_computed_relations(&self, declaration: &mut Declaration) {
         for (relation, expression) in Arc::clone(&declaration.meta.computed).iter() {
-            let repetition = &declaration.repetition;
-            let scope = ExpressionScope {
-                evaluation: self,
-                exports: &DeferredExports,
-                stack: &EvaluationStack::default(),
-                repetition,
-            };
-            let named = evaluate(expression, &scope, 0).and_then(|value| {
+            let named = self.early_value(expression, &declaration.repetition).and_then(|value| {
                 let mut named = addresses(*relation, &value, &expression.span)?;
                 if let (ExpressionKind::Group(group), true) = (&expression.kind, named.is_empty()) {
                     named.insert(group.clone());

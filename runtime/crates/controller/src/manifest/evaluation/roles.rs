@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
-use runtime_language::evaluate::{EvaluationError, evaluate};
+use runtime_language::diagnostic::Diagnostic;
+use runtime_language::evaluate::EvaluationError;
 use runtime_language::names::{host_member, local_of, output, parameter};
 use runtime_language::suggest;
 use runtime_language::value::{Marks, Taint, Value, ValueData};
@@ -17,9 +17,7 @@ use runtime_model::instance_key::FOR_EACH;
 use serde_json::Value as Json;
 
 use super::Evaluation;
-use super::evaluation_stack::EvaluationStack;
-use super::instances::{DeferredExports, each_key, for_each_members, taint_of_keys};
-use super::scope::ExpressionScope;
+use super::instances::{each_key, for_each_members, taint_of_keys};
 use crate::manifest::resource::join_conditions;
 use crate::manifest::roles::{ON_ATTRIBUTE, SOURCE_ATTRIBUTE, directory_of};
 use crate::manifest::{
@@ -142,51 +140,25 @@ impl Evaluation {
             self.inline(role, id, member.as_ref(), &body, rest);
         }
         if let Repetition::Group(expression) = &role.repetition {
-            let text = |text: &str| {
-                Expression::new(
-                    ExpressionKind::Literal(Json::String(text.to_owned())),
-                    &expression.span,
-                )
-            };
+            let node = |kind| Expression::new(kind, &expression.span);
+            let text = |text: &str| node(ExpressionKind::Literal(text.into()));
             let outputs = |id: &ResourceId| {
                 let names = body.locals.keys().filter_map(|name| name.strip_prefix(&output("")));
-                let value = |name| {
-                    Expression::new(
-                        ExpressionKind::Local(local_of(id, &output(name))),
-                        &expression.span,
-                    )
-                };
-                Expression::new(
-                    ExpressionKind::Object(names.map(|name| (text(name), value(name))).collect()),
-                    &expression.span,
-                )
+                let value = |name| node(ExpressionKind::Local(local_of(id, &output(name))));
+                node(ExpressionKind::Object(names.map(|name| (text(name), value(name))).collect()))
             };
             let all = instances
                 .iter()
                 .filter_map(|(id, member)| Some((text(&member.as_ref()?.name), outputs(id))))
                 .collect();
-            let mut all = Expression::new(ExpressionKind::Object(all), &expression.span);
+            let mut all = node(ExpressionKind::Object(all));
             if let Some(condition) = host_decides {
                 let [condition, then, otherwise] = [condition, all, text("")].map(Box::new);
-                all = Expression::new(
-                    ExpressionKind::If { condition, then, otherwise },
-                    &expression.span,
-                );
+                all = node(ExpressionKind::If { condition, then, otherwise });
             }
             Arc::make_mut(&mut self.manifest).locals.insert(local_of(&role.id, &output("")), all);
         }
         Ok(())
-    }
-
-    /// Evaluates an expression before the instances of resources are known.
-    fn early_value(&self, expression: &Expression) -> Result<Value, EvaluationError> {
-        let scope = ExpressionScope {
-            evaluation: self,
-            exports: &DeferredExports,
-            stack: &EvaluationStack::default(),
-            repetition: &Repetition::Single,
-        };
-        evaluate(expression, &scope, 0)
     }
 
     /// Returns true if the `control` of a role is certainly false. Its resources report any error in it.
@@ -210,7 +182,7 @@ impl Evaluation {
     /// Returns the value of a condition, if it is already known.
     fn early_truth(&self, condition: &Expression, member: Option<&ForEachMember>) -> Option<bool> {
         let reported = self.state().diagnostics.len();
-        let value = self.early_value(&with_member(condition, member));
+        let value = self.early_value(&with_member(condition, member), &Repetition::Single);
         let mut state = self.state();
         // The condition may read an output of a role that is not added yet.
         if value.is_err() || state.diagnostics.len() > reported {
@@ -234,7 +206,7 @@ impl Evaluation {
             return Ok(true);
         };
         let words = |expression: &Expression| {
-            let value = self.early_value(expression)?;
+            let value = self.early_value(expression, &Repetition::Single)?;
             let word = |item: &Value| match item.data() {
                 ValueData::Text(text) if !item.marks().is_sensitive() => Some(text.to_string()),
                 _ => None,
@@ -255,10 +227,8 @@ impl Evaluation {
         for name in
             wanted.iter().filter(|name| !known.is_empty() && !known.contains(&name.as_str()))
         {
-            let warning = Diagnostic {
-                severity: DiagnosticSeverity::Warning,
-                ..Diagnostic::error(&on.span, format!("no host is in the group `{name}`"))
-            };
+            let warning = Diagnostic::error(&on.span, format!("no host is in the group `{name}`"))
+                .into_warning();
             self.add(warning.hint(suggest::did_you_mean(name, known.iter().copied())));
         }
         let of_host = |member| {
@@ -335,7 +305,7 @@ impl Evaluation {
         let Repetition::Group(expression) = &role.repetition else {
             return Ok((vec![(role.id.clone(), None)], Taint::None));
         };
-        let for_each = self.early_value(expression)?;
+        let for_each = self.early_value(expression, &Repetition::Single)?;
         let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
             Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
             Err(_) => Err(EvaluationError::fatal(
@@ -414,12 +384,7 @@ impl Evaluation {
 
 /// Returns the role with one more condition in `control`.
 fn with_condition(role: &Declaration, condition: Expression) -> Declaration {
-    let (if_, unless) = role
-        .meta
-        .control
-        .as_ref()
-        .map(|gate| (gate.if_.clone(), gate.unless.clone()))
-        .unwrap_or_default();
+    let Gate { if_, unless } = role.meta.control.as_deref().cloned().unwrap_or_default();
     let control =
         Some(Arc::new(Gate { if_: join_conditions(if_, Some(condition), Operator::And), unless }));
     Declaration { meta: MetaBlock { control, ..role.meta.clone() }, ..role.clone() }

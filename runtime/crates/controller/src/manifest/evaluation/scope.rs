@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
+use runtime_language::diagnostic::Diagnostic;
 use runtime_language::evaluate::{
     Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, secret_selection_error,
 };
@@ -217,7 +217,7 @@ impl EvaluationScope for ExpressionScope<'_> {
             let summary = format!("the facts of `{name}` are {} old", rough_duration(age));
             let warning = Diagnostic::general(summary)
                 .hint(format!("`runtime facts --on {name}` renews them"));
-            self.evaluation.add(Diagnostic { severity: DiagnosticSeverity::Warning, ..warning });
+            self.evaluation.add(warning.into_warning());
         }
         facts["age_seconds"] = age.unwrap_or_default().as_secs().into();
         Ok(facts)

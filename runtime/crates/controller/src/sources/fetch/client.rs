@@ -1,6 +1,6 @@
 //! Sends one HTTPS request and follows allowed redirects.
 
-use std::io::{self, Read};
+use std::io::Read;
 use std::time::{Duration, Instant};
 
 use host_access::text::truncate;
@@ -192,16 +192,13 @@ fn convert_http_error(error: Error, address: &Address) -> AcquireError {
         Error::BadUri(_) | Error::Http(_) => {
             AcquireError::NotAnAddress { reason: "rejected by the HTTP client".to_owned() }
         }
-        Error::Io(error) => convert_io_error(&error, host),
+        Error::Io(error) => {
+            match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+                Some(error) => AcquireError::Tls { host, reason: error.to_string() },
+                None => AcquireError::Unreachable { host, reason: error.to_string() },
+            }
+        }
         other => AcquireError::Unreachable { host, reason: other.to_string() },
-    }
-}
-
-fn convert_io_error(error: &io::Error, host: String) -> AcquireError {
-    let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
-    match tls {
-        Some(error) => AcquireError::Tls { host, reason: error.to_string() },
-        None => AcquireError::Unreachable { host, reason: error.to_string() },
     }
 }
 

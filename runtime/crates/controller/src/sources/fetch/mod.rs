@@ -16,8 +16,7 @@ use client::Client;
 pub use login::Logins;
 pub use runtime_distribution::http::ProxySettings;
 use runtime_distribution::http::{CertificatesError, trusted_roots};
-use runtime_model::digest::AssetDigest;
-use runtime_model::digest::Checksum;
+use runtime_model::digest::{AssetDigest, Checksum};
 
 use super::{
     AcquireError, AcquiredSource, DownloadDirectories, DownloadProgress, SourceSettings,

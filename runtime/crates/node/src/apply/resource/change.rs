@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use runtime_engine::{Attempt, AttemptError, GuestChange, LifecycleContext, Verification};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::report::{Action, EffectClass, Outcome, ReportedPhase};
+use runtime_model::report::{Action, EffectClass, Outcome, RefreshEnding, ReportedPhase};
 use runtime_state::journal::{
     CloseReason, IntentOperation, IntentOutcome, IntentToken, JournalError, NewIntent, Settlement,
 };
@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 
 use super::ResourceTurn;
 use crate::apply::gate::open_gate;
-use crate::apply::{denials, journal_action, verdict};
+use crate::apply::{journal_action, verdict};
 
 /// Result of a change.
 enum ChangeResult {
@@ -85,7 +85,7 @@ impl ResourceTurn<'_> {
             return Ok(());
         }
         if handled {
-            self.note_refresh_handled(&owed);
+            self.note_refresh(&owed, RefreshEnding::Handled);
             return Ok(());
         }
         reason.staging_name = None;
@@ -148,8 +148,7 @@ impl ResourceTurn<'_> {
                 self.failed_settlement()
             }
             ChangeResult::Denied(phase) => {
-                let activity = denials::attempt_activity(attempt);
-                self.fail(verdict::of_denial(self.module(), phase, &activity));
+                self.fail_denied(phase, attempt);
                 self.failed_settlement()
             }
             ChangeResult::Failed(phase, error) => {

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::declaration::deletion::with_credentials;
 use runtime_engine::{
-    Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, LifecycleContext,
-    PriorState, canonical_json,
+    Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, PriorState,
+    canonical_json,
 };
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::description::{CONFIGURATION_BLOCK, Selectors};
@@ -218,13 +218,7 @@ impl ResourceTurn<'_> {
                 .await
                 .ok()?;
         let desired = self.with_current_credentials(self.recorded_desired_state(intended));
-        match attempt
-            .check(
-                &desired,
-                &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() },
-            )
-            .await
-        {
+        match attempt.check(&desired, &self.check_context()).await {
             Ok(CheckResult::InSync(reading)) => Some(reading),
             _ => None,
         }

@@ -16,10 +16,8 @@ impl ResourceTurn<'_> {
             .programs
             .iter()
             .filter(|program| program.changes && !(is_builtin && is_reversible(&program.line)));
-        if let Some(program) = programs
-            .next()
-            .filter(|_| !semantics.capabilities.iter().any(|name| name == UNDO_COMMAND_CAPABILITY))
-        {
+        let has_undo = semantics.capabilities.iter().any(|name| name == UNDO_COMMAND_CAPABILITY);
+        if !has_undo && let Some(program) = programs.next() {
             return Some(format!(
                 "nothing records what `{}` changes",
                 program.line.first()?.as_ref()?
@@ -30,7 +28,6 @@ impl ResourceTurn<'_> {
         }
         // Such a type names its programs in its requests, not in each desired state.
         let capabilities = &self.resolved.module().description().capabilities;
-        let has_undo = semantics.capabilities.iter().any(|name| name == UNDO_COMMAND_CAPABILITY);
         if let Some(request) = capabilities.iter().filter(|_| !has_undo).find(|request| {
             (request.action == "run" && request.program.is_some()) || request.action == "change"
         }) {

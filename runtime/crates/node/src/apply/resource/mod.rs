@@ -108,7 +108,7 @@ pub(super) async fn check_again(
         let Ok(mut attempt) = turn.attempt().await else { continue };
         // This run has just set them.
         attempt.host().has_new_secrets = false;
-        let reason = LifecycleContext { prior: turn.prior(), ..LifecycleContext::default() };
+        let reason = turn.check_context();
         if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&resolved.desired, &reason).await {
             report.outcome = Outcome::Failed;
             report.reason = Some(format!(
@@ -241,13 +241,7 @@ impl<'a> ResourceTurn<'a> {
         }
         self.report.limits = Some(self.resolved.reported_limits());
         if let Some(why) = self.run.incompatible.get(self.resolved.id()) {
-            self.fail(verdict::refusal(
-                self.module(),
-                ReportedPhase::Check,
-                why.clone(),
-                None,
-                &verdict::AttemptActivity::default(),
-            ));
+            self.fail(self.check_refusal(why.clone(), None));
             return Ok(());
         }
         self.warn_of_servers();
@@ -552,13 +546,17 @@ impl<'a> ResourceTurn<'a> {
 
     /// Returns the verdict on a change that the host does not make.
     fn refusal(&self, message: String, hint: &str) -> FailureVerdict {
-        verdict::refusal(
-            self.module(),
-            ReportedPhase::Check,
-            message,
-            Some(hint.to_owned()),
-            &verdict::AttemptActivity::default(),
-        )
+        self.check_refusal(message, Some(hint.to_owned()))
+    }
+
+    fn check_refusal(&self, message: String, hint: Option<String>) -> FailureVerdict {
+        let activity = verdict::AttemptActivity::default();
+        verdict::refusal(self.module(), ReportedPhase::Check, message, hint, &activity)
+    }
+
+    /// Returns the context of a check that knows only the recorded state.
+    fn check_context(&self) -> LifecycleContext {
+        LifecycleContext { prior: self.prior(), ..LifecycleContext::default() }
     }
 
     fn module(&self) -> &str {
@@ -574,6 +572,11 @@ impl<'a> ResourceTurn<'a> {
     fn fail_call(&mut self, phase: ReportedPhase, error: AttemptError, attempt: &mut Attempt) {
         let activity = denials::attempt_activity(attempt);
         self.fail(verdict::of_error(self.module(), phase, error, &activity));
+    }
+
+    fn fail_denied(&mut self, phase: ReportedPhase, attempt: &mut Attempt) {
+        let activity = denials::attempt_activity(attempt);
+        self.fail(verdict::of_denial(self.module(), phase, &activity));
     }
 
     fn fail(&mut self, verdict: FailureVerdict) {

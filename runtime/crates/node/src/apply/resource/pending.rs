@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use runtime_engine::{CheckResult, LifecycleContext};
+use runtime_engine::CheckResult;
 use runtime_model::description::is_within;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ResourceReport};
@@ -64,12 +64,7 @@ impl ResourceTurn<'_> {
     async fn compare_known_inputs(&mut self) -> Option<()> {
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await.ok()?;
-        let result = attempt
-            .check(
-                &self.resolved.desired,
-                &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() },
-            )
-            .await;
+        let result = attempt.check(&self.resolved.desired, &self.check_context()).await;
         match &result {
             _ if denials::refuse_write_in_check(self.module(), &mut attempt).is_some() => {
                 return None;

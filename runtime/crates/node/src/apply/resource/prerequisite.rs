@@ -10,7 +10,7 @@ use runtime_state::journal::{IntentOperation, IntentOutcome, JournalError, Settl
 
 use super::{AfterCheck, ResourceTurn};
 use crate::apply::gate::open_gate;
-use crate::apply::{denials, verdict};
+use crate::apply::verdict;
 
 /// Maximum number of times that one resource can request the same action.
 const MAX_REQUESTS_PER_ACTION: usize = 3;
@@ -58,8 +58,7 @@ impl ResourceTurn<'_> {
                 }
             }
             Ok(_) => {
-                let activity = denials::attempt_activity(attempt);
-                self.fail(verdict::of_denial(self.module(), ReportedPhase::Perform, &activity));
+                self.fail_denied(ReportedPhase::Perform, attempt);
                 self.failed_settlement()
             }
             Err(error) => {

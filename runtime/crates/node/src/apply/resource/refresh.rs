@@ -20,7 +20,7 @@ use serde_json::Value as Json;
 
 use super::ResourceTurn;
 use crate::apply::gate::open_gate;
-use crate::apply::{denials, verdict};
+use crate::apply::verdict;
 
 /// Result of a refresh.
 enum RefreshResult {
@@ -107,8 +107,7 @@ impl ResourceTurn<'_> {
         } else {
             CloseReason::Orphaned
         };
-        owed.iter()
-            .try_for_each(|owed| self.run.journal().close(owed.obligation, closing, None))?;
+        owed.iter().try_for_each(|owed| self.run.journal().close(owed.obligation, closing))?;
         self.note_refresh(owed, RefreshEnding::Suppressed);
         Ok(())
     }
@@ -157,8 +156,7 @@ impl ResourceTurn<'_> {
                 self.failed_settlement()
             }
             RefreshResult::Denied(phase) => {
-                let activity = denials::attempt_activity(attempt);
-                self.fail(verdict::of_denial(self.module(), phase, &activity));
+                self.fail_denied(phase, attempt);
                 self.failed_settlement()
             }
             RefreshResult::Failed(phase, error) => {
@@ -214,11 +212,7 @@ impl ResourceTurn<'_> {
         }
     }
 
-    pub(super) fn note_refresh_handled(&mut self, owed: &[OpenObligation]) {
-        self.note_refresh(owed, RefreshEnding::Handled);
-    }
-
-    fn note_refresh(&mut self, owed: &[OpenObligation], ending: RefreshEnding) {
+    pub(super) fn note_refresh(&mut self, owed: &[OpenObligation], ending: RefreshEnding) {
         let because_of: BTreeSet<&ResourceId> = owed.iter().map(|owed| &owed.because_of).collect();
         self.report.refresh =
             Some(Refresh { because_of: because_of.into_iter().cloned().collect(), ending });

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use host_access::{Domain, PATH};
 use host_functions::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
-use runtime_engine::{CheckResult, LifecycleContext, canonical_json};
+use runtime_engine::{CheckResult, canonical_json};
 use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
@@ -429,9 +429,7 @@ impl ResourceTurn<'_> {
         }
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await;
-        let found = attempt
-            .check(&last, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() })
-            .await;
+        let found = attempt.check(&last, &self.check_context()).await;
         match (object.map(|object| self.finds_other_object(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object_reason(self.selectors())),

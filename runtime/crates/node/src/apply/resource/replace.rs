@@ -8,13 +8,12 @@ use runtime_engine::{Attempt, AttemptError, CheckResult, DefinitionError};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
 use runtime_model::description::ABSENT;
-use runtime_model::report::{Action, Change, EffectClass, Outcome, ReportedPhase, RunMode};
+use runtime_model::report::{Action, Change, EffectClass, Outcome, RunMode};
 use runtime_state::journal::JournalError;
 
 use super::identity::{ADOPT_HINT, RecordedObject, other_object_reason};
 use super::{AfterCheck, ResourceTurn};
-use crate::apply::verdict;
-use crate::apply::verdict::{AttemptActivity, FailureVerdict};
+use crate::apply::verdict::FailureVerdict;
 use crate::resolve::ResolvedResource;
 
 impl ResourceTurn<'_> {
@@ -201,13 +200,7 @@ impl ResourceTurn<'_> {
     }
 
     fn rule_failure(&self, error: &DefinitionError) -> FailureVerdict {
-        verdict::refusal(
-            self.module(),
-            ReportedPhase::Check,
-            error.to_string(),
-            None,
-            &AttemptActivity::default(),
-        )
+        self.check_refusal(error.to_string(), None)
     }
 
     /// Fails if the manifest forbids a replacement because of these attributes, or if the object

@@ -12,8 +12,8 @@ use runtime_model::ids::ResourceId;
 use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, RunMode};
 
 use super::ResourceTurn;
+use crate::apply::preview;
 use crate::apply::verdict::FailureVerdict;
-use crate::apply::{preview, verdict};
 
 const VALIDATOR_SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -95,14 +95,7 @@ impl ResourceTurn<'_> {
                 Ok(())
             }
             Err(HostCallError::Denied(denial)) => {
-                let activity = verdict::AttemptActivity::default();
-                Err(verdict::refusal(
-                    self.module(),
-                    ReportedPhase::Check,
-                    denial.to_string(),
-                    denial.hint(),
-                    &activity,
-                ))
+                Err(self.check_refusal(denial.to_string(), denial.hint()))
             }
             Err(error) => Err(self.validation_failure(
                 validation,
