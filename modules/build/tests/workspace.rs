@@ -38,6 +38,9 @@ fn copy_sources(from: &Path, to: &Path) {
             name == "target" || name == ".git" || entry.path().join("CACHEDIR.TAG").is_file();
         if kind.is_dir() && !is_generated {
             copy_sources(&entry.path(), &to.join(name));
+        } else if kind.is_symlink() {
+            let target = std::fs::read_link(entry.path()).unwrap();
+            std::os::unix::fs::symlink(target, to.join(name)).unwrap();
         } else if kind.is_file() {
             std::fs::copy(entry.path(), to.join(name)).unwrap();
         }

@@ -26,4 +26,5 @@ is_open() { outside timeout 1 bash -c "< /dev/tcp/10.0.0.2/$1"; }
 not() { if "$@"; then exit 1; fi; }
 
 ssh-keygen -qt ed25519 -N '' -f /root/key
-login() { outside ssh -i /root/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o BatchMode=yes -o ConnectTimeout=2 -n "$@"; }
+# A ban in the middle of a login drops its packets, and TCP would wait for 15 minutes.
+login() { outside timeout 20 ssh -i /root/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o BatchMode=yes -o ConnectTimeout=2 -n "$@"; }
