@@ -1,4 +1,4 @@
-//! Collects the facts about an object whose resource has left its manifest, for [`decide`](super::decide).
+//! Collects the facts about an object whose resource has left its manifest, for [`decide`](super::decide()).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! Deletes the objects of resources that are no longer declared.
 //!
-//! [`gather`] collects the facts about each object, and [`decide`] gives it one of three fates. An object
+//! [`gather`] collects the facts about each object, and [`decide()`] gives it one of three fates. An object
 //! that goes takes part in one more run, with `ensure = "absent"`. So the plan shows the deletion, policy
 //! decides about it, and an interruption is recovered, as for every other change.
 
