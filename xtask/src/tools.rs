@@ -125,6 +125,7 @@ pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     ANSIBLE,
     tool!(Debian("age"), "tests of encrypted variables", ["age", "--version"]),
     tool!(Debian("bindfs"), "tests on a FUSE file system", ["bindfs", "--version"]),
+    tool!(Debian("curl"), "tests that call web servers", ["curl", "--version"]),
     tool!(Debian("git"), "tests of roles from repositories", ["git", "--version"]),
     tool!(Debian("openssh-client"), "tests of several machines", ["ssh", "-V"]),
     tool!(Debian("iproute2"), "tests of a network of machines", ["ip", "-Version"]),
