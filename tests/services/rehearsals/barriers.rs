@@ -249,11 +249,13 @@ fn relay_opens_only_for_sources_in_use() {
 fn local_user_gets_no_secret_through_run() {
     let node = node();
     node.machine.shell("useradd eve; install -do eve /run/eve; mkdir -m 700 /root/private; echo hidden > /root/private/f");
-    // The user swaps a directory with a link as fast as possible, and holds a lease on a file.
-    let attack = "cd /run/eve; mkdir d; echo plain > d/f; ln -s /root/private l; touch leased
-        perl -e '$SIG{IO} = q(IGNORE); open F, q(+<), q(leased); fcntl F, 1024, 1 or die; fork or sleep' > /dev/null 2>&1
+    // The user swaps a directory with a link as fast as possible.
+    let attack = "cd /run/eve; mkdir d; echo plain > d/f; ln -s /root/private l
         perl -e 'fork and exit; rename q(d), q(t) and rename q(l), q(d) and rename q(t), q(l) while 1' > /dev/null 2>&1";
-    let _ = node.machine.run(&["runuser", "-u", "eve", "--", "sh", "-ec", attack]).success();
+    let run_as_eve = |script| {
+        let _ = node.machine.run(&["runuser", "-u", "eve", "--", "sh", "-ec", script]).success();
+    };
+    run_as_eve(attack);
     // A reader that checks first and then opens by name loses this race.
     node.machine.shell(
         "perl -e 'until (!-l q(/run/eve/d) && open(F, q(/run/eve/d/f)) && <F> =~ /hidden/) {}'",
@@ -263,7 +265,11 @@ fn local_user_gets_no_secret_through_run() {
         "! grep -rs hidden /run/eve && touch /srv/a # /run/eve/d/f",
         "creates = \"/srv/a\"",
     ) + &resource("file", "leased", "path = \"/run/eve/leased\"; content = \"\"");
+    // The kernel ends a lease 45 seconds after another process asks for the file, so each round takes a new one.
+    let lease = "cd /run/eve; rm -f leased; touch leased
+        perl -e '$SIG{IO} = q(IGNORE); open F, q(+<), q(leased); fcntl F, 1024, 1 or die; fork or sleep' > /dev/null 2>&1";
     for _ in 0..8 {
+        run_as_eve(lease);
         let output = rehearse(&node, &manifest, &[]).exits_with(3);
         assert_contains(&output, "exec.a updated");
         assert_contains(&output, "the copy lacks `/run/eve/leased`");
