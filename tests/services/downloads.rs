@@ -63,6 +63,18 @@ fn script_installs_only_signed_program() {
                     .success()
             );
         }
+        machine.shell("mkdir -p /opt/taken/runtime /opt/noexec; touch /opt/file");
+        for (preparation, directory, reason) in [
+            (":", "/opt/taken", "is a directory"),
+            (":", "/opt/file", "cannot write to"),
+            ("mount -t tmpfs -o noexec none /opt/noexec", "/opt/noexec", "cannot run in"),
+        ] {
+            let script = format!(
+                "{preparation}; export RUNTIME_INSTALL_DIR={directory}; {}",
+                commands("With a script")
+            );
+            assert_contains(&machine.run(&["sh", "-ec", &script]).exits_with(1), reason);
+        }
         let _ = install().success();
         for (file, reason) in [("runtime-a??64", "checksum of"), ("SHA256SUMS", "signature of")] {
             change_byte(&machine, file);
@@ -97,6 +109,12 @@ fn package_managers_install_only_signed_package() {
             );
             if changed.is_none() {
                 assert_applies(&machine);
+                let manager = heading.trim_start_matches("With ");
+                let timers_after = |action: &str| {
+                    machine.shell(&format!("{manager} {action} -y runtime > /dev/null; find /etc/systemd -name 'runtime*' | wc -l"))
+                };
+                machine.shell("systemctl enable runtime-apply.timer");
+                assert_eq!(["reinstall", "remove"].map(timers_after), ["1\n", "0\n"]);
             }
         }
     }

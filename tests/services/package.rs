@@ -87,4 +87,13 @@ fn guide_manages_new_debian() {
     machine.shell("echo changed > /srv/www/docs.example.org/index.html");
     machine.shell("systemctl start runtime-apply.service");
     assert_eq!([page("www.example.org"), page("docs.example.org")], ["Welcome\n", "Manuals\n"]);
+
+    // An upgrade keeps the timer, and a removal ends it.
+    let timer_after = |command: &str| {
+        machine.shell(command);
+        machine.run(&["systemctl", "is-active", "runtime-apply.timer"]).stdout
+    };
+    assert_eq!(timer_after(&format!("dpkg --install {DIRECTORY}/*.deb")), "active\n");
+    assert_eq!(timer_after("dpkg --purge runtime && systemctl daemon-reload"), "inactive\n");
+    assert!(machine.has("/var/lib/runtime/state.db"));
 }

@@ -6,6 +6,7 @@
 set -eu
 
 KEY='@KEY@'
+OTHER_DIRECTORY='set RUNTIME_INSTALL_DIR to another directory'
 
 fail() {
     echo "error: $1" >&2
@@ -24,7 +25,8 @@ download() {
 # A download of this script that ends early runs nothing.
 main() {
     url=${RUNTIME_DOWNLOAD_URL:-@URL@}
-    [ -n "$url" ] || fail "this script has no address for downloads" "set RUNTIME_DOWNLOAD_URL"
+    [ -n "$url" ] ||
+        fail "this script has no address for downloads" "run \`export RUNTIME_DOWNLOAD_URL=ADDRESS\`. With sudo, add \`--preserve-env=RUNTIME_DOWNLOAD_URL\`"
     case "$(uname -s) $(uname -m)" in
         "Linux x86_64") program=runtime-amd64 ;;
         "Linux aarch64") program=runtime-arm64 ;;
@@ -36,21 +38,24 @@ main() {
     directory=${RUNTIME_INSTALL_DIR:-$directory}
 
     # In the same file system, one rename replaces the old program.
-    mkdir -p "$directory"
-    directory=$(cd "$directory" && pwd)
-    work=$(mktemp -d "$directory/.runtime.XXXXXX")
+    work=$(mkdir -p "$directory" && cd "$directory" && mktemp -d "$PWD/.runtime.XXXXXX") ||
+        fail "cannot write to $directory" "$OTHER_DIRECTORY"
+    directory=${work%/*}
     trap 'rm -rf "$work"' EXIT
     trap 'exit 1' HUP INT TERM
+    [ ! -d "$directory/runtime" ] || fail "$directory/runtime is a directory" "$OTHER_DIRECTORY"
     cd "$work"
     for file in SHA256SUMS SHA256SUMS.sig "$program"; do download "$file"; done
     echo "$KEY" > key.pem
     openssl dgst -sha256 -verify key.pem -signature SHA256SUMS.sig SHA256SUMS > /dev/null 2>&1 ||
         fail "the signature of $url/SHA256SUMS is wrong" "nothing was installed. Somebody may have changed the download"
-    grep -qxF "$(sha256sum "$program")" SHA256SUMS ||
+    grep -q " $program\$" SHA256SUMS || fail "$url/SHA256SUMS does not list $program" "ask the owner of the server for a signed $program"
+    grep -qxF "$(openssl dgst -sha256 -r "$program" | tr '*' ' ')" SHA256SUMS ||
         fail "the checksum of $url/$program is wrong" "nothing was installed. Try again: the download may be damaged"
     chmod 755 "$program"
+    version=$("./$program" --version) || fail "the program cannot run in $directory" "nothing was installed. For a \`noexec\` mount, $OTHER_DIRECTORY"
     mv "$program" "$directory/runtime"
-    echo "installed $("$directory/runtime" --version) as $directory/runtime"
+    echo "installed $version as $directory/runtime"
     case ":$PATH:" in *":$directory:"*) ;; *) echo "hint: add $directory to your PATH" ;; esac
 }
 

@@ -25,6 +25,9 @@ const ATTACH: &str = "\u{1}attach-code";
 /// Files of the package, from `xtask/package`.
 const UNITS: [&str; 2] = ["runtime-apply.service", "runtime-apply.timer"];
 
+/// Runs before the package is removed, but not before an upgrade. The machine may have no systemd.
+const DISABLE_TIMER: &str = "systemctl disable --now runtime-apply.timer > /dev/null 2>&1 || true";
+
 /// Completion scripts by shell.
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "usr/share/bash-completion/completions/runtime"),
@@ -206,7 +209,8 @@ fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<(), Fail
     let specification = format!(
         "%define __os_install_post %{{nil}}\n%define _build_id_links none\n%define _binary_payload w6.gzdio\n\
          Name: runtime\nVersion: {version}\nRelease: 1\nSummary: {SUMMARY}\nLicense: Apache-2.0\nAutoReqProv: no\n\
-         %description\n{SUMMARY}\n%install\ncp -a '{}/.' %{{buildroot}}\n%files\n/usr/bin/runtime\n\
+         %description\n{SUMMARY}\n%install\ncp -a '{}/.' %{{buildroot}}\n\
+         %preun -p <lua>\nif tonumber(arg[2]) == 0 then os.execute('{DISABLE_TIMER}') end\n%files\n/usr/bin/runtime\n\
          /usr/lib/systemd/system/*\n/usr/share/man/man1/*\n/usr/share/doc/runtime\n%dir /etc/runtime\n{completions}",
         tree.display()
     );
@@ -239,6 +243,9 @@ fn debian_package(tree: &Path, target: Target, compression: &[&str]) -> Result<P
          Brings a machine to the state that a manifest declares: files, packages,\n services, users and commands. A plan shows the changes first.\n"
     );
     write(&tree.join("DEBIAN/control"), &control)?;
+    let script = tree.join("DEBIAN/prerm");
+    write(&script, &format!("#!/bin/sh\nif [ \"$1\" = remove ]; then {DISABLE_TIMER}; fi\n"))?;
+    command::run(&["chmod", "755", &text(&script)])?;
     let package = tree.with_file_name(format!("runtime_{version}_{architecture}.deb"));
     // The same commit gives the same package.
     let time = output(&["git", "log", "-1", "--format=%ct"]).unwrap_or("0".to_owned());

@@ -55,11 +55,12 @@ pub fn write(name: &TypeName, directory: &Path) -> Result<usize, CommandError> {
 /// Path of the SDK in a crate.
 pub const SDK_DIRECTORY: &str = "vendor/runtime-sdk";
 
-/// Replaces the copy of the SDK in a crate. The old copy is deleted only when the new one is complete.
+/// Writes or replaces the copy of the SDK in a crate. The old copy is deleted only when the new one is complete.
 #[allow(clippy::disallowed_methods, reason = "writes to the crate of an author")]
 pub fn update_sdk(directory: &Path) -> Result<(), CommandError> {
     let sdk = directory.join(SDK_DIRECTORY);
     let error = |source| CommandError::Write { path: sdk.clone(), source };
+    std::fs::create_dir_all(&sdk).map_err(error)?;
     let staging = tempfile::tempdir_in(directory.join("vendor")).map_err(error)?;
     let [old, new] = ["old", "new"].map(|name| staging.path().join(name));
     for (path, text) in files(&"sdk".parse().expect("this is a name")) {

@@ -33,19 +33,25 @@ pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, Command
 
 #[allow(clippy::disallowed_methods, reason = "looks at the crate of an author")]
 pub(in crate::cli) fn update_sdk(directory: &Path) -> Result<CommandResult, CommandError> {
-    let sdk = directory.join(scaffold::SDK_DIRECTORY);
-    let display_path = line(&sdk.display().to_string());
-    if !sdk.join("Cargo.toml").is_file() {
+    let display_path = line(&directory.join(scaffold::SDK_DIRECTORY).display().to_string());
+    // The copy itself is missing in a clone that ignores `vendor`.
+    let manifest = std::fs::read_to_string(directory.join("Cargo.toml")).unwrap_or_default();
+    let Some(dependency) = manifest.lines().find(|line| line.contains(scaffold::SDK_DIRECTORY))
+    else {
         return Err(usage(
-            format!("`{display_path}` is not a copy of the SDK"),
+            format!("no `Cargo.toml` depends on `{display_path}`"),
             "run this in a crate that `runtime module new` has created",
         ));
-    }
+    };
     scaffold::update_sdk(directory)?;
     let version = env!("CARGO_PKG_VERSION");
+    let edit = if dependency.contains(version) {
+        ""
+    } else {
+        "in `Cargo.toml`, give `runtime-sdk` this version, and "
+    };
     let text = format!(
-        "wrote version {version} of the SDK to `{display_path}`\n\
-         next: in `Cargo.toml`, give `runtime-sdk` this version, and build the module again\n"
+        "wrote version {version} of the SDK to `{display_path}`\nnext: {edit}build the module again\n"
     );
     Ok(CommandResult::remark(text, json!({ "version": version })))
 }
