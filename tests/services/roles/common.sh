@@ -5,7 +5,7 @@ mkdir -p /root/site; cd /root/site; set -x
 exits() {
     wanted=$1; shift; code=0
     runtime "$@" --detailed-exitcode > output 2>&1 || code=$?
-    test $code = "$wanted" || { cat output; exit 1; }
+    test $code = "$wanted" || { cat output; journalctl -q -o short-precise -n 80; exit 1; }
 }
 
 # Applies the manifest on standard input, which must then change nothing any more.

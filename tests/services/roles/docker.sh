@@ -12,5 +12,7 @@ test "$(docker inspect -f '{{.State.Pid}}' old)" = "$before"; grep debug /etc/do
 
 docker rm -f old new
 change 'role "docker"' 'resource "container" "app" {\nname = "app"\nimage = "busybox"\ncommand = ["/bin/busybox", "sleep", "999"]\noptions = ["--stop-timeout=0"]\n}\n&'
+# The unit allows three starts in a minute, and this test is faster.
+systemctl reset-failed
 remove
 not pgrep dockerd
