@@ -1,10 +1,12 @@
 #!/bin/sh
 # Turns a directory with programs and packages into the files of a download server.
 # Usage: sign.sh DIRECTORY VERSION. docs/install.md describes the variables and the result.
+# SOURCE_DATE_EPOCH is the time of the image and the SBOM.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 version=$2
 url=${RUNTIME_DOWNLOAD_URL:-}
+created=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
 cd "$1"
 work=$(mktemp -d)
 export GNUPGHOME="$work"
@@ -37,12 +39,24 @@ for program in runtime-amd64 runtime-arm64; do
     image="$work/$program:$version"
     umoci init --layout "$work/$program"
     umoci new --image "$image"
-    umoci insert --rootless --image "$image" "$program" /usr/bin/runtime
-    umoci insert --rootless --image "$image" licenses.yaml /usr/share/doc/runtime/licenses.yaml
-    umoci config --image "$image" --os linux --architecture "${program#runtime-}" --config.entrypoint /usr/bin/runtime
+    root="$work/$program.root"
+    install -D -m 755 "$program" "$root/usr/bin/runtime"
+    install -D -m 644 licenses.yaml "$root/usr/share/doc/runtime/licenses.yaml"
+    find "$root" -exec touch -d "$created" {} +
+    umoci insert --rootless --image "$image" --history.created "$created" "$root/usr" /usr
+    umoci config --image "$image" --no-history --created "$created" \
+        --os linux --architecture "${program#runtime-}" --config.entrypoint /usr/bin/runtime
     umoci gc --layout "$work/$program"
-    tar -C "$work/$program" -cf "$program.oci.tar" .
+    tar -C "$work/$program" --sort=name --mtime="$created" --owner=root:0 --group=root:0 -cf "$program.oci.tar" .
 done
+
+# `cargo sbom` lists in random order, and records the user and the directory of the build.
+jq --arg created "$created" --arg version "$version" '
+    del(.serialNumber)
+    | .metadata += { timestamp: $created, authors: [{ name: "The runtime authors" }] }
+    | .metadata.component += { name: "runtime", version: $version }
+    | walk(if type == "array" then sort else . end)' sbom.json > "$work/sbom.json"
+mv "$work/sbom.json" .
 
 KEY=$(openssl pkey -in "$work/key.pem" -pubout) URL=$url perl -pe 's/\@(KEY|URL)\@/$ENV{$1}/' "$here/install.sh" > install.sh
 sha256sum install.sh licenses.yaml sbom.json runtime* > SHA256SUMS

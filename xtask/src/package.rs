@@ -71,9 +71,16 @@ pub(crate) fn build(names: &[&str]) -> Result<PathBuf, Failure> {
         rpm_package(&tree, target)?;
         package = debian_package(&tree, target, &["-Zxz", "-z1"])?;
     }
-    command::run(&["sh", "xtask/package/sign.sh", &text(&directory), env!("CARGO_PKG_VERSION")])?;
+    run_dated(&["sh", "xtask/package/sign.sh", &text(&directory), env!("CARGO_PKG_VERSION")])?;
     eprintln!("\nxtask: wrote the packages to {}", directory.display());
     Ok(package)
+}
+
+/// Runs a command that uses the time of the commit instead of the clock, so that the same commit
+/// gives the same bytes.
+fn run_dated(command: &[&str]) -> Result<(), Failure> {
+    let time = output(&["git", "log", "-1", "--format=%ct"]).unwrap_or("0".to_owned());
+    run_with(command, &[("SOURCE_DATE_EPOCH", time.trim())])
 }
 
 /// Writes the SBOM and the licences of all dependencies. Returns the path of the licences.
@@ -208,6 +215,7 @@ fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<(), Fail
     // The usual scripts would strip the attached code off the program.
     let specification = format!(
         "%define __os_install_post %{{nil}}\n%define _build_id_links none\n%define _binary_payload w6.gzdio\n\
+         %define _buildhost localhost\n%define use_source_date_epoch_as_buildtime 1\n%define clamp_mtime_to_source_date_epoch 1\n\
          Name: runtime\nVersion: {version}\nRelease: 1\nSummary: {SUMMARY}\nLicense: Apache-2.0\nAutoReqProv: no\n\
          %description\n{SUMMARY}\n%install\ncp -a '{}/.' %{{buildroot}}\n\
          %preun -p <lua>\nif tonumber(arg[2]) == 0 then os.execute('{DISABLE_TIMER}') end\n%files\n/usr/bin/runtime\n\
@@ -216,7 +224,7 @@ fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<(), Fail
     );
     write(&work.join("runtime.spec"), &specification)?;
     let top = format!("--define=_topdir {}", work.display());
-    command::run(&[
+    run_dated(&[
         "rpmbuild",
         "--quiet",
         "-bb",
@@ -247,16 +255,13 @@ fn debian_package(tree: &Path, target: Target, compression: &[&str]) -> Result<P
     write(&script, &format!("#!/bin/sh\nif [ \"$1\" = remove ]; then {DISABLE_TIMER}; fi\n"))?;
     command::run(&["chmod", "755", &text(&script)])?;
     let package = tree.with_file_name(format!("runtime_{version}_{architecture}.deb"));
-    // The same commit gives the same package.
-    let time = output(&["git", "log", "-1", "--format=%ct"]).unwrap_or("0".to_owned());
-    run_with(
+    run_dated(
         &[
             &["dpkg-deb", "--root-owner-group"],
             compression,
             &["--build", &text(tree), &text(&package)],
         ]
         .concat(),
-        &[("SOURCE_DATE_EPOCH", time.trim())],
     )?;
     fs::remove_dir_all(tree).map_err(failed(tree))?;
     Ok(package)

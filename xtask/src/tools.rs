@@ -81,6 +81,7 @@ pub(crate) const FOR_DOWNLOADS: &[Tool] = &[
     tool!(Debian("gpg gpg-agent"), "signing the repositories", ["gpg-agent", "--version"]),
     tool!(Debian("openssl"), "signing the checksums", ["openssl", "version"]),
     tool!(Debian("umoci"), "the container image", ["umoci", "--version"]),
+    tool!(Debian("jq"), "sorting the SBOM", ["jq", "--version"]),
     tool!(Crate("cargo-sbom", "0.10.0"), "the SBOM", ["cargo", "sbom", "--version"]),
     tool!(
         Crate("cargo-bundle-licenses", "5.0.0"),
