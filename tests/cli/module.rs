@@ -740,12 +740,10 @@ fn update_sdk_needs_crate_of_module_new() {
 #[test]
 fn update_sdk_writes_missing_copy() {
     let node = node();
-    for (version, needs_edit) in [("0.1.0", true), (env!("CARGO_PKG_VERSION"), false)] {
-        let dependency =
-            format!("runtime-sdk = {{ version = \"{version}\", path = \"vendor/runtime-sdk\" }}");
-        node.write(&format!("{version}/Cargo.toml"), &dependency);
-        let updated = node.run(&["module", "update-sdk", version]).success();
-        assert_eq!(updated.to_string().contains("this version"), needs_edit, "{updated}");
-        assert_ne!(node.read(&format!("{version}/vendor/runtime-sdk/src/lib.rs")), "");
-    }
+    node.write(
+        "old/Cargo.toml",
+        "[dependencies.runtime-sdk]\nversion = \"0.1\"\npath = \"vendor/runtime-sdk\"\n",
+    );
+    let _ = node.run(&["module", "update-sdk", "old"]).success();
+    assert_ne!(node.read("old/vendor/runtime-sdk/src/lib.rs"), "");
 }

@@ -36,22 +36,17 @@ pub(in crate::cli) fn update_sdk(directory: &Path) -> Result<CommandResult, Comm
     let display_path = line(&directory.join(scaffold::SDK_DIRECTORY).display().to_string());
     // The copy itself is missing in a clone that ignores `vendor`.
     let manifest = std::fs::read_to_string(directory.join("Cargo.toml")).unwrap_or_default();
-    let Some(dependency) = manifest.lines().find(|line| line.contains(scaffold::SDK_DIRECTORY))
-    else {
+    if !manifest.contains(scaffold::SDK_DIRECTORY) {
         return Err(usage(
             format!("no `Cargo.toml` depends on `{display_path}`"),
             "run this in a crate that `runtime module new` has created",
         ));
-    };
+    }
     scaffold::update_sdk(directory)?;
     let version = env!("CARGO_PKG_VERSION");
-    let edit = if dependency.contains(version) {
-        ""
-    } else {
-        "in `Cargo.toml`, give `runtime-sdk` this version, and "
-    };
     let text = format!(
-        "wrote version {version} of the SDK to `{display_path}`\nnext: {edit}build the module again\n"
+        "wrote version {version} of the SDK to `{display_path}`\n\
+         next: check that `Cargo.toml` asks for this version of `runtime-sdk`, and build the module again\n"
     );
     Ok(CommandResult::remark(text, json!({ "version": version })))
 }
