@@ -27,7 +27,7 @@ fn commands(heading: &str) -> String {
         include_str!("../../docs/install.md").split_once(&format!("## {heading}\n")).unwrap();
     let lines = blocks(section).remove(0).lines.join("\n");
     format!(
-        "export RUNTIME_DOWNLOAD_URL=http://127.0.0.1:8000; sudo() {{ \"$@\"; }}; yes | {{\n{lines}\n}}"
+        "export RUNTIME_DOWNLOAD_URL=http://127.0.0.1:8000; umask 027; sudo() {{ \"$@\"; }}; yes | {{\n{lines}\n}}"
     )
 }
 
@@ -113,10 +113,36 @@ fn package_managers_install_only_signed_package() {
                 let timers_after = |action: &str| {
                     machine.shell(&format!("{manager} {action} -y runtime > /dev/null; find /etc/systemd -name 'runtime*' | wc -l"))
                 };
-                machine.shell("systemctl enable runtime-apply.timer");
+                machine.shell("systemctl enable runtime-apply.timer; chmod 700 /etc/runtime");
                 assert_eq!(["reinstall", "remove"].map(timers_after), ["1\n", "0\n"]);
+                assert_eq!(machine.shell("stat -c %a /etc/runtime"), "700\n");
             }
         }
+    }
+}
+
+#[test]
+#[ignore = "needs the downloads: `cargo xtask prerelease package`"]
+fn removal_disables_only_agent_of_package() {
+    let machine = Setup::new(System::Debian).boot();
+    serve(&machine);
+    let own = "cp /usr/bin/runtime /usr/local/bin";
+    let enable = "agent enable --replace --from /srv/stable --signer $(tail -n 1 ops.pub)";
+    for (install, remove) in
+        [("dpkg -i *.deb", "dpkg -r runtime"), ("rpm -i *.rpm", "rpm -e runtime")]
+    {
+        for (program, state) in [
+            (format!("/usr/bin/runtime {enable}"), "inactive\n"),
+            (format!("{own}; /usr/local/bin/runtime {enable}"), "active\n"),
+            ("ln -sf /usr/bin/runtime /usr/local/bin/runtime".to_owned(), "inactive\n"),
+        ] {
+            machine.shell(&format!(
+                "cd /srv/package; {install}; cd /root; test -e ops.pub || /usr/bin/runtime key new ops; {program}; {remove}"
+            ));
+            let timer = machine.run(&["systemctl", "is-active", "runtime-agent.timer"]);
+            assert_eq!(timer.stdout, state, "{program}; {remove}");
+        }
+        machine.shell("rm /usr/local/bin/runtime");
     }
 }
 

@@ -19,7 +19,7 @@ download() {
         curl --fail --silent --show-error --location --output "$1" "$url/$1"
     else
         wget -q -O "$1" "$url/$1"
-    fi || fail "cannot download $url/$1" "check the address and your network. The script needs curl or wget"
+    fi || fail "cannot download $url/$1" "check the address, your network and the free space in $directory. The script needs curl or wget"
 }
 
 # A download of this script that ends early runs nothing.

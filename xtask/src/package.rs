@@ -25,8 +25,14 @@ const ATTACH: &str = "\u{1}attach-code";
 /// Files of the package, from `xtask/package`.
 const UNITS: [&str; 2] = ["runtime-apply.service", "runtime-apply.timer"];
 
-/// Runs before the package is removed, but not before an upgrade. The machine may have no systemd.
-const DISABLE_TIMER: &str = "systemctl disable --now runtime-apply.timer > /dev/null 2>&1 || true";
+/// Runs after each installation and upgrade. The machine may have no systemd. The directory for the
+/// policy and the secrets is not in the package, because rpm would reset its mode.
+const AFTER_INSTALL: &str = "mkdir -p /etc/runtime; systemctl try-restart --no-block runtime-listen.service > /dev/null 2>&1 || true";
+
+/// Runs before the package is removed, but not before an upgrade. An agent with another program stays.
+const BEFORE_REMOVAL: &str = "systemctl disable --now runtime-apply.timer > /dev/null 2>&1; \
+    agent=$(grep -som1 \"/[^ ]*/runtime\" /etc/systemd/system/runtime-agent.service); \
+    if [ \"$agent\" -ef /usr/bin/runtime ]; then /usr/bin/runtime agent disable || true; fi";
 
 /// Completion scripts by shell.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -201,8 +207,6 @@ fn installed_tree(directory: &Path, program: &Path, target: Target) -> Result<Pa
     copy(&workspace().join("CHANGELOG.md"), &at("usr/share/doc/runtime/changelog"))?;
     compress(&at("usr/share/man/man1"))?;
     compress(&at("usr/share/doc/runtime/changelog"))?;
-    // The policy and secrets of the node.
-    make_directory(&at("etc/runtime"))?;
     Ok(tree)
 }
 
@@ -218,8 +222,9 @@ fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<(), Fail
          %define _buildhost localhost\n%define use_source_date_epoch_as_buildtime 1\n%define clamp_mtime_to_source_date_epoch 1\n\
          Name: runtime\nVersion: {version}\nRelease: 1\nSummary: {SUMMARY}\nLicense: Apache-2.0\nAutoReqProv: no\n\
          %description\n{SUMMARY}\n%install\ncp -a '{}/.' %{{buildroot}}\n\
-         %preun -p <lua>\nif tonumber(arg[2]) == 0 then os.execute('{DISABLE_TIMER}') end\n%files\n/usr/bin/runtime\n\
-         /usr/lib/systemd/system/*\n/usr/share/man/man1/*\n/usr/share/doc/runtime\n%dir /etc/runtime\n{completions}",
+         %post -p <lua>\nos.execute('{AFTER_INSTALL}')\n\
+         %preun -p <lua>\nif tonumber(arg[2]) == 0 then os.execute('{BEFORE_REMOVAL}') end\n%files\n/usr/bin/runtime\n\
+         /usr/lib/systemd/system/*\n/usr/share/man/man1/*\n/usr/share/doc/runtime\n{completions}",
         tree.display()
     );
     write(&work.join("runtime.spec"), &specification)?;
@@ -251,9 +256,13 @@ fn debian_package(tree: &Path, target: Target, compression: &[&str]) -> Result<P
          Brings a machine to the state that a manifest declares: files, packages,\n services, users and commands. A plan shows the changes first.\n"
     );
     write(&tree.join("DEBIAN/control"), &control)?;
-    let script = tree.join("DEBIAN/prerm");
-    write(&script, &format!("#!/bin/sh\nif [ \"$1\" = remove ]; then {DISABLE_TIMER}; fi\n"))?;
-    command::run(&["chmod", "755", &text(&script)])?;
+    for (name, action, commands) in
+        [("postinst", "configure", AFTER_INSTALL), ("prerm", "remove", BEFORE_REMOVAL)]
+    {
+        let script = tree.join("DEBIAN").join(name);
+        write(&script, &format!("#!/bin/sh\nif [ \"$1\" = {action} ]; then {commands}; fi\n"))?;
+        command::run(&["chmod", "755", &text(&script)])?;
+    }
     let package = tree.with_file_name(format!("runtime_{version}_{architecture}.deb"));
     run_dated(
         &[
