@@ -67,6 +67,14 @@ fn enrolled_machines_take_releases_and_secrets() {
     assert_eq!((before.len(), numbers()), (1, before.clone()));
     assert!(web2.read("/etc/systemd/system/runtime-agent.timer").contains("OnCalendar=*:0/20"));
 
+    // The format of the state is the last byte of `user_version`.
+    let set_format = |format: u32| {
+        web2.shell(&format!("printf '\\{format:o}' | flock /var/lib/runtime/lock dd of=/var/lib/runtime/state.db bs=1 seek=63 conv=notrunc 2> /dev/null"))
+    };
+    set_format(runtime_state::FORMAT_VERSION + 1);
+    assert!(enrol("web2").text.contains("upgrade this program"));
+    set_format(runtime_state::FORMAT_VERSION);
+
     web2.shell(
         "touch /run/reboot-required; /usr/local/bin/runtime agent run; rm /run/reboot-required",
     );

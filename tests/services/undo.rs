@@ -42,6 +42,21 @@ fn undo_steps_back_and_can_be_undone() {
 }
 
 #[test]
+fn each_kept_run_can_be_undone() {
+    let node = ServiceTestMachine::without_init();
+    node.machine
+        .write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\nundo { runs = 3 }\n");
+    for version in 1..=5 {
+        let _ = node.converges(&file("/srv/a", &format!(r#"content = "{version}""#)));
+    }
+    for version in ["4", "3", "2"] {
+        let _ = node.run(&["undo"]).success();
+        assert_eq!(node.machine.read("/srv/a"), version);
+    }
+    assert_contains(&node.run(&["undo"]).exits_with(64), "no run has changes");
+}
+
+#[test]
 fn what_others_have_changed_stays() {
     let node = ServiceTestMachine::without_init();
     let site = file("/srv/a", r#"content = "a""#)

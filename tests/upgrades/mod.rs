@@ -6,7 +6,7 @@
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 
 use runtime_model::digest::AssetDigest;
 use testkit::steps::{SyscallStep, Verdict, watch};
@@ -16,6 +16,7 @@ use crate::cli::node;
 
 const STATE: &str = "root/var/lib/runtime";
 const ON_NODE: &str = "--root root --state-dir root/var/lib/runtime --policy policy.hcl";
+const CONVERSION: &str = "converts the state from format";
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/upgrades")
@@ -129,6 +130,22 @@ fn files_of_each_release_are_read() {
     }
 }
 
+/// The older program needs its format to roll that run back.
+fn assert_unconfirmed_run_keeps_format(node: &TestNode) {
+    for name in ["pending", "expired"] {
+        let path = format!("{STATE}/undo/{name}");
+        node.write(&path, r#"{"run":"0123456789abcdef0123456789abcdef","within":{"secs":30,"nanos":0},"process":1}"#);
+        for line in ["apply site.hcl", "undo", "recover"] {
+            let refusal = command(node, &format!("{line} {ON_NODE}")).output().unwrap();
+            assert_eq!(refusal.status.code(), Some(75), "{refusal:?}");
+        }
+        fs::remove_file(node.path(&path)).unwrap();
+        assert!(
+            stdout(&mut command(node, &format!("plan site.hcl {ON_NODE}"))).contains(CONVERSION)
+        );
+    }
+}
+
 #[test]
 #[ignore = "needs a build with one more migration: `cargo xtask prerelease package`"]
 fn killed_migration_loses_nothing() {
@@ -140,21 +157,25 @@ fn killed_migration_loses_nothing() {
         let upgraded = unpack(TestNode::new(&later), &archive);
         if last == 1 {
             let before = digests(&upgraded);
-            stdout(&mut command(
+            let plan = stdout(&mut command(
                 &upgraded,
                 &format!("plan site.hcl --detailed-exitcode {ON_NODE}"),
             ));
+            assert!(plan.contains(CONVERSION), "{plan}");
             assert_eq!(digests(&upgraded), before, "a plan migrates only a copy");
+            assert_unconfirmed_run_keeps_format(&upgraded);
         }
         let verdict =
             |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
         let mut apply = command(&upgraded, &format!("apply site.hcl {ON_NODE}"));
-        let status = watch(&mut apply, &[upgraded.path(STATE)], verdict).output.status;
+        let Output { status, stdout: report, .. } =
+            watch(&mut apply, &[upgraded.path(STATE)], verdict).output;
         assert_plan_is_empty_and_undo_works(&upgraded);
         if status.signal() == Some(9) {
             continue;
         }
         assert!(status.success() && last > 10, "{status} after {last} steps");
+        assert!(String::from_utf8_lossy(&report).contains(CONVERSION));
 
         let older = |line: &str| {
             let mut older = Command::new(env!("CARGO_BIN_EXE_runtime"));
@@ -171,7 +192,23 @@ fn killed_migration_loses_nothing() {
             "{refusal:?}"
         );
         assert_eq!(digests(&upgraded), before);
-        shell(&upgraded, &format!("cd {STATE}; mv state.db.format-* state.db"));
+
+        // The way back also works after a killed run.
+        let state = upgraded.path(STATE);
+        let has_log = || {
+            state.join("running").exists()
+                && fs::metadata(state.join("state.db-wal")).is_ok_and(|log| log.len() > 0)
+        };
+        let mut apply = command(&upgraded, &format!("apply site.hcl --again {ON_NODE}"));
+        watch(&mut apply, &[upgraded.path("root/etc")], |_| {
+            if has_log() { Verdict::Kill } else { Verdict::Go }
+        });
+        assert!(has_log());
+        let (_, restore) =
+            include_str!("../../docs/upgrades.md").split_once("cd /var/lib/runtime\n").unwrap();
+        let (restore, _) = restore.split_once("runtime undo --forget").unwrap();
+        shell(&upgraded, &format!("cd {STATE}\n{restore}"));
+        stdout(&mut older(&format!("undo --forget {ON_NODE}")));
         let history = stdout(&mut older(&format!("history --root root --state-dir {STATE}")));
         assert_eq!(history.matches("converged").count(), 2, "{history}");
         return;

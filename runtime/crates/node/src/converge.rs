@@ -20,7 +20,7 @@ use runtime_model::report::{
 use runtime_model::saved_plan::{Premises, ReleaseIdentity};
 use runtime_model::selection::{Exclusion, selectors};
 use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation};
-use runtime_state::undo_logs::LogHeader;
+use runtime_state::undo_logs::{LogHeader, UndoLogs};
 use runtime_state::{
     Admission, FingerprintKey, OldObjects, Receipt, RunEnding, RunKind, StateOrigin, StateView,
     Store, secret_files,
@@ -106,8 +106,10 @@ impl Work for Convergence<'_> {
         self.check_origin(session.state.view())?;
         // A killed undo has left a mixture of two states, which only an apply can end.
         let completed_undo = match id {
-            Some(_) => confirm::refuse_pending(request)
-                .and_then(|()| undo::complete_interrupted(session))?,
+            Some(_) => {
+                UndoLogs::of(&request.state_dir)?.refuse_unconfirmed()?;
+                undo::complete_interrupted(session)?
+            }
             None => undo::refuse_interrupted(request).map(|()| None)?,
         };
         let completed_undo =

@@ -36,8 +36,6 @@ pub enum NodeError {
     UndoDisabled,
     #[error("this version of the manifest `{owner}` was rolled back")]
     HeldBack { owner: OwnerName, notes: Vec<String> },
-    #[error("run {run} awaits its confirmation")]
-    AwaitsConfirmation { run: RunId },
     #[error("the time to confirm run {run} is over, so the node rolls it back")]
     TooLateToConfirm { run: RunId },
     #[error("this node cannot roll a run back by itself: {0}")]
@@ -237,7 +235,6 @@ impl NodeError {
         match self {
             Self::UndoInterrupted { .. } => ErrorKind::Unresolved,
             Self::HeldBack { .. } => ErrorKind::NotConverged,
-            Self::AwaitsConfirmation { .. } => ErrorKind::Locked,
             Self::UndoDisabled
             | Self::TooLateToConfirm { .. }
             | Self::CannotAwaitConfirmation(_) => ErrorKind::Refused,
@@ -337,7 +334,6 @@ impl NodeError {
                 let advice = "change the manifest, its files or its variables, or pass `--again`";
                 Some(notes.iter().map(String::as_str).chain([advice]).collect::<Vec<_>>().join("\n"))
             }
-            Self::AwaitsConfirmation { run } => Some(format!("keep it with `runtime confirm {run}`, or wait for its undo")),
             Self::NoBundle => Some("pass the path of a bundle".into()),
             _ => None,
         }

@@ -3,7 +3,7 @@
 use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::{Note, NoteKind, Report, Severity};
 use runtime_state::journal::random_run_id;
-use runtime_state::{RunEnding, RunKind, RunStart};
+use runtime_state::{FORMAT_VERSION, RunEnding, RunKind, RunStart, StateView};
 
 use crate::admission::AdmittedBundle;
 use crate::apply::SettledIntents;
@@ -38,6 +38,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     let mut report = work.execute(session, id.as_ref(), prepared)?;
     note_reboot(session.request, &mut report);
     note_container(&mut report);
+    note_conversion(session.state.view(), &mut report);
 
     // The run ends on disk before an undo may roll it back.
     record_end(session, id.as_ref(), &report)?;
@@ -109,6 +110,16 @@ fn note_container(report: &mut Report) {
         severity: Severity::Info,
         message: message.to_owned(),
         hint: None,
+    }));
+}
+
+/// Warns that older programs cannot use the state after this run, or after the apply of this plan.
+fn note_conversion(view: &StateView, report: &mut Report) {
+    report.notes.extend(view.converted_from().map(|format| Note {
+        kind: None,
+        severity: Severity::Warning,
+        message: format!("this version converts the state from format {format} to {FORMAT_VERSION}, which older versions cannot read"),
+        hint: Some("if the node has an older `runtime` for a timer or the agent, upgrade that too: see `runtime help upgrades`".to_owned()),
     }));
 }
 

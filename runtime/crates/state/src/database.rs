@@ -24,6 +24,8 @@ use super::error::{StoreError, database, failed};
 use super::schema::{
     DatabaseContent, FORMAT_VERSION, RootIdentity, check_pages, create, identify, migrate, verify,
 };
+use super::store::StateView;
+use super::undo_logs::UndoLogs;
 
 pub(super) const FILE_NAME: &str = "state.db";
 
@@ -86,7 +88,7 @@ pub(super) fn open_exclusive(
     path: &Path,
     root: &RootIdentity,
     checked: Option<CheckedPages>,
-) -> Result<Connection, StoreError> {
+) -> Result<StateView, StoreError> {
     create_file(directory, path)?;
     let failed = database(path.into(), "open the state");
     if own_file(directory, &wal_path(path))?.is_none() {
@@ -113,13 +115,26 @@ pub(super) fn open_exclusive(
     check_other_pages(&connection, path, checked)?;
     verify(&connection, format, directory, path, root)?;
     if format < FORMAT_VERSION {
+        // The program that has made the run will roll it back, and cannot read a later format.
+        UndoLogs::of(directory)?.refuse_unconfirmed()?;
         back_up(&connection, directory, format)?;
         migrate(&mut connection, format).map_err(database(path.into(), "migrate the state"))?;
     }
     // Makes the name of the log durable. SQLite does this too, but ignores errors.
     sync(directory)?;
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false).map_err(&failed)?;
-    Ok(connection)
+    Ok(StateView { connection, path: path.into(), found_format: format })
+}
+
+/// Fails if the state in `directory` has a format that this program cannot read. Takes no lock, and
+/// ignores all other problems of the state.
+pub fn check_format(directory: &Path) -> Result<(), StoreError> {
+    let path = directory.join(FILE_NAME);
+    let connection = own_file(directory, &path).ok().flatten().map(|_| open_immutable(&path));
+    match connection.and_then(Result::ok).map(|it| identify(&it, directory, &path)) {
+        Some(Err(error @ StoreError::OtherVersion { .. })) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Writes a copy of the database, with the commits in its log. The copy gets its name only when it is on disk.
@@ -207,21 +222,27 @@ pub(super) fn open_to_read(
     path: &Path,
     root: &RootIdentity,
     scratch: &Path,
-) -> Result<Option<Connection>, StoreError> {
+) -> Result<Option<StateView>, StoreError> {
     let size = |stat: Option<rustix::fs::Stat>| stat.map_or(0, |stat| stat.st_size);
     let (main, log) =
         (size(own_file(directory, path)?), size(own_file(directory, &wal_path(path))?));
-    let connection = match (main, log) {
+    let (connection, content) = match (main, log) {
         (0, 0) => return Ok(None),
-        (_, 0) => open_immutable(path).map_err(database(path.into(), "open the state"))?,
+        (_, 0) => {
+            let connection =
+                open_immutable(path).map_err(database(path.into(), "open the state"))?;
+            match identify(&connection, directory, path)? {
+                DatabaseContent::Ours(..FORMAT_VERSION) => {
+                    open_copy(directory, path, root, scratch)?
+                }
+                content => (connection, content),
+            }
+        }
         _ => open_copy(directory, path, root, scratch)?,
     };
-    let connection = match identify(&connection, directory, path)? {
-        DatabaseContent::New => return Ok(None),
-        DatabaseContent::Ours(FORMAT_VERSION) => connection,
-        DatabaseContent::Ours(_) => open_copy(directory, path, root, scratch)?,
-    };
-    verify(&connection, FORMAT_VERSION, directory, path, root).map(|()| Some(connection))
+    let DatabaseContent::Ours(found_format) = content else { return Ok(None) };
+    verify(&connection, FORMAT_VERSION, directory, path, root)?;
+    Ok(Some(StateView { connection, path: path.into(), found_format }))
 }
 
 /// Rejects a directory that has a database but no lock file.
@@ -256,13 +277,13 @@ fn open_immutable(path: &Path) -> rusqlite::Result<Connection> {
 }
 
 /// Reads the database from a private copy, which can be repaired after a lost run, and migrated. The copy is
-/// unlinked as soon as it is open.
+/// unlinked as soon as it is open. Also returns what the original contains.
 fn open_copy(
     directory: &Path,
     path: &Path,
     root: &RootIdentity,
     scratch: &Path,
-) -> Result<Connection, StoreError> {
+) -> Result<(Connection, DatabaseContent), StoreError> {
     refuse_scratch_inside(directory, root, scratch)?;
     let failed_here = |error: std::io::Error| failed("copy the state to", scratch, error);
     let private = tempfile::Builder::new()
@@ -280,14 +301,13 @@ fn open_copy(
     harden(&connection).map_err(&failed)?;
     lock_exclusively(&connection).map_err(&failed)?;
     // The first query opens the log. Both files can then be unlinked.
-    if let DatabaseContent::Ours(format) = identify(&connection, directory, path)?
-        && format < FORMAT_VERSION
-    {
+    let content = identify(&connection, directory, path)?;
+    if let DatabaseContent::Ours(format @ ..FORMAT_VERSION) = content {
         migrate(&mut connection, format).map_err(&failed)?;
     }
     connection.pragma_update(None, "query_only", true).map_err(&failed)?;
     private.close().map_err(failed_here)?;
-    Ok(connection)
+    Ok((connection, content))
 }
 
 fn refuse_scratch_inside(

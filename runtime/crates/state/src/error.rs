@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 
 use host_access::text::escape;
 use private_directory::{DirectoryError, show};
-use runtime_model::ids::ResourceId;
+use runtime_model::ids::{ResourceId, RunId};
 use rusqlite::{ErrorCode, ffi};
 
 use super::claims::ClaimConflicts;
@@ -22,6 +22,9 @@ pub enum StoreError {
     /// Another program has the database open. Exit code 75.
     #[error("another program has the state database `{}` open", show(path))]
     Busy { path: PathBuf },
+    /// A run may still be rolled back automatically. Exit code 75.
+    #[error("run {run} awaits its confirmation")]
+    AwaitsConfirmation { run: RunId },
     /// The state directory or a file in it cannot be used.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
@@ -132,10 +135,11 @@ impl StoreError {
             Self::Busy { .. } => Some("close that program".into()),
             Self::Directory(error) => error.hint(),
             Self::ScratchInside { .. } => Some("set `TMPDIR` to another directory".into()),
+            Self::AwaitsConfirmation { run } => Some(format!("keep it with `runtime confirm {run}`, or wait for its undo")),
             Self::LockFileMissing { .. } => Some("run `runtime recover` to create it again".into()),
             Self::OtherRoot { .. } => Some("set `--root` to that root, or `--state-dir` to another directory".into()),
             Self::OtherVersion { found, supported, .. } if *found > i64::from(*supported) => {
-                Some("a newer version of `runtime` has written the state: upgrade this program".into())
+                Some("a newer version of `runtime` has written the state: upgrade this program, or see `runtime help upgrades`".into())
             }
             Self::OtherVersion { .. } => Some("the state is from a build before 0.2.0: run `runtime recover` with that build, and move the directory away".into()),
             Self::Foreign { .. } => Some("set `--state-dir` to another directory".into()),
@@ -157,7 +161,7 @@ impl StoreError {
     /// Returns true if another process uses the state, so that a later attempt may succeed. Exit
     /// code 75.
     pub fn is_locked(&self) -> bool {
-        matches!(self, Self::Locked { .. } | Self::Busy { .. })
+        matches!(self, Self::Locked { .. } | Self::Busy { .. } | Self::AwaitsConfirmation { .. })
     }
 
     /// Returns true if a request was refused before anything was written. Other requests in the

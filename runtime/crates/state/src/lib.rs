@@ -63,7 +63,7 @@ mod tests;
 pub use admission::{Admission, OldObjects, ResourceClaims};
 pub(crate) use batch::Batch;
 pub use claims::{ClaimConflict, ClaimConflicts, MAX_CONFLICTS};
-pub use database::CheckedPages;
+pub use database::{CheckedPages, check_format};
 pub use disown::{ClaimHolding, DisownResult, Disowning, HeldClaim};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};

@@ -25,9 +25,16 @@ pub struct StateLocation {
 pub struct StateView {
     pub(super) connection: Connection,
     pub(super) path: PathBuf,
+    /// Format of the file before it was opened.
+    pub(super) found_format: u32,
 }
 
 impl StateView {
+    /// Returns the earlier format, if opening has converted the state or a temporary copy of it.
+    pub fn converted_from(&self) -> Option<u32> {
+        (self.found_format < crate::FORMAT_VERSION).then_some(self.found_format)
+    }
+
     /// Returns a function that converts errors of SQLite and adds the path of the database.
     pub(crate) fn failed(&self, doing: &'static str) -> impl Fn(rusqlite::Error) -> StoreError {
         error::database(self.path.clone(), doing)
@@ -83,8 +90,7 @@ impl Store {
         let lock = lock::RunLock::exclusive(&directory)?;
         let path = directory.join(database::FILE_NAME);
         marks::check(&directory, lock.file())?;
-        let connection = database::open_exclusive(&directory, &path, &root, checked)?;
-        let view = StateView { connection, path };
+        let view = database::open_exclusive(&directory, &path, &root, checked)?;
         if let Err(error) = marks::check_run(&directory, &view) {
             // The log stays as it is, for whoever repairs the state.
             let _ = view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
@@ -185,7 +191,7 @@ impl StateSnapshot {
         marks::check(&directory, lock.file())?;
         let path = directory.join(database::FILE_NAME);
         let snapshot = match database::open_to_read(&directory, &path, &root, scratch)? {
-            Some(connection) => Self { view: StateView { connection, path }, _lock: Some(lock) },
+            Some(view) => Self { view, _lock: Some(lock) },
             None => Self::empty(&directory)?,
         };
         marks::check_run(&directory, &snapshot.view).map(|()| snapshot)
@@ -195,7 +201,10 @@ impl StateSnapshot {
         let path = directory.join(database::FILE_NAME);
         let connection = schema::in_memory(crate::FORMAT_VERSION)
             .map_err(error::database(path.clone(), "prepare an empty state"))?;
-        Ok(Self { view: StateView { connection, path }, _lock: None })
+        Ok(Self {
+            view: StateView { connection, path, found_format: crate::FORMAT_VERSION },
+            _lock: None,
+        })
     }
 
     pub fn view(&self) -> &StateView {

@@ -6,6 +6,7 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use host_functions::undo::Log;
 use private_directory::DirectoryError;
@@ -21,6 +22,19 @@ const UNDO_ENDED_FILE: &str = "ended";
 
 /// Exists in the log of a run that has only repaired drift.
 const REPAIR_FILE: &str = "repair";
+
+/// Names of the file while a run awaits its confirmation, and once the time is over.
+pub const PENDING_FILE: &str = "pending";
+pub const EXPIRED_FILE: &str = "expired";
+
+/// A run that awaits its confirmation.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PendingConfirmation {
+    pub run: RunId,
+    /// Time from the end of the run.
+    pub within: Duration,
+    pub process: i32,
+}
 
 /// First entry of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +102,14 @@ impl UndoLogs {
         self.0.join(name)
     }
 
+    /// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
+    pub fn refuse_unconfirmed(&self) -> Result<(), StoreError> {
+        let pending = [PENDING_FILE, EXPIRED_FILE]
+            .iter()
+            .find_map(|name| read_json::<PendingConfirmation>(&self.file(name)));
+        pending.map_or(Ok(()), |pending| Err(StoreError::AwaitsConfirmation { run: pending.run }))
+    }
+
     /// Returns the directories of all logs with their numbers, oldest first.
     fn directories(&self) -> Vec<(u64, PathBuf)> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
@@ -142,8 +164,10 @@ impl UndoLogs {
     }
 
     /// Removes logs until the others fit the limits, and returns the runs of those. Repairs go first, then the oldest.
+    ///
+    /// Only applies count as runs, so that each of them can be undone in turn.
     pub fn prune(&self, limits: UndoLimits) -> Result<BTreeSet<RunId>, StoreError> {
-        let (mut retained, mut bytes, mut is_full) = (BTreeSet::new(), 0, false);
+        let (mut retained, mut applies, mut bytes, mut is_full) = (BTreeSet::new(), 0, 0, false);
         let mut directories = self.directories();
         directories.reverse();
         // Otherwise a file that drifts each hour would push out the change that somebody wants to roll back.
@@ -159,10 +183,12 @@ impl UndoLogs {
                 .flatten()
                 .filter(|file| file.file_name() != "log");
             bytes += files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
-            is_full |=
-                retained.len() >= limits.runs || (bytes > limits.bytes && !retained.is_empty());
+            is_full |= applies >= limits.runs || (bytes > limits.bytes && !retained.is_empty());
             match Log::header::<LogHeader>(&directory).filter(|_| !is_full) {
-                Some(header) => drop(retained.insert(header.run)),
+                Some(header) => {
+                    applies += usize::from(header.undo.is_none());
+                    retained.insert(header.run);
+                }
                 None => Self::remove(&directory)?,
             }
         }

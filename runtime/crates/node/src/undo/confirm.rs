@@ -14,8 +14,9 @@ use runtime_model::confirm::ConfirmMode;
 use runtime_model::ids::RunId;
 use runtime_model::report::{Note, Report, Severity};
 use runtime_state::StoreError;
-use runtime_state::undo_logs::{UndoLogs, failed, read_json, write_json};
-use serde::{Deserialize, Serialize};
+use runtime_state::undo_logs::{
+    EXPIRED_FILE, PENDING_FILE, PendingConfirmation, UndoLogs, failed, read_json, write_json,
+};
 
 use crate::error::NodeError;
 use crate::request::NodeRequest;
@@ -24,10 +25,7 @@ use crate::undo::{UndoRequest, undo_run};
 const CONFIRM_UNIT: &str = "runtime-confirm.service";
 const UNIT_PATH: &str = "/etc/systemd/system/runtime-confirm.service";
 
-/// Names of the file while the run awaits its confirmation, once the time is over, and after the
-/// undo.
-const PENDING_FILE: &str = "pending";
-const EXPIRED_FILE: &str = "expired";
+/// Name of the file after the undo.
 const UNDONE_FILE: &str = "undone";
 
 /// File that a restart removes. Unlike the id of the boot, it also shows the restart of a
@@ -35,15 +33,6 @@ const UNDONE_FILE: &str = "undone";
 const SAME_BOOT_MARKER: &str = "/run/runtime-confirm";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// A run that awaits its confirmation.
-#[derive(Debug, Serialize, Deserialize)]
-struct PendingConfirmation {
-    run: RunId,
-    /// Time from the end of the run.
-    within: Duration,
-    process: i32,
-}
 
 /// Confirmation that an apply awaits, once its request or a resource asks for one.
 #[derive(Default)]
@@ -113,15 +102,6 @@ fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
         ))
     };
     if output.status.success() { Ok(()) } else { Err(message()) }
-}
-
-/// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
-pub(crate) fn refuse_pending(request: &NodeRequest) -> Result<(), NodeError> {
-    let logs = UndoLogs::of(&request.state_dir)?;
-    let pending = [PENDING_FILE, EXPIRED_FILE]
-        .iter()
-        .find_map(|name| read_json::<PendingConfirmation>(&logs.file(name)));
-    pending.map_or(Ok(()), |pending| Err(NodeError::AwaitsConfirmation { run: pending.run }))
 }
 
 #[expect(clippy::disallowed_methods, reason = "stores this program and its unit")]
@@ -219,7 +199,7 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
         read_json::<PendingConfirmation>(&logs.file(PENDING_FILE)),
     ) {
         (Some(run), _) => Err(NodeError::TooLateToConfirm { run }),
-        (None, Some(other)) => Err(NodeError::AwaitsConfirmation { run: other.run }),
+        (None, Some(other)) => Err(StoreError::AwaitsConfirmation { run: other.run }.into()),
         (None, None) => Ok(None),
     }
 }

@@ -195,9 +195,7 @@ impl Work for Undoing<'_> {
             .map_err(unfinished)?;
         let report = selection.report(Some(id.clone()), &undo.steps, started.clone(), author);
         if !keeps_logs {
-            store.keep_inverse_of(
-                &directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?,
-            )?;
+            store.keep_inverse_of(&directory.prune(limits)?)?;
         }
         Ok(report)
     }
@@ -229,8 +227,8 @@ pub(crate) fn refuse_interrupted(request: &NodeRequest) -> Result<(), NodeError>
 pub fn forget_old_contents(request: &NodeRequest) -> Result<usize, NodeError> {
     let Some(mut store) = Store::open_existing(&request.location())? else { return Ok(0) };
     refuse_interrupted(request)?;
-    confirm::refuse_pending(request)?;
     let logs = UndoLogs::of(&request.state_dir)?;
+    logs.refuse_unconfirmed()?;
     let count = logs.list().len();
     store.keep_inverse_of(&logs.prune(UndoLimits { runs: 0, bytes: 0 })?)?;
     Ok(count)

@@ -151,6 +151,9 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
     let request: JoinRequest = serde_json::from_str(&stdin::text()?).map_err(|error| {
         usage(error.to_string(), "only `runtime fleet enrol` runs this command")
     })?;
+    // An older program must not replace the one that can read the state.
+    let state = super::context::state_request(&StateOptions::default(), environment)?.state_dir;
+    runtime_state::check_format(&state).map_err(NodeError::from)?;
     let environment =
         &Environment { program: Some(install_program()?.into()), ..environment.clone() };
     let earlier =
