@@ -220,7 +220,7 @@ pub(crate) fn refuse_interrupted(request: &NodeRequest) -> Result<(), NodeError>
         .map_or(Ok(()), |undo| Err(NodeError::UndoInterrupted { run: undo.of }))
 }
 
-/// Erases all logs with their old contents, and returns their number.
+/// Erases all logs with their old contents, and returns the number of applies among them.
 ///
 /// # Errors
 /// If an undo is not complete, or the state cannot be written.
@@ -229,7 +229,7 @@ pub fn forget_old_contents(request: &NodeRequest) -> Result<usize, NodeError> {
     refuse_interrupted(request)?;
     let logs = UndoLogs::of(&request.state_dir)?;
     logs.refuse_unconfirmed()?;
-    let count = logs.list().len();
+    let count = logs.list().iter().filter(|log| log.header.undo.is_none()).count();
     store.keep_inverse_of(&logs.prune(UndoLimits { runs: 0, bytes: 0 })?)?;
     Ok(count)
 }
