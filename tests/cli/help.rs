@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use runtime::cli::reference;
 use runtime_controller::ComponentDescription;
-use runtime_module_check::descriptors::{index_page, type_page};
+use runtime_module_check::pages::{index_page, type_page};
 
 use crate::cli::{assert_stored, node};
 

@@ -2,7 +2,6 @@
 //! subject.
 #![allow(clippy::disallowed_methods, reason = "a test reads and writes its own scratch directory")]
 
-mod accept;
 mod after_failure;
 mod agent;
 mod beginners;

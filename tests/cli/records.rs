@@ -111,7 +111,6 @@ fn commands() -> Vec<(Vec<&'static str>, i32)> {
         (vec!["module", "new", "thing"], 0),
         (vec!["module", "list"], 0),
         (vec!["module", "inspect", file], 0),
-        (vec!["module", "schema", file], 0),
         (vec!["module", "check", file], 0),
         (vec!["completions", "bash"], 0),
         (vec!["man", "man1"], 0),
@@ -199,10 +198,7 @@ fn closed(value: &Json, path: &str, found: &mut Vec<String>) {
 fn schema_rejects_unknown_members() {
     let (node, schema) = (prepared(), Schema::of(""));
     let mut tried = 0;
-    // `module schema` prints a JSON Schema, which may contain any members.
-    for (arguments, exit) in
-        commands().into_iter().filter(|(arguments, _)| !arguments.contains(&"schema"))
-    {
+    for (arguments, exit) in commands() {
         for record in records(&node, &arguments, exit) {
             let mut places = Vec::new();
             closed(&record, "", &mut places);

@@ -55,16 +55,6 @@ fn exported_text_cannot_add_resources() {
     node.machine.write("/srv/site/x", text);
     let exported = node.run(&["export", "file:/srv/site/x"]).success().stdout;
     assert_contains(&node.manifest("apply", &exported).success(), "no changes, 1 unchanged");
-
-    let _ = node
-        .manifest("apply", &resource("file", "a", r#"path = "/srv/site/y"; content = "a\nb\n""#))
-        .success();
-    node.machine.write("/srv/site/y", text);
-    let _ = node.run(&["accept", "/root/site/site.hcl", "file.a", "--write"]).success();
-    assert_contains(
-        &node.run(&["apply", "/root/site/site.hcl"]).success(),
-        "no changes, 1 unchanged",
-    );
     assert!(!node.machine.has("/root/owned"));
 }
 

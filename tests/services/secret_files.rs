@@ -37,7 +37,6 @@ fn other_resources_do_not_show_secret_file() {
     for manifest in [&validated, &guarded, &overwrites] {
         is_hidden(node.manifest("plan", manifest).to_string());
     }
-    is_hidden(node.run(&["accept", "/root/site/site.hcl", "file.renamed"]).to_string());
     is_hidden(node.run(&["export", "file:/srv/db.conf", "file:/srv/alias/db.conf"]).to_string());
 
     for (type_name, attributes) in
@@ -170,21 +169,6 @@ fn queries_see_nothing_under_other_names() {
         plan.lines().any(|line| line.ends_with(file) && !line.contains(&format!(" 0 {file}")))
     };
     assert_eq!(files.split(' ').filter(is_read).collect::<Vec<_>>(), ["/etc/os-release"], "{plan}");
-}
-
-#[test]
-fn accept_takes_no_other_part_of_file() {
-    let node = ServiceTestMachine::without_init();
-    node.machine.write("/srv/app.conf", "password = hunter2\n");
-    let _ = node
-        .manifest(
-            "apply",
-            &resource("block", "a", r#"path = "/srv/app.conf"; name = "a"; content = "one\n""#),
-        )
-        .success();
-    node.machine.shell("sed -i s/one/two/ /srv/app.conf");
-    let accepted = node.run(&["accept", "/root/site/site.hcl", "block.a", "--write"]);
-    assert!(!node.machine.read("/root/site/site.hcl").contains("hunter2"), "{accepted}");
 }
 
 #[test]

@@ -36,7 +36,7 @@ const SOAK_FILTER: &str = "test(=recovery::soak::killed_runs_recover_without_los
 /// Selects the modules with property tests.
 const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | package(runtime-model) \
     | package(runtime-policy) | package(host-access) & test(/^path_pattern::/) | package(runtime-bundle) & test(/^attacks::/) \
-    | package(runtime-controller) & test(/^compile::overlaps::/) | package(runtime-language) & test(/^(edit|members)::/) \
+    | package(runtime-controller) & test(/^compile::overlaps::/) | package(runtime-language) & test(/^(literal|members)::/) \
     | package(runtime-state) & test(/^(claims|journal)::/) | package(runtime) & test(/render::graph::/)";
 
 /// Runs the parts with these names, or all parts if there are no names.

@@ -1,4 +1,4 @@
-//! Reads a file for the operator, with the checks of a guest's call. `export` and `accept` use it.
+//! Reads a file for the operator, with the checks of a guest's call. `export` uses it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

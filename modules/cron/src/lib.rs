@@ -15,7 +15,7 @@ use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Effect, FileName, FileText, Footprint, FoundFile, HostCall as _,
     InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, Value, owned_files,
+    Semantics, StateType, owned_files,
 };
 use schedule::Schedule;
 use serde::{Deserialize, Serialize};
@@ -131,34 +131,6 @@ impl Desired {
             self.user.0,
             self.command_text().trim().replace('%', "\\%")
         )
-    }
-
-    /// Returns the attributes that differ in a file with one job.
-    fn differing_attributes(&self, text: &str) -> Option<Value> {
-        let (variables, line) = text.trim_end().rsplit_once('\n').unwrap_or(("", text.trim_end()));
-        let own = self.text();
-        let fields = if line.starts_with('@') { 1 } else { 5 };
-        let (mut words, mut rest) = (Vec::new(), line);
-        for _ in 0..=fields {
-            let (word, after) = rest.trim_start().split_once([' ', '\t'])?;
-            words.push(word);
-            rest = after;
-        }
-        let is_plain = variables
-            == own.trim_end().rsplit_once('\n').map_or("", |(variables, _)| variables)
-            && !line.starts_with('#')
-            && !rest.replace("\\%", "").contains('%');
-        let found = [
-            ("schedule", words[..fields].join(" "), self.schedule_text()),
-            ("user", words[fields].to_owned(), &self.user.0),
-            ("command", rest.trim().replace("\\%", "%"), self.command_text().trim()),
-        ];
-        let differing = found
-            .into_iter()
-            .filter(|(_, found, declared)| found != declared)
-            .map(|(name, found, _)| (name, found));
-        Some(Value::from_iter(differing))
-            .filter(|found| is_plain && *found != serde_json::json!({}))
     }
 
     fn text(&self) -> String {
@@ -314,9 +286,6 @@ pub struct State {
     /// Reason why cron ignores the file.
     #[serde(skip)]
     ignored: Option<String>,
-    /// Attributes that the file has instead of the declared ones.
-    #[serde(skip)]
-    found: Option<Value>,
     #[serde(skip)]
     now: Option<DateTime>,
     #[serde(skip)]
@@ -341,11 +310,6 @@ impl StateType for Cron {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let obstacle = desired.job().map(|job| job.user.obstacle()).transpose()?.flatten();
         let files = owned_files::read(&desired.file()?)?;
-        let has_secret = desired
-            .job()
-            .into_iter()
-            .flat_map(|job| job.environment.iter().flatten())
-            .any(|(_, value)| value.is_sensitive());
         let text = if files[0].is_desired { None } else { read_text(&path(&desired.name))? };
         if let Some(job) = desired.job().filter(|_| !files[0].is_desired) {
             if text.as_deref().is_some_and(|text| jobs(text).count() > 1) {
@@ -355,8 +319,6 @@ impl StateType for Cron {
             }
             job.warn_of_copy();
         }
-        let text = text.filter(|_| !has_secret);
-        let found = desired.job().zip(text).and_then(|(job, text)| job.differing_attributes(&text));
         let ignored =
             if desired.job().is_some() { owner_mismatch(&path(&desired.name))? } else { None };
         // Only a change shows the next run. A check that reads the time cannot be traced.
@@ -369,7 +331,6 @@ impl StateType for Cron {
         Ok(State {
             is_new,
             files,
-            found,
             now: now.and_then(|now| now.parse().ok()),
             obstacle: obstacle.or_else(|| ignored.clone()),
             ignored,
@@ -378,7 +339,6 @@ impl StateType for Cron {
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.file()?, &state.files)?;
-        owned_files::note_found(&mut changes, state.found.clone())?;
         if let (false, Some(schedule), Some(now)) =
             (changes.is_empty(), desired.job().and(desired.schedule.as_ref()), state.now)
         {

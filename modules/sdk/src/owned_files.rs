@@ -130,18 +130,6 @@ pub fn changes(files: &[OwnedFile], found: &[FoundFile]) -> NodeResult<Vec<Chang
     differing_files(files, found).map(|(file, found)| file.change(found)).collect()
 }
 
-/// Adds the attributes that a changed file has to its difference, so that `runtime accept` can take
-/// them over.
-///
-/// # Errors
-/// If they are no JSON.
-pub fn note_found(changes: &mut [Change], attributes: Option<crate::Value>) -> NodeResult<()> {
-    if let Some(change) = changes.iter_mut().find(|change| change.content.is_some()) {
-        change.before = Change::new("", attributes, None, "")?.before;
-    }
-    Ok(())
-}
-
 /// Returns the effect of the changes on the resource. It exists if its last file does.
 pub fn action(ensure: Presence, found: &[FoundFile]) -> Action {
     match (ensure, found.last()) {

@@ -16,7 +16,7 @@ use crate::{
     Action, Capability, Catalog, Change, Context, Definition, DefinitionResult, Diagnostic, Edge,
     Effect, Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Ownership,
     Peer, PlannedKind, PlannedObject, Progress, ResourceId, Semantics, StateType, Validation,
-    ValidationProgram, Value, json, path,
+    ValidationProgram, json, path,
 };
 
 /// Maximum size of the file, in bytes.
@@ -55,12 +55,6 @@ pub trait TextFileType: Definition {
     /// Returns the effect of the change on the part. Called only if the text differs. A part that a
     /// run has created can be deleted once it is no longer declared.
     fn action(desired: &Self::Desired, text: &str) -> Action;
-
-    /// Returns the attributes that differ, with the values that the file has for them.
-    /// `runtime accept` takes them over.
-    fn found(_desired: &Self::Desired, _text: &str) -> Option<Value> {
-        None
-    }
 
     /// Returns the declared owner, group and mode of the file.
     fn ownership(_desired: &Self::Desired) -> Ownership<'_> {
@@ -401,15 +395,10 @@ impl<T: TextFileType> StateType for T {
             Some(text) if *text == state.text => {
                 state.overridden.as_deref().map(change).transpose()?
             }
-            Some(text) => {
-                let found = (state.exists && !state.has_secret)
-                    .then(|| T::found(desired, &state.text))
-                    .flatten();
-                Some(
-                    Change::new(T::ATTRIBUTE, found, None, "the file differs")?
-                        .content(T::file(desired).path.as_bytes(), content(text)),
-                )
-            }
+            Some(text) => Some(
+                change("the file differs")?
+                    .content(T::file(desired).path.as_bytes(), content(text)),
+            ),
             None => Some(change("the file does not exist")?),
         };
         Ok(own.into_iter().chain(state.ownership.iter().cloned()).collect())

@@ -16,7 +16,7 @@ use runtime_sdk::assignments::Assignment;
 use runtime_sdk::{
     Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
     Edge, Footprint, Ownership, Parameters, Presence, ResourceId, Semantics, TextFile,
-    TextFileType, Value,
+    TextFileType,
 };
 
 pub struct Setting;
@@ -133,16 +133,6 @@ impl TextFileType for Setting {
         }
     }
 
-    fn found(desired: &Desired, text: &str) -> Option<Value> {
-        let found = match desired.dialect() {
-            Some(dialect) => lines::differing_values(dialect, &desired.values, text),
-            None => nested::differing_values(desired.file_format().ok()?, &desired.values, text),
-        };
-        found
-            .filter(|_| desired.ensure == Presence::Present)
-            .map(|values| serde_json::json!({ "values": values }))
-    }
-
     fn declares(desired: &Desired, assignment: &Assignment) -> bool {
         desired
             .dialect()
@@ -170,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    fn setting(path: &str, values: Value) -> Declaration {
+    fn setting(path: &str, values: serde_json::Value) -> Declaration {
         Declaration::new().set("path", path).set("values", values)
     }
 

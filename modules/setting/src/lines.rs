@@ -49,24 +49,6 @@ pub fn declares(dialect: Dialect, values: &Settings, assignment: &Assignment) ->
         .any(|setting| setting.matches_assignment(assignment))
 }
 
-/// Returns the values that the file has instead of the declared ones. A missing one is `null`.
-pub fn differing_values(dialect: Dialect, values: &Settings, text: &str) -> Option<Value> {
-    let (parsed, mut found) = (dialect.parse(&Lines::of(text).list), Value::Null);
-    for setting in
-        settings(dialect, values)?.into_iter().filter(|setting| !setting.is_satisfied(&parsed))
-    {
-        let text = |assignment: &Assignment| {
-            Value::from(dialect.unquoted(assignment.value.as_deref().unwrap_or_default()))
-        };
-        let mut texts: Vec<Value> =
-            setting.matching_assignments(&parsed).into_iter().map(text).collect();
-        let section =
-            if setting.section.is_empty() { &mut found } else { &mut found[setting.section] };
-        section[setting.name] = if texts.len() > 1 { texts.into() } else { texts.pop().into() };
-    }
-    Some(found)
-}
-
 fn header(dialect: Dialect, section: &str) -> String {
     if dialect == Dialect::Ssh { section.to_owned() } else { format!("[{section}]") }
 }

@@ -42,19 +42,6 @@ pub fn edit(format: Format, values: &Settings, text: &str) -> Result<String, Dia
     Ok(lines.text(text))
 }
 
-/// Returns the values that the file has instead of the declared ones. A missing one is `null`.
-pub fn differing_values(format: Format, values: &Settings, text: &str) -> Option<Value> {
-    fn select(names: &Map<String, Value>, found: &Value) -> Value {
-        let member = |(name, declared): (&String, &Value)| match declared {
-            Value::Object(nested) => (name.clone(), select(nested, &found[name])),
-            _ => (name.clone(), found[name].clone()),
-        };
-        names.iter().map(member).collect::<Map<_, _>>().into()
-    }
-    let found = parse(format, &Lines::of(text).list.join("\n")).ok()?;
-    Some(select(&pending_values(&values.0, &found), &found))
-}
-
 /// Returns the values of a file, as a program reads them.
 fn parse(format: Format, text: &str) -> Result<Value, Diagnostic> {
     let (name, value) = match format {

@@ -122,20 +122,6 @@ impl Desired {
         (self.ensure == Presence::Present).then(|| lines.collect())
     }
 
-    /// Returns the values that differ in a file with the declared names.
-    fn differing_values(&self, text: &str) -> Option<Value> {
-        let lines =
-            text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with(['#', ';']));
-        let found = lines.map(|line| {
-            line.split_once('=').map(|(name, value)| (name.trim(), single_spaced(value)))
-        });
-        let found: BTreeMap<&str, String> = found.collect::<Option<_>>()?;
-        let differing =
-            found.iter().filter(|(name, value)| self.values.0.get(**name) != Some(value));
-        let values = Value::from_iter(differing.map(|(name, value)| (*name, value.as_str())));
-        found.keys().eq(self.values.0.keys()).then(|| serde_json::json!({ "values": values }))
-    }
-
     /// Returns the parameters to compare with the running kernel.
     fn live_parameters(&self) -> impl Iterator<Item = (&String, &String)> {
         self.values.in_order().filter(|_| self.live && self.ensure == Presence::Present)
@@ -249,9 +235,6 @@ pub struct State {
     files: Vec<FoundFile>,
     /// Values in the running kernel. `None` if it has no such parameter.
     live: BTreeMap<String, Option<String>>,
-    /// Attributes that the file has instead of the declared ones.
-    #[serde(skip)]
-    found: Option<Value>,
     /// Reason why a value would not be in force after the next boot.
     #[serde(skip)]
     overridden: Option<String>,
@@ -281,17 +264,11 @@ impl StateType for Sysctl {
         let overridden = Reader::of(&path)
             .zip(desired.text())
             .map(|(reader, text)| reader.overridden(&path, &text, &|_| true, read_text));
-        let found = if files[0].is_desired {
-            None
-        } else {
-            read_text(&path)?.and_then(|text| desired.differing_values(&text))
-        };
-        Ok(State { files, live, found, overridden: overridden.transpose()?.flatten() })
+        Ok(State { files, live, overridden: overridden.transpose()?.flatten() })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.file(), &state.files)?;
-        owned_files::note_found(&mut changes, state.found.clone())?;
         for (name, value) in desired.live_parameters() {
             if let Some(found) = state.live.get(name).filter(|found| found.as_ref() != Some(value))
             {
@@ -430,20 +407,15 @@ mod tests {
         };
         let file = |is_desired| vec![FoundFile { exists: true, is_desired }];
         assert_eq!(
-            names(&State { files: file(true), live: live("2 3"), found: None, overridden: None }),
+            names(&State { files: file(true), live: live("2 3"), overridden: None }),
             Vec::<String>::new()
         );
         assert_eq!(
-            names(&State { files: file(true), live: live("0"), found: None, overridden: None }),
+            names(&State { files: file(true), live: live("0"), overridden: None }),
             ["values.vm.b"]
         );
         assert_eq!(
-            names(&State {
-                files: file(false),
-                live: BTreeMap::new(),
-                found: None,
-                overridden: None
-            }),
+            names(&State { files: file(false), live: BTreeMap::new(), overridden: None }),
             ["values"]
         );
     }

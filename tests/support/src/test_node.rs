@@ -8,7 +8,7 @@ use crate::CommandOutput;
 
 /// Commands that accept `--root` and `--state-dir`.
 const NODE_COMMANDS: &[&str] =
-    &["plan", "apply", "accept", "recover", "history", "show", "why", "disown", "undo"];
+    &["plan", "apply", "recover", "history", "show", "why", "disown", "undo"];
 
 /// A working directory for commands, with a scratch root (`root`), a state directory (`state`) and
 /// a home directory (`home`).

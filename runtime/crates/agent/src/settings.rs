@@ -6,7 +6,7 @@ use runtime_command::error::{CommandError, usage};
 use runtime_controller::sources::UrlPrefix;
 use runtime_distribution::Address;
 use runtime_language::blocks::BlockReader;
-use runtime_language::edit::quoted;
+use runtime_language::literal::quoted;
 use runtime_language::source::SourceText;
 use serde_json::{Map, Value as Json, json};
 

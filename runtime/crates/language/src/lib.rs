@@ -6,10 +6,10 @@
 pub mod blocks;
 pub mod declared_type;
 pub mod diagnostic;
-pub mod edit;
 pub mod evaluate;
 pub mod format;
 pub mod functions;
+pub mod literal;
 pub mod names;
 pub mod notation;
 pub mod number;

@@ -13,9 +13,9 @@
 
 mod checks;
 mod declarations;
-pub mod descriptors;
 mod generate;
 mod mutate;
+pub mod pages;
 mod parameters;
 mod probe;
 mod provider;

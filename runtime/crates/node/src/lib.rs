@@ -41,7 +41,6 @@ use std::sync::Arc;
 
 pub use error::NodeError;
 use host_functions::facts::Facts;
-pub use queries::accept::{ObservedResource, observe};
 pub use queries::export::{ExportRequest, ExportedObject, export};
 pub use queries::on_record::{
     DisownRequest, DisownSummary, RunHistory, RunOnRecord, StateRequest, disown, history, show,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use host_access::{CONNECT, Grant, HostInterface};
-use runtime_language::edit::quoted;
+use runtime_language::literal::quoted;
 use runtime_model::description::{Capability, ProgramRequest};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;

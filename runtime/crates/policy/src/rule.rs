@@ -6,7 +6,7 @@ use host_access::objects::http::url;
 use host_access::{
     ANY, Access, CONNECT, Domain, EnvironmentVariable, JOIN, NamePattern, ProgramInputs,
 };
-use runtime_language::edit::quoted;
+use runtime_language::literal::quoted;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 

@@ -20,12 +20,12 @@ pub use inputs::{
 };
 pub use module::{
     ModuleBuildArgs, ModuleCheckArgs, ModuleCommand, ModuleInspectArgs, ModuleListArgs,
-    ModuleNewArgs, ModuleSchemaArgs, ModuleTryArgs,
+    ModuleNewArgs, ModuleTryArgs,
 };
 pub use node::{
-    AcceptArgs, ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs,
-    HostOptions, HostsArgs, MachineOptions, NodeOptions, PlanArgs, QueryOptions, RecoverArgs,
-    RehearsalOptions, RehearseArgs, RunArgs, StateOptions, UndoArgs,
+    ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions,
+    HostsArgs, MachineOptions, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RehearsalOptions,
+    RehearseArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use project::{HelpArgs, InitArgs, RoleCommand, RoleCopyArgs};
@@ -77,10 +77,7 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     ("Everyday commands", &["init", "plan", "apply", "undo", "history", "help"]),
     (
         "Write manifests",
-        &[
-            "validate", "rehearse", "test", "fmt", "role", "fetch", "console", "export", "accept",
-            "lsp",
-        ],
+        &["validate", "rehearse", "test", "fmt", "role", "fetch", "console", "export", "lsp"],
     ),
     (
         "Inspect and repair servers",
@@ -204,7 +201,6 @@ pub enum NodeCommand {
     Apply(ApplyArgs),
     Undo(UndoArgs),
     Confirm(ConfirmArgs),
-    Accept(Box<AcceptArgs>),
     Recover(RecoverArgs),
     History(HistoryArgs),
     Show(ShowArgs),
@@ -316,7 +312,6 @@ impl NodeCommand {
             Self::Apply(_) => "apply",
             Self::Undo(_) => "undo",
             Self::Confirm(_) => "confirm",
-            Self::Accept(_) => "accept",
             Self::Recover(_) => "recover",
             Self::History(_) => "history",
             Self::Show(_) => "show",
@@ -351,7 +346,6 @@ impl CliCommand {
                 | NodeCommand::Apply(ApplyArgs { run, .. })
                 | NodeCommand::Rehearse(RehearseArgs { run, .. }),
             ) => (Some(&run.subject), !run.hosts.on.is_empty()),
-            Self::Node(NodeCommand::Accept(args)) => (Some(&args.manifest), false),
             Self::Node(NodeCommand::Policy(PolicyCommand::Suggest(args))) => {
                 (Some(&args.subject), false)
             }
@@ -418,7 +412,6 @@ impl CliCommand {
             Self::Module(ModuleCommand::Inspect(_)) => "module inspect",
             Self::Module(ModuleCommand::Check(_)) => "module check",
             Self::Module(ModuleCommand::Try(_)) => "module try",
-            Self::Module(ModuleCommand::Schema(_)) => "module schema",
             Self::Module(ModuleCommand::List(_)) => "module list",
             Self::Module(ModuleCommand::Sign(_)) => "module sign",
             Self::Module(ModuleCommand::Push(_)) => "module push",

@@ -19,7 +19,6 @@ pub enum ModuleCommand {
     Try(ModuleTryArgs),
     Sign(super::ModuleSignArgs),
     Push(super::ModulePushArgs),
-    Schema(ModuleSchemaArgs),
     List(ModuleListArgs),
 }
 
@@ -171,22 +170,6 @@ pub struct ModuleTryArgs {
     pub options: super::MachineOptions,
     #[command(flatten)]
     pub connection: super::ConnectionOptions,
-}
-
-/// Print the JSON Schema for declarations of a resource type
-///
-/// The schema is for editors, forms and programs that write manifests. It uses dialect 2020-12 and
-/// is generated from the module's description. It does not contain the checks in the module's code,
-/// such as ranges, paths and valid combinations of attributes.
-#[derive(Debug, Args)]
-#[command(after_long_help = "\
-Examples:
-  runtime module schema file
-  runtime module schema nginx_vhost.wasm > nginx_vhost.schema.json")]
-pub struct ModuleSchemaArgs {
-    /// Component file, or name of a built-in module
-    #[arg(value_name = "FILE.wasm|NAME")]
-    pub subject: PathBuf,
 }
 
 /// List the built-in modules

@@ -252,34 +252,6 @@ pub struct ConfirmArgs {
     pub hosts: QueryOptions,
 }
 
-/// Copy a manual edit on this machine into the manifest
-///
-/// Compares a resource with the node, like `plan`, and shows how the manifest has to change so that
-/// it declares what the node has. `--write` then changes the manifest.
-///
-/// Only values that are written in the manifest itself can change. If a value comes from a
-/// variable, a template or another file, the command names the line.
-#[derive(Debug, Args)]
-#[command(after_long_help = "\
-Examples:
-  runtime accept site.hcl file.motd
-  runtime accept site.hcl file.motd --write")]
-pub struct AcceptArgs {
-    /// Manifest
-    #[arg(value_name = "SITE.hcl")]
-    pub manifest: PathBuf,
-    /// Address of the resource
-    #[arg(value_name = "RESOURCE")]
-    pub resource: ResourceId,
-    /// Write the changed manifest
-    #[arg(long)]
-    pub write: bool,
-    #[command(flatten)]
-    pub inputs: InputOptions,
-    #[command(flatten)]
-    pub node: NodeOptions,
-}
-
 /// Arguments that `plan` and `apply` share.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Run")]

@@ -65,7 +65,6 @@ pub fn run(
         CliCommand::Module(ModuleCommand::Try(args)) => {
             module::trial::run(args, environment, output)
         }
-        CliCommand::Module(ModuleCommand::Schema(args)) => module::schema::run(args, environment),
         CliCommand::Module(ModuleCommand::List(_)) => module::list::run(environment),
         CliCommand::Module(ModuleCommand::Sign(args)) => module::publish::sign(args, environment),
         CliCommand::Module(ModuleCommand::Push(args)) => {

@@ -6,7 +6,6 @@ use runtime_command::output::{CommandOutput, CommandResult};
 
 use super::args::{NodeCommand, PolicyCommand};
 
-mod accept;
 mod agent;
 mod apply;
 mod context;
@@ -37,7 +36,6 @@ pub(super) fn run(
         NodeCommand::Rehearse(args) => rehearse::run(args, environment, output),
         NodeCommand::Undo(args) => undo::run(args, environment, output),
         NodeCommand::Confirm(args) => undo::confirm(args, environment),
-        NodeCommand::Accept(args) => accept::run(args, environment, output),
         NodeCommand::Recover(args) => recover::run(args, environment),
         NodeCommand::History(args) => history::run(args, environment, output),
         NodeCommand::Show(args) => show::run(args, environment, output),

@@ -9,7 +9,7 @@ use host_functions::Node;
 use host_functions::error::HostCallError;
 use host_functions::files::{FileKind, InspectedObject};
 use host_functions::systemd::{SystemdError, UnitName};
-use runtime_language::edit::expression;
+use runtime_language::literal::expression;
 use serde_json::{Value as Json, json};
 
 use crate::context::RunContext;

@@ -58,7 +58,7 @@ pub(in crate::cli) fn run(
         (data["version"], data["signer"]) = (json!(version), json!(signer));
     }
     if args.markdown {
-        let page = runtime_module_check::descriptors::type_page(&as_type, &[], "");
+        let page = runtime_module_check::pages::type_page(&as_type, &[], "");
         text = page.split_once('\n').unwrap_or_default().1.to_owned();
     }
     Ok(CommandResult::data(text, data))

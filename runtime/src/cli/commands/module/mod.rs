@@ -6,6 +6,5 @@ pub(super) mod inspect;
 pub(super) mod list;
 pub(super) mod new;
 pub(super) mod publish;
-pub(super) mod schema;
 mod subject;
 pub(in crate::cli) mod trial;
