@@ -1,6 +1,7 @@
 //! Builds the components of `modules/builtin.list` and embeds them in the program. With
 //! `RUNTIME_COMPONENTS=DIR`, embeds `DIR/NAME.wasm` instead. This is for cross-builds, and for
-//! machines that cannot compile to WebAssembly.
+//! machines that cannot compile to WebAssembly. With `RUNTIME_MODULES=file,line`, builds only
+//! these modules.
 #![allow(
     clippy::disallowed_methods,
     reason = "a build script: it reads the source tree and cargo's variables"

@@ -7,9 +7,9 @@ use std::sync::OnceLock;
 use runtime_model::builtins::{Builtin, Builtins};
 use runtime_model::digest::ComponentDigest;
 
-/// Name, bytes and SHA-256 digest, as the build script wrote them. The bytes of the first are its
-/// component, which is the zstd dictionary for those of all others.
-type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32]);
+/// Name, bytes, SHA-256 digest and size, as the build script wrote them. The bytes of the first are
+/// its component, which is the zstd dictionary for those of all others.
+type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32], usize);
 
 const EMBEDDED: &[EmbeddedComponent] = include!(concat!(env!("OUT_DIR"), "/components.rs"));
 
@@ -21,15 +21,17 @@ static BUILTINS: [Builtin; EMBEDDED.len()] = {
         name: "",
         read: decompressed,
         digest: ComponentDigest::from_bytes([0; 32]),
+        size: 0,
         samples: "",
     }; EMBEDDED.len()];
     let mut index = 0;
     while index < EMBEDDED.len() {
-        let (name, _, digest) = EMBEDDED[index];
+        let (name, _, digest, size) = EMBEDDED[index];
         builtins[index] = Builtin {
             name,
             read: decompressed,
             digest: ComponentDigest::from_bytes(digest),
+            size,
             samples: SAMPLES[index],
         };
         index += 1;
@@ -45,8 +47,7 @@ fn decompressed(name: &str) -> &'static [u8] {
         return dictionary;
     }
     COMPONENTS[index].get_or_init(|| {
-        let size = zstd_safe::get_frame_content_size(frame).ok().flatten().expect("a size");
-        let mut component = Vec::with_capacity(size as usize);
+        let mut component = Vec::with_capacity(EMBEDDED[index].3);
         zstd_safe::DCtx::create()
             .decompress_using_dict(&mut component, frame, dictionary)
             .expect("the build script has written a valid frame");
@@ -89,6 +90,7 @@ mod tests {
     fn builtins_have_own_digest_and_exports() {
         for builtin in ALL.iter() {
             assert_eq!(builtin.digest, ComponentDigest::of(builtin.bytes()), "{}", builtin.name);
+            assert_eq!(builtin.size, builtin.bytes().len(), "{}", builtin.name);
             let found = ALL.with_digest(&builtin.digest).map(|found| found.name);
             assert_eq!(found, Some(builtin.name));
             let interfaces = component_build::interfaces(builtin.bytes()).unwrap();

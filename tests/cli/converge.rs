@@ -390,3 +390,20 @@ fn targeted_bundle_needs_matching_facts() {
     hint: compile the manifest with `--target` and the facts of this node
     "#);
 }
+
+#[test]
+fn apply_starts_one_engine_and_loads_each_module_once() {
+    let node = node();
+    let file = "manifest { removed = \"delete\" }\nresource \"file\" \"a\" {\npath = \"/etc/a\"\ncontent = \"a\"\n}\n";
+    let line = "resource \"line\" \"b\" {\npath = \"/etc/hostname\"\nline = \"# b\"\n}\n";
+    // The second run needs `line` only for its removal.
+    for manifest in [format!("{file}{line}"), file.to_owned()] {
+        node.write("site.hcl", manifest);
+        let mut apply = node.command(&["apply", "site.hcl", "--detailed-exitcode"]);
+        let output = apply.env("RUNTIME_LOG", "runtime_engine=debug").output().unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{log}");
+        let events = ["started an engine", "loaded a module", "module=file", "module=line"];
+        assert_eq!(events.map(|event| log.matches(event).count()), [1, 2, 1, 1], "{log}");
+    }
+}

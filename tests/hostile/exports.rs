@@ -32,8 +32,8 @@ use crate::hostile::wit;
 const TABLE: &str = include_str!("exports.txt");
 
 /// Attacks required for every function.
-const OF_ALL: [&str; 6] =
-    ["spin", "trap", "recurse", "allocate", "leak-handles", "control-characters"];
+const OF_ALL: [&str; 7] =
+    ["spin", "sleep", "trap", "recurse", "allocate", "leak-handles", "control-characters"];
 
 /// Attacks required for functions that return JSON.
 const OF_JSON: [&str; 2] = ["bad-json", "deep-json"];
@@ -311,9 +311,9 @@ fn group(function: &str) -> &str {
 fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
     let fixture = AttackFixture::new();
     let before = fixture.outside();
-    // A spinning guest gets one second, like a definition call. All others get more time than they
-    // need.
-    let deadline = if act == "spin" { Duration::from_secs(1) } else { DEADLINE };
+    // A guest that never ends gets one second, like a definition call. All others get more time
+    // than they need.
+    let deadline = if matches!(act, "spin" | "sleep") { Duration::from_secs(1) } else { DEADLINE };
     let (interface, name) = function.split_once('#').unwrap();
     let answer = match interface {
         _ if is_definition(function) => on_large_stack(|| of_definition(name, act)),

@@ -45,6 +45,18 @@ fn spinning_guest_ends_at_deadline() {
 }
 
 #[test]
+fn waiting_guest_ends_at_deadline() {
+    for (place, effect) in
+        [("check", EffectClass::BeforeChange), ("verify", EffectClass::UnknownOutcome)]
+    {
+        let ended = apply(&manifest(&format!("sleep@{place}")).replace("60s", "2s"));
+        let failure = ended.failure();
+        assert_eq!((failure.limit.as_deref(), failure.effect), (Some("deadline 2000ms"), effect));
+        ended.assert_others_converge();
+    }
+}
+
+#[test]
 fn timeout_before_change_is_settled() {
     let ended = spin("apply", "1s");
     assert_eq!(ended.failure().effect, EffectClass::BeforeChange);

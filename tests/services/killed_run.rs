@@ -29,6 +29,7 @@ pub const BUNDLE: &str = "/root/site/site.wasm.tar";
 fn request() -> NodeRequest {
     NodeRequest {
         builtins: runtime::builtins::ALL,
+        engine: Default::default(),
         manifest: None,
         revealed: None,
         bundle: Some(PathBuf::from(BUNDLE).into()),

@@ -4,8 +4,6 @@ use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest as _, Sha256};
-
 use crate::encode::{EncodeError, to_component};
 use crate::guests::Component;
 use crate::names::Names;
@@ -60,8 +58,7 @@ pub fn read_prebuilt(directory: &Path, names: &Names) -> Result<Vec<Component>, 
             .map_err(|source| EmbedError::Read { path: path.clone(), source })?;
         let bytes = to_component(&bytes)
             .map_err(|source| EmbedError::NotAComponent { path: path.clone(), source })?;
-        let digest = Sha256::digest(&bytes).into();
-        Ok(Component { name: name.to_owned(), bytes, digest, compiled: false, sources: vec![path] })
+        Ok(Component::new(name, bytes, vec![path]))
     };
     names.iter().map(take).collect()
 }
@@ -83,16 +80,16 @@ pub(crate) fn compress(components: &mut [Component]) {
 
 /// Writes the components and `components.rs` into a build script's output directory.
 /// `components.rs` contains an expression for `include!`. Its type is
-/// `&[(&str, &[u8], [u8; 32])]`: name, bytes and SHA-256 digest of each component.
+/// `&[(&str, &[u8], [u8; 32], usize)]`: name, bytes, SHA-256 digest and size of each component.
 pub fn embed(out_directory: &Path, components: &[Component]) -> Result<(), EmbedError> {
     let mut code = String::from("&[\n");
     for component in components {
         let extension = if component.bytes.starts_with(b"\0asm") { "wasm" } else { "wasm.zst" };
         let path = out_directory.join(format!("{}.{extension}", component.name));
         write_if_changed(&path, &component.bytes)?;
-        let Component { name, digest, .. } = component;
+        let Component { name, digest, size, .. } = component;
         // Writing to a string cannot fail.
-        let _ = writeln!(code, "    ({name:?}, include_bytes!({path:?}), {digest:?}),");
+        let _ = writeln!(code, "    ({name:?}, include_bytes!({path:?}), {digest:?}, {size}),");
     }
     code.push_str("]\n");
     write_if_changed(&out_directory.join(GENERATED_FILE_NAME), code.as_bytes())
@@ -138,6 +135,7 @@ mod tests {
             name: "file".to_owned(),
             bytes: b"\0asm".to_vec(),
             digest: [7; 32],
+            size: 4,
             compiled: true,
             sources: Vec::new(),
         };
@@ -146,7 +144,7 @@ mod tests {
         let path = directory.path().join("file.wasm");
         assert_eq!(
             code,
-            format!("&[\n    (\"file\", include_bytes!({path:?}), {:?}),\n]\n", [7; 32])
+            format!("&[\n    (\"file\", include_bytes!({path:?}), {:?}, 4),\n]\n", [7; 32])
         );
         assert_eq!(std::fs::read(path).unwrap(), b"\0asm");
     }

@@ -34,10 +34,19 @@ pub struct Component {
     pub bytes: Vec<u8>,
     /// SHA-256 digest of `bytes`.
     pub digest: [u8; 32],
+    /// Size in bytes, before any compression.
+    pub size: usize,
     /// True if this call compiled the component. False if cargo found it up to date.
     pub compiled: bool,
     /// Files whose change can change the component. Crates from a registry are not listed.
     pub sources: Vec<PathBuf>,
+}
+
+impl Component {
+    pub(crate) fn new(name: &str, bytes: Vec<u8>, sources: Vec<PathBuf>) -> Self {
+        let (digest, size) = (Sha256::digest(&bytes).into(), bytes.len());
+        Self { name: name.to_owned(), bytes, digest, size, compiled: false, sources }
+    }
 }
 
 /// Error of building guests.
@@ -173,11 +182,10 @@ impl Modules {
         let name = module.package.clone();
         let bytes = to_component(&read(&module.path)?)
             .map_err(|source| BuildError::Encode { package: name.clone(), source })?;
-        let digest = Sha256::digest(&bytes).into();
         let mut sources =
             parse_dep_info(&String::from_utf8_lossy(&read(&module.path.with_extension("d"))?));
         sources.extend_from_slice(&self.local_manifests);
-        Ok(Component { name, bytes, digest, compiled: module.compiled, sources })
+        Ok(Component { compiled: module.compiled, ..Component::new(&name, bytes, sources) })
     }
 }
 

@@ -29,7 +29,7 @@ pub use {
     embed::{EmbedError, embed, read_prebuilt},
     encode::{EncodeError, Interfaces, interfaces, to_component},
     guests::{BuildError, Component, Guests, build, build_crate},
-    script::{BuildScript, ScriptError, nested_target_directory},
+    script::{BuildScript, ScriptError, build_in_workspace, nested_target_directory},
 };
 
 #[cfg(feature = "encoder")]

@@ -5,13 +5,16 @@ use std::path::{Path, PathBuf};
 
 use crate::Environment;
 use crate::embed::{EmbedError, compress, embed, read_prebuilt};
-use crate::guests::{BuildError, Guests, build};
+use crate::guests::{BuildError, Component, Guests, build};
 use crate::names::{Names, NamesError};
 use crate::toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError};
 
 /// Files and directories of the workspace that affect every guest, but that cargo does not report
 /// as sources.
 const SHARED_INPUTS: &[&str] = &["Cargo.lock", "Cargo.toml", "wit"];
+
+/// Environment variable with the only modules to build, separated by commas.
+const SELECTION_VARIABLE: &str = "RUNTIME_MODULES";
 
 /// Build settings that cargo passes to a build script.
 #[derive(Debug, Clone)]
@@ -32,6 +35,8 @@ pub enum ScriptError {
     /// A variable that cargo sets for build scripts is missing.
     #[error("`{name}` is not set: run the build script with cargo")]
     MissingCargoVariable { name: &'static str },
+    #[error("`{SELECTION_VARIABLE}` has `{name}`, which `modules/builtin.list` does not list")]
+    UnknownModule { name: String },
     #[error(transparent)]
     Toolchain(#[from] ToolchainError),
     #[error(transparent)]
@@ -58,6 +63,7 @@ impl ScriptError {
             }),
             Self::Build(error) => error.hint(),
             Self::MissingCargoVariable { .. }
+            | Self::UnknownModule { .. }
             | Self::Names(_)
             | Self::Text { .. }
             | Self::Embed(_) => None,
@@ -124,7 +130,7 @@ impl BuildScript {
 
     /// Builds the components and embeds them (see [`embed`]).
     pub fn embed(&mut self, names: &Names) -> Result<(), ScriptError> {
-        let components = self.build(names)?;
+        let components = self.build(&names.to_vec())?;
         self.watch_and_embed(&components)
     }
 
@@ -136,16 +142,16 @@ impl BuildScript {
         names: &Names,
         prebuilt_variable: &'static str,
     ) -> Result<(), ScriptError> {
-        self.watched_variables.extend([prebuilt_variable]);
+        self.watched_variables.extend([prebuilt_variable, SELECTION_VARIABLE]);
         let mut components = match self.environment.path(prebuilt_variable) {
             Some(directory) => read_prebuilt(&directory, names)?,
-            None => self.build(names)?,
+            None => self.build_selected(names)?,
         };
         compress(&mut components);
         self.watch_and_embed(&components)
     }
 
-    fn watch_and_embed(&mut self, components: &[crate::Component]) -> Result<(), ScriptError> {
+    fn watch_and_embed(&mut self, components: &[Component]) -> Result<(), ScriptError> {
         self.watched_paths
             .extend(components.iter().flat_map(|component| component.sources.iter().cloned()));
         Ok(embed(&self.out_directory, components)?)
@@ -171,17 +177,41 @@ impl BuildScript {
         std::fs::write(&path, code + "]\n").map_err(|source| ScriptError::Text { path, source })
     }
 
-    fn build(&self, names: &Names) -> Result<Vec<crate::Component>, ScriptError> {
-        let toolchain = Toolchain::find(&self.environment, Target::Bare)?;
-        let target_directory =
-            nested_target_directory(&self.out_directory).join(toolchain.origin().name());
-        let guests = Guests {
-            workspace: &self.workspace,
-            packages: &names.to_vec(),
-            target_directory: &target_directory,
+    /// Builds the modules that [`SELECTION_VARIABLE`] selects, or all. Each other module gets its
+    /// name in place of a component, so that the program can say what it lacks.
+    fn build_selected(&self, names: &Names) -> Result<Vec<Component>, ScriptError> {
+        let all = names.to_vec();
+        let Some(selection) = self.environment.get(SELECTION_VARIABLE) else {
+            return self.build(&all);
         };
-        Ok(build(&toolchain, &guests)?)
+        let selection = selection.to_string_lossy();
+        let selected = Vec::from_iter(selection.split(','));
+        if let Some(&name) = selected.iter().find(|name| !all.contains(name)) {
+            return Err(ScriptError::UnknownModule { name: name.to_owned() });
+        }
+        let built = self.build(&selected)?;
+        let components = all.into_iter().map(|name| {
+            let found = built.iter().find(|component| component.name == name).cloned();
+            found.unwrap_or_else(|| Component::new(name, name.into(), Vec::new()))
+        });
+        Ok(components.collect())
     }
+
+    fn build(&self, packages: &[&str]) -> Result<Vec<Component>, ScriptError> {
+        build_in_workspace(&self.environment, &self.workspace, &self.out_directory, packages)
+    }
+}
+
+/// Builds packages of the workspace in the [`nested_target_directory`] of `out_directory`.
+pub fn build_in_workspace(
+    environment: &Environment,
+    workspace: &Path,
+    out_directory: &Path,
+    packages: &[&str],
+) -> Result<Vec<Component>, ScriptError> {
+    let toolchain = Toolchain::find(environment, Target::Bare)?;
+    let target_directory = &nested_target_directory(out_directory).join(toolchain.origin().name());
+    Ok(build(&toolchain, &Guests { workspace, packages, target_directory })?)
 }
 
 /// Returns the target directory of the nested cargo, for a build script's output directory. All

@@ -213,6 +213,7 @@ pub(in crate::cli) fn inputs_request(
     };
     Ok(CompileRequest {
         builtins: crate::builtins::ALL,
+        engine: Default::default(),
         manifest: manifest.to_owned(),
         output: manifest.with_extension("wasm.tar"),
         variables: inputs.variables.clone(),

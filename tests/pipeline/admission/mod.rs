@@ -418,11 +418,12 @@ fn builtin_modules_respect_policy() {
     let count = |builtins: &BuiltinModules| {
         builtins.modules.len() + builtins.providers.values().map(BTreeMap::len).sum::<usize>()
     };
-    let modules = builtin_modules(&Policy::without_file(builtins::ALL), &ENGINE).unwrap();
+    let all = Vec::from_iter(builtins::ALL.iter().map(|builtin| builtin.name));
+    let modules = builtin_modules(&all, &Policy::without_file(builtins::ALL), &ENGINE).unwrap();
     assert_eq!(count(&modules), builtins::ALL.iter().count());
     let denied = runtime_policy::parse("deny { modules = [\"file\"] }", builtins::ALL).unwrap();
     assert_eq!(
-        count(&builtin_modules(&denied, &ENGINE).unwrap()),
+        count(&builtin_modules(&all, &denied, &ENGINE).unwrap()),
         builtins::ALL.iter().count() - 1
     );
 }
@@ -430,7 +431,8 @@ fn builtin_modules_respect_policy() {
 /// Selects a built-in provider for each real distribution, from the facts of its os-release file.
 #[test]
 fn distributions_select_native_package_provider() {
-    let builtins = builtin_modules(&Policy::without_file(builtins::ALL), &ENGINE).unwrap();
+    let builtins =
+        builtin_modules(&["package"], &Policy::without_file(builtins::ALL), &ENGINE).unwrap();
     let type_name: TypeName = "package".parse().unwrap();
     let described =
         builtins.providers[&type_name].values().map(|admitted| admitted.provider.description());

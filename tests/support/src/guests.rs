@@ -3,7 +3,7 @@
 //! Compilation fails if a guest named here has no directory.
 
 /// Name, component and SHA-256 digest, as written by the build script.
-type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32]);
+type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32], usize);
 
 const EMBEDDED: &[EmbeddedComponent] = include!(concat!(env!("OUT_DIR"), "/components.rs"));
 
@@ -172,7 +172,7 @@ pub fn policy_rule(inspected: &str) -> String {
 
 /// Returns the name and the component of every guest.
 pub fn all() -> impl Iterator<Item = (&'static str, &'static [u8])> {
-    EMBEDDED.iter().map(|(name, component, _)| (*name, *component))
+    EMBEDDED.iter().map(|(name, component, ..)| (*name, *component))
 }
 
 const fn named(name: &str) -> &'static [u8] {

@@ -8,6 +8,7 @@ use host_access::text::error_chain;
 use runtime::cli::Exit;
 use runtime_controller::sources::NoProgress;
 use runtime_controller::{CompileRequest, CompileSummary, ControllerError, TargetFacts};
+use runtime_engine::SharedEngine;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
@@ -22,6 +23,7 @@ pub struct InProcessNode {
     /// Files of modules that are not built in, by resource type.
     modules: Vec<(String, PathBuf)>,
     policy: Option<String>,
+    engine: SharedEngine,
 }
 
 #[derive(Debug)]
@@ -58,7 +60,12 @@ impl InProcessNode {
             .prefix("runtime-node-")
             .tempdir()
             .expect("a temporary directory can be made");
-        let node = Self { directory: Directory::Own(directory), modules: Vec::new(), policy: None };
+        let node = Self {
+            directory: Directory::Own(directory),
+            modules: Vec::new(),
+            policy: None,
+            engine: SharedEngine::default(),
+        };
         for name in ["root/etc", "root/srv", "site", "scratch"] {
             fs::create_dir_all(node.path(name)).expect("a directory can be made");
         }
@@ -76,6 +83,7 @@ impl InProcessNode {
             directory: Directory::Shared(directory.to_owned()),
             modules: Vec::new(),
             policy: None,
+            engine: SharedEngine::default(),
         }
     }
 
@@ -220,6 +228,7 @@ impl InProcessNode {
     pub fn compile_request(&self, name: &str) -> CompileRequest {
         CompileRequest {
             builtins: runtime::builtins::ALL,
+            engine: self.engine.clone(),
             manifest: self.path(&format!("site/{name}.hcl")),
             output: self.bundle(name),
             variables: Vec::new(),
@@ -240,6 +249,7 @@ impl InProcessNode {
     pub fn request(&self, name: &str, mode: RunMode) -> NodeRequest {
         NodeRequest {
             builtins: runtime::builtins::ALL,
+            engine: self.engine.clone(),
             bundle: Some(self.bundle(name).into()),
             manifest: None,
             revealed: None,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read, Write};
 use std::sync::Arc;
 
+use runtime_model::builtins::ModuleContent;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 
 use super::archive::{BLOCK_BYTES, BlobDigest, MemberName, header, padding};
@@ -27,38 +28,31 @@ pub struct PartSource {
     pub(super) parts: BTreeMap<PartDigest, (u64, OpenPart)>,
 }
 
-fn in_memory(bytes: Arc<[u8]>) -> OpenPart {
-    Arc::new(move || Ok(Box::new(Cursor::new(Arc::clone(&bytes)))))
+fn in_memory(bytes: impl AsRef<[u8]> + Clone + Send + Sync + 'static) -> OpenPart {
+    Arc::new(move || Ok(Box::new(Cursor::new(bytes.clone()))))
 }
 
 impl PartSource {
     /// Returns the parts of the bundle that [`write()`](crate::write()) would write. Reads no asset.
     pub fn new(
         catalog: &[u8],
-        components: &[(ComponentDigest, Arc<[u8]>)],
+        components: &BTreeMap<ComponentDigest, ModuleContent>,
         assets: &[BundleAsset],
         secrets: Option<&SecretLayer>,
     ) -> Result<Self, WriteError> {
-        let borrowed = Vec::from_iter(components.iter().map(|(digest, bytes)| (*digest, &**bytes)));
-        let checked = BundleParts::new(catalog, &borrowed, assets, secrets)?;
-        let open = |digest: &PartDigest, blob: &BlobSource<'_>| match blob {
-            // The bundles of all hosts share their components.
-            BlobSource::Bytes(bytes) => in_memory(
-                components
-                    .iter()
-                    .find(|(other, _)| other.bytes() == digest.bytes())
-                    .map_or_else(|| Arc::from(*bytes), |(_, shared)| Arc::clone(shared)),
-            ),
+        let checked = BundleParts::of_loaded(catalog, components, assets, secrets)?;
+        let open = |blob: &BlobSource<'_>| match blob {
+            BlobSource::Bytes(bytes) => in_memory(Arc::<[u8]>::from(*bytes)),
+            BlobSource::Module(module) => in_memory(ModuleContent::clone(module)),
             BlobSource::Manifest(bytes)
             | BlobSource::Asset(BundleAsset { content: AssetContent::Bytes(bytes), .. }) => {
-                in_memory(bytes.as_slice().into())
+                in_memory(Arc::<[u8]>::from(bytes.as_slice()))
             }
             BlobSource::Asset(BundleAsset { content: AssetContent::File(file), .. }) => {
                 Arc::clone(&file.open)
             }
         };
-        let parts =
-            checked.blobs.iter().map(|(digest, blob)| (*digest, (blob.size(), open(digest, blob))));
+        let parts = checked.blobs.iter().map(|(digest, blob)| (*digest, (blob.size(), open(blob))));
         Ok(Self { digest: checked.digest(), parts: parts.collect() })
     }
 

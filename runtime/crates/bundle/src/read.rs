@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
 
+use runtime_model::builtins::ModuleContent;
 use runtime_model::catalog::Catalog;
 use runtime_model::digest::{
     AssetDigest, BundleDigest, CatalogDigest, ComponentDigest, TypedDigest,
@@ -50,9 +51,14 @@ struct BundleContent {
     digest: BundleDigest,
     catalog_digest: CatalogDigest,
     catalog: CatalogSource,
-    components: BTreeMap<ComponentDigest, ByteRange>,
+    components: BTreeMap<ComponentDigest, ComponentSource>,
     assets: BTreeMap<AssetDigest, ByteRange>,
     secrets: Secrets,
+}
+
+enum ComponentSource {
+    Archive(ByteRange),
+    Loaded(ModuleContent),
 }
 
 enum CatalogSource {
@@ -93,19 +99,18 @@ impl Bundle {
     }
 
     /// Returns the bundle of a catalog that this process has compiled, without packing it.
-    /// Components and assets are copied to a temporary file in `directory`, because the run itself
-    /// may change their sources.
+    /// Assets are copied to a temporary file in `directory`, because the run itself may change
+    /// their sources.
     pub fn of_compiled(
         directory: &Path,
         compiled: CompiledParts,
-        components: &[(ComponentDigest, &[u8])],
+        components: &BTreeMap<ComponentDigest, ModuleContent>,
         assets: &[BundleAsset],
     ) -> Result<Self, WriteError> {
         let CompiledParts { catalog, encoded, secrets, layer } = compiled;
-        let parts = BundleParts::new(&encoded, components, assets, layer.as_ref())?;
+        let parts = BundleParts::of_loaded(&encoded, components, assets, layer.as_ref())?;
         let (digest, catalog_digest) = (parts.digest(), parts.catalog_digest);
         let file = temporary_file(directory, |output| {
-            components.iter().try_for_each(|(_, bytes)| output.write_bytes(bytes))?;
             assets.iter().try_for_each(|asset| write_content(output, asset))
         })?;
         let source = FileSource::of(file).map_err(|error| WriteError::Io {
@@ -124,7 +129,7 @@ impl Bundle {
             catalog_digest,
             components: components
                 .iter()
-                .map(|(digest, bytes)| (*digest, next(bytes.len() as u64)))
+                .map(|(digest, module)| (*digest, ComponentSource::Loaded(module.clone())))
                 .collect(),
             assets: assets.iter().map(|asset| (asset.digest, next(asset.size))).collect(),
             secrets,
@@ -173,7 +178,10 @@ impl Bundle {
                 digest,
                 catalog_digest,
                 catalog: CatalogSource::Archive(catalog),
-                components,
+                components: components
+                    .into_iter()
+                    .map(|(digest, span)| (digest, ComponentSource::Archive(span)))
+                    .collect(),
                 assets,
                 secrets,
             }),
@@ -259,9 +267,10 @@ impl Bundle {
     /// # Errors
     /// If there is no such component, it cannot be read, or the file changed since it was opened.
     pub fn component(&self, digest: ComponentDigest) -> Result<Vec<u8>, BundleError> {
-        let span =
-            self.inner.components.get(&digest).ok_or(BundleError::NoSuchComponent(digest))?;
-        read_component(&*self.inner.source, digest, *span)
+        match self.inner.components.get(&digest).ok_or(BundleError::NoSuchComponent(digest))? {
+            ComponentSource::Archive(span) => read_component(&*self.inner.source, digest, *span),
+            ComponentSource::Loaded(module) => Ok(module.as_ref().to_vec()),
+        }
     }
 
     /// Returns the size of an asset, in bytes.

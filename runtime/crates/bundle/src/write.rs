@@ -7,6 +7,7 @@ use std::io::{self, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use runtime_model::builtins::ModuleContent;
 use runtime_model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentDigest};
 use sha2::{Digest as _, Sha256};
 
@@ -224,6 +225,7 @@ pub(super) struct BundleParts<'a> {
 
 pub(super) enum BlobSource<'a> {
     Bytes(&'a [u8]),
+    Module(&'a ModuleContent),
     Manifest(Vec<u8>),
     Asset(&'a BundleAsset),
 }
@@ -256,6 +258,33 @@ impl<'a> BundleParts<'a> {
     pub(super) fn new(
         catalog: &'a [u8],
         components: &[(ComponentDigest, &'a [u8])],
+        assets: &'a [BundleAsset],
+        secrets: Option<&'a SecretLayer>,
+    ) -> Result<Self, WriteError> {
+        let sources = components.iter().map(|(digest, bytes)| (*digest, BlobSource::Bytes(bytes)));
+        let parts = Self::of_sources(catalog, sources.collect(), assets, secrets)?;
+        for (digest, bytes) in components {
+            if !is_module(bytes) || ComponentDigest::of(bytes) != *digest {
+                return Err(WriteError::NotComponent { digest: *digest });
+            }
+        }
+        Ok(parts)
+    }
+
+    /// Like `new`, but reads no module: the engine has loaded each under its digest.
+    pub(super) fn of_loaded(
+        catalog: &'a [u8],
+        modules: &'a BTreeMap<ComponentDigest, ModuleContent>,
+        assets: &'a [BundleAsset],
+        secrets: Option<&'a SecretLayer>,
+    ) -> Result<Self, WriteError> {
+        let sources = modules.iter().map(|(digest, module)| (*digest, BlobSource::Module(module)));
+        Self::of_sources(catalog, sources.collect(), assets, secrets)
+    }
+
+    fn of_sources(
+        catalog: &'a [u8],
+        components: BTreeMap<ComponentDigest, BlobSource<'a>>,
         assets: &'a [BundleAsset],
         secrets: Option<&'a SecretLayer>,
     ) -> Result<Self, WriteError> {
@@ -302,6 +331,7 @@ impl<'a> BundleParts<'a> {
             let name = MemberName::Blob(*digest);
             match blob {
                 BlobSource::Bytes(bytes) => output.write_member(name, bytes)?,
+                BlobSource::Module(module) => output.write_member(name, module.as_ref())?,
                 BlobSource::Manifest(bytes) => output.write_member(name, bytes)?,
                 BlobSource::Asset(asset) => write_asset(output, name, asset)?,
             }
@@ -316,6 +346,7 @@ impl BlobSource<'_> {
     pub(super) fn size(&self) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes.len() as u64,
+            Self::Module(module) => module.size(),
             Self::Manifest(bytes) => bytes.len() as u64,
             Self::Asset(asset) => asset.size,
         }
@@ -324,19 +355,16 @@ impl BlobSource<'_> {
 
 fn add_components<'a>(
     blobs: &mut BTreeMap<BlobDigest, BlobSource<'a>>,
-    components: &[(ComponentDigest, &'a [u8])],
+    components: BTreeMap<ComponentDigest, BlobSource<'a>>,
 ) -> Result<Vec<BlobReference<ComponentDigest>>, WriteError> {
-    let mut references = BTreeMap::new();
-    for (digest, bytes) in components {
-        check_size(format!("the component `{digest}`"), bytes.len() as u64, MAX_COMPONENT_BYTES)?;
-        if !is_module(bytes) || ComponentDigest::of(bytes) != *digest {
-            return Err(WriteError::NotComponent { digest: *digest });
-        }
-        references.insert(*digest, bytes.len() as u64);
-        blobs.insert(BlobDigest::from_bytes(*digest.bytes()), BlobSource::Bytes(bytes));
+    check_count("components", components.len(), MAX_COMPONENTS)?;
+    let mut references = Vec::new();
+    for (digest, source) in components {
+        check_size(format!("the component `{digest}`"), source.size(), MAX_COMPONENT_BYTES)?;
+        references.push(BlobReference { digest, size: source.size() });
+        blobs.insert(BlobDigest::from_bytes(*digest.bytes()), source);
     }
-    check_count("components", references.len(), MAX_COMPONENTS)?;
-    Ok(references.into_iter().map(|(digest, size)| BlobReference { digest, size }).collect())
+    Ok(references)
 }
 
 fn add_assets<'a>(

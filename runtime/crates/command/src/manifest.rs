@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use runtime_bundle::Bundle;
 use runtime_controller::CompileRequest;
 use runtime_model::cache::CacheSource;
-use runtime_node::ManifestCompiler;
+use runtime_node::{ManifestCompiler, SharedEngine};
 
 use crate::observe::DownloadBar;
 use crate::output::OutputOptions;
@@ -34,13 +34,18 @@ impl fmt::Debug for LocalManifest {
 }
 
 impl ManifestCompiler for LocalManifest {
-    fn compile(&self, cache: CacheSource<'_>) -> Result<Bundle, Box<dyn Error + Send + Sync>> {
+    fn compile(
+        &self,
+        engine: &SharedEngine,
+        cache: CacheSource<'_>,
+    ) -> Result<Bundle, Box<dyn Error + Send + Sync>> {
         if let Some(compiled) = self.compiled.get() {
             return Ok(compiled.clone());
         }
+        let request = CompileRequest { engine: engine.clone(), ..self.request.clone() };
         let progress = Arc::new(DownloadBar::new(self.output));
         let (compiled, cache_file) = signals::with_default_effect(|| {
-            runtime_controller::compile_here(&self.request, cache, progress)
+            runtime_controller::compile_here(&request, cache, progress)
         })?;
         *self.cache_file.lock().unwrap_or_else(PoisonError::into_inner) = cache_file;
         Ok(self.compiled.get_or_init(|| compiled).clone())

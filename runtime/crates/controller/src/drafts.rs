@@ -43,7 +43,7 @@ impl DraftChecker {
             unsaved: Arc::clone(unsaved),
             ..self.request.clone()
         };
-        let checked = Preparation::with_engine(&request, &self.engine).and_then(|prepared| {
+        let checked = Preparation::new(&request).and_then(|prepared| {
             let modules = prepared.modules();
             for (name, module) in &modules.types {
                 let description = with_options(module, modules.providers.get(name));

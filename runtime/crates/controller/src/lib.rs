@@ -135,16 +135,26 @@ pub fn describe_component(
     builtins: Builtins,
     cache: Option<PathBuf>,
 ) -> Result<(ComponentDigest, ComponentDescription), ControllerError> {
-    let described =
-        match Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })?
-            .load_any(bytes)?
-        {
-            LoadedComponent::Type(module) => {
-                (module.digest(), ComponentDescription::Type(module.description().clone()))
-            }
-            LoadedComponent::Provider(provider) => {
-                (provider.digest(), ComponentDescription::Provider(provider.description().clone()))
-            }
-        };
-    Ok(described)
+    let engine = Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })?;
+    Ok(description_of(&engine.load_any(bytes)?))
+}
+
+/// Like [`describe_component`], for each of [`Builtins::iter`].
+pub fn describe_builtins(
+    builtins: Builtins,
+    cache: Option<PathBuf>,
+) -> Result<Vec<(ComponentDigest, ComponentDescription)>, ControllerError> {
+    let engine = Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })?;
+    builtins.iter().map(|builtin| Ok(description_of(&engine.load_builtin(builtin)?))).collect()
+}
+
+fn description_of(loaded: &LoadedComponent) -> (ComponentDigest, ComponentDescription) {
+    match loaded {
+        LoadedComponent::Type(module) => {
+            (module.digest(), ComponentDescription::Type(module.description().clone()))
+        }
+        LoadedComponent::Provider(provider) => {
+            (provider.digest(), ComponentDescription::Provider(provider.description().clone()))
+        }
+    }
 }

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use host_access::text::error_chain;
 use runtime_distribution::DistributionError;
 use runtime_engine::{Engine, LoadedComponent, Module, Provider, on_large_stack};
 use runtime_language::declared_type::DeclaredType;
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_model::builtins::Builtins;
+use runtime_language::suggest::did_you_mean;
+use runtime_model::builtins::{Builtins, ModuleContent};
 use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::expression::SourceSpan;
@@ -38,7 +38,7 @@ pub(super) struct LoadedModules {
     pub(super) types: BTreeMap<TypeName, Module>,
     pub(super) providers: ProvidersByType,
     /// Bytes of each component, for the bundle.
-    pub(super) bytes: BTreeMap<ComponentDigest, Arc<[u8]>>,
+    pub(super) bytes: BTreeMap<ComponentDigest, ModuleContent>,
     /// Modules that come from files, by name.
     files: BTreeMap<String, ModuleFile>,
 }
@@ -129,7 +129,7 @@ impl LoadedModules {
             if serves != *name {
                 return Err(ControllerError::OtherType { name: name.clone(), serves });
             }
-            let digest = modules.add(loaded, bytes.into());
+            let digest = modules.add(loaded, ModuleContent::Foreign(bytes.into()));
             let path = path.display().to_string();
             modules.files.insert(serves, ModuleFile { digest, path, span: None });
         }
@@ -252,7 +252,7 @@ impl LoadedModules {
             let hint = format!("write `module \"{own}\"`");
             return Err(Box::new(Diagnostic::error(span, summary).hint(hint)));
         }
-        let digest = self.add(loaded, bytes.into());
+        let digest = self.add(loaded, ModuleContent::Foreign(bytes.into()));
         self.files.insert(name.to_string(), ModuleFile { digest, path, span: Some(span.clone()) });
         Ok(())
     }
@@ -260,8 +260,7 @@ impl LoadedModules {
     /// Adds the built-in modules for the `declared` types, and checks all providers. A module from
     /// a file replaces the built-in one of its name, and with a type also its providers.
     ///
-    /// Loads all built-in modules if one of the types is unknown, so that an error can suggest a
-    /// name.
+    /// For an unknown type, loads the modules with a similar name, so that the error can suggest one.
     pub(super) fn with_builtins(
         mut self,
         engine: &Engine,
@@ -270,23 +269,30 @@ impl LoadedModules {
         let builtins = engine.builtins();
         // The name of a provider starts with its type.
         let type_of = |name: &str| name.split('_').next().unwrap_or_default().to_owned();
-        let all_known = declared.iter().all(|name| {
-            self.files.contains_key(name.as_str()) || builtins.named(name.as_str()).is_some()
-        });
+        let unknown = Vec::from_iter(
+            declared
+                .iter()
+                .map(|name| name.as_str())
+                .filter(|name| !self.files.contains_key(*name) && builtins.named(name).is_none()),
+        );
+        let similar = builtins
+            .iter()
+            .map(|builtin| builtin.name)
+            .filter(|known| unknown.iter().any(|name| did_you_mean(name, [*known]).is_some()));
         let needed: BTreeSet<String> = declared
             .iter()
             .map(ToString::to_string)
             .chain(self.files.keys().map(|name| type_of(name)))
+            .chain(similar.map(type_of))
             .collect();
-        let is_needed =
-            |name: &str| !all_known || needed.contains(name) || needed.contains(&type_of(name));
+        let is_needed = |name: &str| needed.contains(name) || needed.contains(&type_of(name));
         for builtin in builtins.iter().filter(|builtin| is_needed(builtin.name)) {
             let serves_foreign_type = builtins
                 .type_of_provider(builtin.name)
                 .and_then(|type_name| self.files.get(type_name))
                 .is_some_and(|file| builtins.with_digest(&file.digest).is_none());
             if !serves_foreign_type && !self.files.contains_key(builtin.name) {
-                self.add(engine.load_any(builtin.bytes())?, builtin.bytes().into());
+                self.add(engine.load_builtin(builtin)?, ModuleContent::Builtin(builtin));
             }
         }
         self.providers
@@ -296,7 +302,7 @@ impl LoadedModules {
         Ok(self)
     }
 
-    fn add(&mut self, loaded: LoadedComponent, bytes: Arc<[u8]>) -> ComponentDigest {
+    fn add(&mut self, loaded: LoadedComponent, bytes: ModuleContent) -> ComponentDigest {
         let digest = match loaded {
             LoadedComponent::Type(module) => {
                 let digest = module.digest();

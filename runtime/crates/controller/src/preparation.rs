@@ -9,10 +9,11 @@ use runtime_bundle::{
     AssetContent, AssetFile, Bundle, BundleAsset, CompiledParts, PartSource, SALT_BYTES,
     SecretLayer,
 };
-use runtime_engine::{Engine, on_large_stack};
+use runtime_engine::on_large_stack;
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::source::without_byte_order_mark;
 use runtime_language::suggest;
+use runtime_model::builtins::ModuleContent;
 use runtime_model::cache::{Cache, CacheSource};
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
@@ -39,7 +40,7 @@ use crate::sources::{Acquire, Acquirer, DownloadDirectories, DownloadProgress, N
 /// A compiled manifest with everything that its bundle contains.
 pub(super) struct BundleContents {
     compiled: CompiledManifest,
-    components: BTreeMap<ComponentDigest, Arc<[u8]>>,
+    components: BTreeMap<ComponentDigest, ModuleContent>,
     secrets: Option<SecretLayer>,
     files: Arc<RecordedFiles>,
     /// Keeps the directory with fetched sources, which may be temporary.
@@ -137,13 +138,7 @@ impl Preparation {
     /// # Errors
     /// If an input cannot be read or is invalid.
     pub fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
-        Self::with_engine(request, &request.engine()?)
-    }
-
-    pub(super) fn with_engine(
-        request: &CompileRequest,
-        engine: &Engine,
-    ) -> Result<Self, ControllerError> {
+        let engine = &request.engine()?;
         let ParsedManifest { manifest, directory, reads_facts, inventory, files } =
             ParsedManifest::new(request)?;
         let modules = LoadedModules::from_paths(engine, &request.modules)?
@@ -274,9 +269,9 @@ impl Preparation {
         self.distrust_facts(&mut inputs);
         let rollouts = self.rollouts_of(host);
         let packed = self.pack(inputs, facts, &rollouts, None, progress)?;
-        let components = Vec::from_iter(packed.components.clone());
         let (catalog, assets) = (packed.encode_catalog()?, packed.asset_list());
-        let parts = PartSource::new(&catalog, &components, &assets, packed.secrets.as_ref())?;
+        let parts =
+            PartSource::new(&catalog, &packed.components, &assets, packed.secrets.as_ref())?;
         let CompiledManifest { catalog, warnings, steps, secrets, .. } = packed.compiled;
         for step in &steps {
             step.on.iter().try_for_each(|on| self.select(on, &step.span).map(drop))?;
@@ -456,7 +451,7 @@ impl Preparation {
         let used: BTreeSet<ComponentDigest> =
             compiled.catalog.components().iter().map(|(_, module)| module.component).collect();
         let components = self.modules.bytes.iter().filter(|(digest, _)| used.contains(digest));
-        let components = components.map(|(digest, bytes)| (*digest, Arc::clone(bytes))).collect();
+        let components = components.map(|(digest, bytes)| (*digest, bytes.clone())).collect();
         let secrets = SecretLayer::new(&compiled.secrets, random_salt());
         Ok(BundleContents {
             compiled,
@@ -579,11 +574,9 @@ impl BundleContents {
         let encoded = runtime_bundle::catalog::encode_for_digest(self.catalog())
             .map_err(|source| ControllerError::Catalog { source })?;
         let assets = self.asset_list();
-        let components =
-            Vec::from_iter(self.components.iter().map(|(digest, bytes)| (*digest, &**bytes)));
         let CompiledManifest { catalog, secrets, .. } = self.compiled;
         let compiled = CompiledParts { catalog, encoded, secrets, layer: self.secrets };
-        Ok(Bundle::of_compiled(directory, compiled, &components, &assets)?)
+        Ok(Bundle::of_compiled(directory, compiled, &self.components, &assets)?)
     }
 
     pub(super) fn measure(&self) -> Result<BundleSummary, ControllerError> {
@@ -625,7 +618,7 @@ impl BundleContents {
     }
 
     fn component_list(&self) -> Vec<(ComponentDigest, &[u8])> {
-        self.components.iter().map(|(digest, bytes)| (*digest, &**bytes)).collect()
+        self.components.iter().map(|(digest, bytes)| (*digest, bytes.as_ref())).collect()
     }
 
     fn asset_list(&self) -> Vec<BundleAsset> {

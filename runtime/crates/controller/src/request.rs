@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use runtime_engine::{Engine, EngineError, EngineOptions};
+use runtime_engine::{Engine, EngineError, EngineOptions, SharedEngine};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
@@ -34,6 +34,7 @@ pub struct CompileRequest {
     pub host: Option<String>,
     pub facts: TargetFacts,
     pub builtins: Builtins,
+    pub engine: SharedEngine,
     /// Modules that are not built in, by name.
     pub modules: Vec<(String, PathBuf)>,
     /// Limits for local files and downloads that become assets.
@@ -62,7 +63,7 @@ impl CompileRequest {
 
     pub(crate) fn engine(&self) -> Result<Engine, EngineError> {
         let (builtins, cache) = (self.builtins, self.cache.clone());
-        Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })
+        self.engine.get_or_start(EngineOptions { builtins, cache, ..EngineOptions::default() })
     }
 
     pub fn hosts_file(&self) -> HostsFile {

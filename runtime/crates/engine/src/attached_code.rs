@@ -228,6 +228,7 @@ mod tests {
             name,
             read,
             digest: ComponentDigest::of(read(name)),
+            size: read(name).len(),
             samples: "",
         });
         attach(&output, builtins).unwrap();

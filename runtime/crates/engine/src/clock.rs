@@ -1,11 +1,11 @@
-//! Deadlines for guest code, based on wasmtime epochs.
+//! Deadlines for guest code, based on wasmtime epochs and on timers.
 
 use std::time::{Duration, Instant};
 
 use wasmtime::{EngineWeak, Store, UpdateDeadline};
 
 /// Interval at which running guests check the clock.
-const TICK_INTERVAL: Duration = Duration::from_millis(10);
+pub(super) const TICK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Starts the thread that ticks for `engine`. The thread ends when the engine is dropped.
 pub(super) fn start_ticking(engine: EngineWeak) -> std::io::Result<()> {
@@ -30,6 +30,19 @@ pub(super) fn set_deadline<T: 'static>(store: &mut Store<T>, deadline: Instant) 
         })
     });
     store.set_epoch_deadline(1);
+}
+
+/// Ends `call` like an interrupt if its guest still waits at `deadline`. Epochs stop only running
+/// code, and a guest can wait for a timer of WASI.
+///
+/// Our host functions block the thread, so none of them is ever cancelled halfway.
+#[cfg(target_os = "linux")]
+pub(super) async fn limit_waiting<R>(
+    deadline: Instant,
+    call: impl Future<Output = wasmtime::Result<R>>,
+) -> wasmtime::Result<R> {
+    let answer = tokio::time::timeout_at(deadline.into(), call).await;
+    answer.unwrap_or_else(|_| Err(wasmtime::Trap::Interrupt.into()))
 }
 
 /// Returns the processor time that this thread has used.

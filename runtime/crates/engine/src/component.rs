@@ -16,6 +16,7 @@ use super::declared::{self, SOURCE_IMPORT};
 use super::definition::{DefinitionState, Session, on_large_stack};
 use super::error::{EngineError, Fault, GuestCallError};
 use super::purity;
+use super::start::Engine;
 #[cfg(target_os = "linux")]
 use super::store::LifecycleState;
 
@@ -97,7 +98,9 @@ struct ComponentInner<K: ComponentWorld> {
     is_repeatable: bool,
     is_builtin: bool,
     definition: LinkedInterface<DefinitionState, K::Definition>,
-    lifecycle: LinkedInterface<LifecycleState, K::Lifecycle>,
+    /// Set during loading. For a built-in component, set at its first attempt, since most runs need none.
+    lifecycle: OnceLock<LinkedInterface<LifecycleState, K::Lifecycle>>,
+    linkers: Arc<Linkers>,
     optional: K::Optional,
 }
 
@@ -114,6 +117,25 @@ impl<State: 'static, I: ExportedInterface> LinkedInterface<State, I> {
     }
 }
 
+/// Linkers with the functions that all components of an engine share. Each is built at its first
+/// use.
+#[derive(Default)]
+pub(super) struct Linkers {
+    definition: OnceLock<Linker<DefinitionState>>,
+    lifecycle: OnceLock<Linker<LifecycleState>>,
+}
+
+/// Stands in for `OnceLock::get_or_try_init`, which is not stable. Several threads may call `init`.
+pub(super) fn get_or_try_init<T, E>(
+    cell: &OnceLock<T>,
+    init: impl FnOnce() -> Result<T, E>,
+) -> Result<&T, E> {
+    match cell.get() {
+        Some(value) => Ok(value),
+        None => init().map(|value| cell.get_or_init(|| value)),
+    }
+}
+
 /// Returns a linker with the imports that definition functions can call.
 pub(super) fn definition_linker(
     engine: &wasmtime::Engine,
@@ -125,10 +147,12 @@ pub(super) fn definition_linker(
 }
 
 fn link_definition<I: ExportedInterface>(
+    linkers: &Linkers,
     code: &Code,
     declared: Option<&Arc<DeclaredType>>,
 ) -> wasmtime::Result<LinkedInterface<DefinitionState, I>> {
-    let mut linker = definition_linker(code.engine())?;
+    let mut linker =
+        get_or_try_init(&linkers.definition, || definition_linker(code.engine()))?.clone();
     declared::add_to_linker(&mut linker, declared)?;
     let is_linked = |name: &str| DEFINITION_IMPORTS.contains(&name) || name == SOURCE_IMPORT;
     purity::trap_other_imports(&mut linker, code, is_linked)?;
@@ -137,13 +161,17 @@ fn link_definition<I: ExportedInterface>(
 
 #[cfg(target_os = "linux")]
 fn link_lifecycle<I: ExportedInterface>(
+    linkers: &Linkers,
     code: &Code,
     declared: Option<&Arc<DeclaredType>>,
 ) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
-    let mut linker = Linker::new(code.engine());
+    let shared = get_or_try_init(&linkers.lifecycle, || {
+        let mut linker = Linker::new(code.engine());
+        host_functions::add_to_linker(&mut linker)?;
+        wasmtime_wasi::p2::add_to_linker_async(&mut linker).map(|()| linker)
+    });
+    let mut linker = shared?.clone();
     declared::add_to_linker(&mut linker, declared)?;
-    host_functions::add_to_linker(&mut linker)?;
-    wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
     purity::trap_other_imports(&mut linker, code, |name| !DEFINITION_IMPORTS.contains(&name))?;
     LinkedInterface::new(&linker, code)
 }
@@ -151,6 +179,7 @@ fn link_lifecycle<I: ExportedInterface>(
 /// Only checks that the functions for the node exist. Controllers on other systems never call them.
 #[cfg(not(target_os = "linux"))]
 fn link_lifecycle<I: ExportedInterface>(
+    _linkers: &Linkers,
     code: &Code,
     _declared: Option<&Arc<DeclaredType>>,
 ) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
@@ -163,18 +192,18 @@ impl<K: ComponentWorld> Component<K> {
     /// Links a compiled component and has it describe itself, without host functions. With
     /// `declared`, the code is the interpreter, and the digest that of the text.
     pub(super) fn load(
+        engine: &Engine,
         digest: ComponentDigest,
         code: &Code,
-        definition_deadline: Duration,
-        is_builtin: bool,
         declared: Option<&Arc<DeclaredType>>,
     ) -> Result<Self, EngineError> {
         let world = |source| EngineError::IncompatibleWorld { digest, source };
-        let definition = link_definition(code, declared).map_err(world)?;
+        let (linkers, is_builtin) = (Arc::clone(&engine.linkers), engine.is_builtin(digest));
+        let definition = link_definition(&linkers, code, declared).map_err(world)?;
         let loaded = Self(Arc::new(ComponentInner {
             wasmtime: code.engine().clone(),
             digest,
-            definition_deadline,
+            definition_deadline: engine.definition_deadline,
             is_builtin,
             description: OnceLock::new(),
             is_repeatable: !code
@@ -183,7 +212,12 @@ impl<K: ComponentWorld> Component<K> {
                 .any(|(name, _)| is_nondeterministic(name)),
             optional: K::find_optional(&definition.instance).map_err(world)?,
             definition,
-            lifecycle: link_lifecycle(code, declared).map_err(world)?,
+            lifecycle: if is_builtin {
+                OnceLock::new()
+            } else {
+                link_lifecycle(&linkers, code, declared).map_err(world)?.into()
+            },
+            linkers,
         }));
         let described = on_large_stack(|| loaded.session("describe")?.describe());
         let described = described.map_err(|source| EngineError::Describe { digest, source })?;
@@ -259,8 +293,11 @@ impl<K: ComponentWorld> Component<K> {
         &self,
         store: &mut Store<LifecycleState>,
     ) -> wasmtime::Result<(Instance, <K::Lifecycle as ExportedInterface>::Guest)> {
-        let instance = self.0.lifecycle.instance.instantiate_async(&mut *store).await?;
-        Ok((instance, self.0.lifecycle.interface.load(store, &instance)?))
+        let code = self.0.definition.instance.component();
+        let linked =
+            get_or_try_init(&self.0.lifecycle, || link_lifecycle(&self.0.linkers, code, None))?;
+        let instance = linked.instance.instantiate_async(&mut *store).await?;
+        Ok((instance, linked.interface.load(store, &instance)?))
     }
 }
 

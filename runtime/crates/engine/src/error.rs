@@ -7,6 +7,10 @@ use runtime_model::ids::TypeName;
 /// Reason why the engine did not start, or a component cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
+    #[error(
+        "this program was built without the module `{name}`: `cargo build` builds a program with all modules"
+    )]
+    LeftOut { name: &'static str },
     #[error("cannot start the WebAssembly engine")]
     Start(#[source] wasmtime::Error),
     #[error("the component {digest} has {size} bytes, which exceeds the limit of {cap}")]

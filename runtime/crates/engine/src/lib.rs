@@ -65,5 +65,5 @@ pub use provider::Provider;
 #[cfg(target_os = "linux")]
 pub use provider::{ProviderSetup, selected_provider};
 pub use resource_type::{Module, TypeSession};
-pub use start::{Engine, EngineOptions};
+pub use start::{Engine, EngineOptions, SharedEngine};
 pub use watch::{MemoryWatch, watch_memories};

@@ -24,6 +24,7 @@ use wasmtime::component::{Instance, ResourceAny};
 
 use super::bindings::exports::runtime::module::{lifecycle as wit, recovery, safety};
 use super::bindings::runtime::module::types::Footprint;
+use super::clock::{TICK_INTERVAL, limit_waiting};
 use super::component::ExportedInterface;
 use super::error::{Fault, GuestCallError};
 use super::resource_type::{Module, OptionalExports};
@@ -80,7 +81,7 @@ impl Attempt {
     ) -> Result<Self, GuestCallError> {
         let mut store = new_store(module.wasmtime(), host, limits.memory_bytes);
         clock::set_deadline(&mut store, started + limits.deadline);
-        match module.instantiate(&mut store).await {
+        match limit_waiting(started + limits.deadline, module.instantiate(&mut store)).await {
             Ok((instance, guest)) => {
                 let module = module.clone();
                 Ok(Self {
@@ -134,7 +135,8 @@ impl Attempt {
             return Ok(Vec::new());
         }
         let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
-        let answer = guest.call_capabilities(&mut self.store).await;
+        let answer =
+            limit_waiting(self.end_of_waiting(), guest.call_capabilities(&mut self.store)).await;
         let offered = self.convert_answer(FUNCTION, answer.map(Ok))?;
         self.check_count(FUNCTION, "capabilities", offered.len())?;
         Ok(offered.iter().map(|word| convert::message(word)).collect())
@@ -149,7 +151,11 @@ impl Attempt {
         const FUNCTION: &str = "inspect-safety";
         let (desired, context) = self.prepare(FUNCTION, Phase::Inspect, Some(desired), reason)?;
         let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
-        let answer = guest.call_inspect_safety(&mut self.store, &desired, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            guest.call_inspect_safety(&mut self.store, &desired, &context),
+        )
+        .await;
         let safety = self.convert_answer(FUNCTION, answer)?;
         let safety::Safety { claims, affected_paths } = safety;
         let claims = convert::footprint(
@@ -184,6 +190,12 @@ impl Attempt {
         answer
     }
 
+    /// Returns a time just after the deadline. A waiting provider then ends first, so that the error
+    /// names the provider.
+    fn end_of_waiting(&self) -> Instant {
+        self.started + self.limit + TICK_INTERVAL
+    }
+
     fn set_deadline(&mut self, started: Instant, limit: Duration) {
         (self.started, self.limit) = (started, limit);
         clock::set_deadline(&mut self.store, started + limit);
@@ -205,7 +217,11 @@ impl Attempt {
             });
         }
         let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
-        let answer = guest.call_composition_conflicts(&mut self.store, &declared, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            guest.call_composition_conflicts(&mut self.store, &declared, &context),
+        )
+        .await;
         let conflicts = self.convert_answer(FUNCTION, answer)?;
         let conflicts: Result<Vec<CompositionConflict>, String> =
             conflicts.into_iter().take(MAX_LIST_ITEMS).map(translate::conflict).collect();
@@ -220,7 +236,11 @@ impl Attempt {
     ) -> Result<CheckResult, AttemptError> {
         const FUNCTION: &str = "check";
         let (desired, context) = self.prepare(FUNCTION, Phase::Check, Some(desired), reason)?;
-        let answer = self.guest.call_check(&mut self.store, &desired, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            self.guest.call_check(&mut self.store, &desired, &context),
+        )
+        .await;
         let (answer, exposed_secret) =
             (self.convert_answer(FUNCTION, answer)?, self.host().exposed_secret.take());
         match answer {
@@ -280,7 +300,11 @@ impl Attempt {
         const FUNCTION: &str = "work.apply";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Apply, None, reason)?;
-        let answer = self.guest.work().call_apply(&mut self.store, work, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            self.guest.work().call_apply(&mut self.store, work, &context),
+        )
+        .await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         let requires_outputs = !self.deletes;
         self.outcome(FUNCTION, outcome, requires_outputs)
@@ -294,7 +318,11 @@ impl Attempt {
         const FUNCTION: &str = "work.verify";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Verify, None, reason)?;
-        let answer = self.guest.work().call_verify(&mut self.store, work, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            self.guest.work().call_verify(&mut self.store, work, &context),
+        )
+        .await;
         match self.convert_answer(FUNCTION, answer)? {
             wit::Verification::Converged(observed) => {
                 Ok(Verification::Converged(self.observed_state(FUNCTION, observed)?))
@@ -319,8 +347,11 @@ impl Attempt {
             reason: translate::operation_reason(operation.reason),
         };
         let guest = self.optional(FUNCTION, |exports| &exports.recovery)?;
-        let answer =
-            guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context),
+        )
+        .await;
         self.convert_answer(FUNCTION, answer)
     }
 
@@ -336,7 +367,11 @@ impl Attempt {
         const FUNCTION: &str = "refresh";
         let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
         let guest = self.optional(FUNCTION, |exports| &exports.refresh)?;
-        let answer = guest.call_refresh(&mut self.store, &desired, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            guest.call_refresh(&mut self.store, &desired, &context),
+        )
+        .await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, outcome, false)
     }
@@ -351,7 +386,11 @@ impl Attempt {
         const FUNCTION: &str = "perform";
         let (desired, context) = self.prepare(FUNCTION, Phase::Perform, Some(desired), reason)?;
         let guest = self.optional(FUNCTION, |exports| &exports.actions)?;
-        let answer = guest.call_perform(&mut self.store, action, &desired, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            guest.call_perform(&mut self.store, action, &desired, &context),
+        )
+        .await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, wit::Outcome { outputs: None, ..outcome }, false)
     }
@@ -367,7 +406,11 @@ impl Attempt {
         let prior = translate::prior(prior)
             .map_err(|message| self.contract_violation(FUNCTION, message))?;
         let guest = self.optional(FUNCTION, |exports| &exports.records)?;
-        let answer = guest.call_read(&mut self.store, &prior, &context).await;
+        let answer = limit_waiting(
+            self.end_of_waiting(),
+            guest.call_read(&mut self.store, &prior, &context),
+        )
+        .await;
         let outputs = self.convert_answer(FUNCTION, answer)?;
         Ok(self.outputs(FUNCTION, outputs)?)
     }

@@ -1,9 +1,10 @@
-//! Loads components from bytes.
+//! Loads components from bytes, each of them once.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use host_access::text::escape;
 use runtime_language::declared_type::DeclaredType;
+use runtime_model::builtins::Builtin;
 use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
 use runtime_signing::{ModuleMetadata, request_lines};
@@ -11,6 +12,7 @@ use wasmtime::component::Component;
 
 #[cfg(target_os = "linux")]
 use super::attached_code;
+use super::component::get_or_try_init;
 use super::definition::on_large_stack;
 use super::error::EngineError;
 use super::provider::Provider;
@@ -55,6 +57,18 @@ impl LoadedComponent {
         }
     }
 
+    /// Returns the resource type. Fails for a provider.
+    pub fn into_type(self) -> Result<Module, EngineError> {
+        match self {
+            Self::Type(module) => Ok(module),
+            Self::Provider(provider) => Err(EngineError::IsProvider {
+                digest: provider.digest(),
+                provider: provider.name().clone(),
+                type_name: provider.type_name().clone(),
+            }),
+        }
+    }
+
     /// Fails unless the signed metadata agrees with the description.
     fn check(&self, metadata: &ModuleMetadata) -> Result<(), EngineError> {
         let requests = request_lines(match self {
@@ -78,44 +92,64 @@ impl Engine {
     /// Loads the component of a resource type. Compiles it or reads it from the cache, checks it
     /// against the contract, and calls `describe`. No other function of the component runs.
     pub fn load(&self, bytes: &[u8]) -> Result<Module, EngineError> {
-        match self.load_any(bytes)? {
-            LoadedComponent::Type(module) => Ok(module),
-            LoadedComponent::Provider(provider) => Err(EngineError::IsProvider {
-                digest: provider.digest(),
-                provider: provider.name().clone(),
-                type_name: provider.type_name().clone(),
-            }),
-        }
+        self.load_any(bytes)?.into_type()
     }
 
     /// Loads a component of either kind, or the text of a declared type.
     pub fn load_any(&self, bytes: &[u8]) -> Result<LoadedComponent, EngineError> {
         let digest = ComponentDigest::of(bytes);
-        let metadata = ModuleMetadata::verified(bytes)
-            .map_err(|source| EngineError::Signature { digest, source })?;
-        let loaded = self.load_unchecked(digest, bytes)?;
-        metadata.map_or(Ok(()), |metadata| loaded.check(&metadata))?;
-        Ok(loaded)
+        match self.builtins().with_digest(&digest) {
+            Some(builtin) => self.load_builtin(builtin),
+            None => self.load_once(digest, || self.load_foreign(digest, bytes)),
+        }
     }
 
-    fn load_unchecked(
+    /// Loads a built-in component. Reads its bytes only if it has to be compiled.
+    pub fn load_builtin(&self, builtin: &Builtin) -> Result<LoadedComponent, EngineError> {
+        self.load_once(builtin.digest, || self.link(builtin.digest, &self.builtin_code(builtin)?))
+    }
+
+    fn load_once(
+        &self,
+        digest: ComponentDigest,
+        load: impl FnOnce() -> Result<LoadedComponent, EngineError>,
+    ) -> Result<LoadedComponent, EngineError> {
+        // The lock is not held during a load, which can take minutes.
+        let loaded = || self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(component) = loaded().get(&digest) {
+            return Ok(component.clone());
+        }
+        let component = load()?;
+        tracing::debug!(module = %component.name(), "loaded a module");
+        Ok(loaded().entry(digest).or_insert(component).clone())
+    }
+
+    fn load_foreign(
         &self,
         digest: ComponentDigest,
         bytes: &[u8],
     ) -> Result<LoadedComponent, EngineError> {
-        if let Some(text) = declared_text(bytes) {
-            return self.load_declared(digest, text).map(LoadedComponent::Type);
-        }
-        let component = self.compile(digest, bytes)?;
-        check_imports(&component, digest)?;
-        version::check(&component, digest)?;
-        let (deadline, is_builtin) = (self.definition_deadline, self.is_builtin(digest));
-        Ok(if version::has_export(&component, PROVIDER_EXPORT) {
-            LoadedComponent::Provider(Provider::load(
-                digest, &component, deadline, is_builtin, None,
-            )?)
+        let metadata = ModuleMetadata::verified(bytes)
+            .map_err(|source| EngineError::Signature { digest, source })?;
+        let loaded = match declared_text(bytes) {
+            Some(text) => LoadedComponent::Type(self.load_declared(digest, text)?),
+            None => self.link(digest, &self.foreign_code(digest, bytes)?)?,
+        };
+        metadata.map_or(Ok(()), |metadata| loaded.check(&metadata))?;
+        Ok(loaded)
+    }
+
+    fn link(
+        &self,
+        digest: ComponentDigest,
+        code: &Component,
+    ) -> Result<LoadedComponent, EngineError> {
+        check_imports(code, digest)?;
+        version::check(code, digest)?;
+        Ok(if version::has_export(code, PROVIDER_EXPORT) {
+            LoadedComponent::Provider(Provider::load(self, digest, code, None)?)
         } else {
-            LoadedComponent::Type(Module::load(digest, &component, deadline, is_builtin, None)?)
+            LoadedComponent::Type(Module::load(self, digest, code, None)?)
         })
     }
 
@@ -125,15 +159,30 @@ impl Engine {
             Arc::new(declared.map_err(|errors| EngineError::Declared(errors.to_string()))?);
         let missing = || EngineError::Declared("this program has no interpreter".to_owned());
         let interpreter = self.builtins().interpreter().ok_or_else(missing)?;
-        let code = self.compile(interpreter.digest, interpreter.bytes())?;
-        Module::load(digest, &code, self.definition_deadline, false, Some(&declared))
+        let code = get_or_try_init(&self.interpreter, || self.builtin_code(interpreter))?;
+        Module::load(self, digest, code, Some(&declared))
     }
 
-    fn is_builtin(&self, digest: ComponentDigest) -> bool {
+    pub(super) fn is_builtin(&self, digest: ComponentDigest) -> bool {
         self.builtins().with_digest(&digest).is_some()
     }
 
-    fn compile(&self, digest: ComponentDigest, bytes: &[u8]) -> Result<Component, EngineError> {
+    fn builtin_code(&self, builtin: &Builtin) -> Result<Component, EngineError> {
+        if builtin.is_left_out() {
+            return Err(EngineError::LeftOut { name: builtin.name });
+        }
+        #[cfg(target_os = "linux")]
+        if let Some(code) = attached_code::load(&self.wasmtime, self.builtins(), builtin.digest) {
+            return Ok(code);
+        }
+        self.cached_code(builtin.digest, || builtin.bytes())
+    }
+
+    fn foreign_code(
+        &self,
+        digest: ComponentDigest,
+        bytes: &[u8],
+    ) -> Result<Component, EngineError> {
         if bytes.len() > MAX_COMPONENT_BYTES {
             return Err(EngineError::TooLarge {
                 digest,
@@ -145,17 +194,22 @@ impl Engine {
             return Err(EngineError::Precompiled { digest });
         }
         // The checks above come first, so that no cache can bypass them.
-        #[cfg(target_os = "linux")]
-        if let Some(component) = attached_code::load(&self.wasmtime, self.builtins(), digest) {
-            return Ok(component);
-        }
+        self.cached_code(digest, || bytes)
+    }
+
+    /// Returns the code from the cache, or else compiles the component and stores its code.
+    fn cached_code<'b>(
+        &self,
+        digest: ComponentDigest,
+        read: impl FnOnce() -> &'b [u8],
+    ) -> Result<Component, EngineError> {
         if let Some(component) =
             self.cache.as_ref().and_then(|cache| cache.get(&self.wasmtime, digest))
         {
             return Ok(component);
         }
         let component =
-            self.compiler.compile(&self.wasmtime, digest, bytes, self.is_builtin(digest))?;
+            self.compiler.compile(&self.wasmtime, digest, read(), self.is_builtin(digest))?;
         if let Some(cache) = &self.cache {
             cache.put(digest, &component);
         }

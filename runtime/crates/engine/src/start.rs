@@ -1,15 +1,20 @@
 //! The engine: one configuration of wasmtime for all components.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use runtime_model::builtins::Builtins;
+use runtime_model::digest::ComponentDigest;
 
 use super::cache::CodeCache;
 use super::compiler::Compiler;
+use super::component::Linkers;
 use super::error::EngineError;
 use super::limits::WASM_STACK_BYTES;
+use super::load::LoadedComponent;
 use super::pool::SlotReset;
 use super::{clock, pool, watch};
 
@@ -43,6 +48,30 @@ impl Default for EngineOptions {
     }
 }
 
+/// An engine that starts at its first use. The requests of one command hold clones, so that the
+/// compiler and the node load each module once.
+#[derive(Clone, Default)]
+pub struct SharedEngine(Arc<Mutex<Option<Engine>>>);
+
+impl SharedEngine {
+    /// Returns the running engine. Starts one with `options` if there is none, or if the running
+    /// engine has slots for fewer attempts.
+    pub fn get_or_start(&self, options: EngineOptions) -> Result<Engine, EngineError> {
+        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*running {
+            Some(engine) if engine.attempts >= options.attempts => Ok(engine.clone()),
+            _ => Ok(running.insert(Engine::new(options)?).clone()),
+        }
+    }
+}
+
+impl fmt::Debug for SharedEngine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SharedEngine")
+    }
+}
+
+/// Loads components, and keeps them. Clones share the components.
 #[derive(Clone)]
 pub struct Engine {
     pub(super) wasmtime: wasmtime::Engine,
@@ -50,6 +79,11 @@ pub struct Engine {
     pub(super) cache: Option<Arc<CodeCache>>,
     pub(super) definition_deadline: Duration,
     pub(super) compiler: Compiler,
+    attempts: usize,
+    pub(super) linkers: Arc<Linkers>,
+    pub(super) loaded: Arc<Mutex<BTreeMap<ComponentDigest, LoadedComponent>>>,
+    /// Code that all declared types share.
+    pub(super) interpreter: Arc<OnceLock<wasmtime::component::Component>>,
 }
 
 impl Engine {
@@ -62,8 +96,19 @@ impl Engine {
             .as_deref()
             .and_then(|directory| CodeCache::open(directory, &wasmtime))
             .map(Arc::new);
-        let EngineOptions { builtins, definition_deadline, compiler, .. } = options;
-        Ok(Self { wasmtime, builtins, cache, definition_deadline, compiler })
+        let EngineOptions { builtins, definition_deadline, compiler, attempts, .. } = options;
+        tracing::debug!(attempts, "started an engine");
+        Ok(Self {
+            wasmtime,
+            builtins,
+            cache,
+            definition_deadline,
+            compiler,
+            attempts,
+            linkers: Arc::default(),
+            loaded: Arc::default(),
+            interpreter: Arc::default(),
+        })
     }
 
     pub fn builtins(&self) -> Builtins {

@@ -2,6 +2,7 @@
 //! them to the others.
 
 use std::fmt;
+use std::sync::Arc;
 
 use crate::digest::ComponentDigest;
 
@@ -16,6 +17,8 @@ pub struct Builtin {
     pub read: fn(&str) -> &'static [u8],
     /// Digest of the component.
     pub digest: ComponentDigest,
+    /// Size of the component, in bytes.
+    pub size: usize,
     /// Manifest with declarations of its type, for `runtime module check`.
     pub samples: &'static str,
 }
@@ -24,6 +27,38 @@ impl Builtin {
     /// Returns the component. The first call decompresses it.
     pub fn bytes(&self) -> &'static [u8] {
         (self.read)(self.name)
+    }
+
+    /// Returns true if `RUNTIME_MODULES` has left the module out of the build. The program then has
+    /// the name in place of the component.
+    pub fn is_left_out(&self) -> bool {
+        self.size == self.name.len()
+    }
+}
+
+/// Content of a module for a bundle. A built-in module is decompressed only when somebody reads it.
+#[derive(Debug, Clone)]
+pub enum ModuleContent {
+    Builtin(&'static Builtin),
+    Foreign(Arc<[u8]>),
+}
+
+impl ModuleContent {
+    /// Returns the size in bytes.
+    pub fn size(&self) -> u64 {
+        match self {
+            Self::Builtin(builtin) => builtin.size as u64,
+            Self::Foreign(bytes) => bytes.len() as u64,
+        }
+    }
+}
+
+impl AsRef<[u8]> for ModuleContent {
+    fn as_ref(&self) -> &[u8] {
+        match self {
+            Self::Builtin(builtin) => builtin.bytes(),
+            Self::Foreign(bytes) => bytes,
+        }
     }
 }
 

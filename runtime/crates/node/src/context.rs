@@ -6,10 +6,9 @@ use std::sync::Arc;
 use host_functions::Node;
 use host_functions::error::HostCallError;
 use host_functions::files::{self, InspectedObject};
-use host_functions::packages::MAX_WAITING_RESOURCES;
 use host_functions::processes::native::Runner;
 use runtime_bundle::{Bundle, BundleFile};
-use runtime_engine::{Engine, EngineOptions};
+use runtime_engine::Engine;
 use runtime_model::ids::OwnerName;
 use runtime_policy::Policy;
 use runtime_state::{StateLocation, secret_files};
@@ -92,12 +91,6 @@ impl RunContext {
             DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
         let protected: Vec<&Path> =
             own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
-        let options = EngineOptions {
-            builtins: request.builtins,
-            cache: request.cache.clone(),
-            attempts: request.parallelism + MAX_WAITING_RESOURCES,
-            ..EngineOptions::default()
-        };
         let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
         let without_sandbox = match (request.mode, &request.policy) {
             (RunMode::Noop, _) => WithoutSandbox::Never,
@@ -119,7 +112,7 @@ impl RunContext {
         );
         Ok(Self {
             node: Arc::new(node),
-            engine: Engine::new(options)?,
+            engine: request.start_engine()?,
             policy,
             foreign_modules: ForeignModules::of(request),
             runtime: tokio_runtime()?,

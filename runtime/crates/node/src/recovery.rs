@@ -150,7 +150,11 @@ fn modules_for(
     };
     let mut known = match admitted {
         Some(admitted) if has_type(admitted) => BuiltinModules::default(),
-        _ => admission::builtin_modules(&context.policy, &context.engine)?,
+        _ => {
+            let types =
+                Vec::from_iter(open.iter().map(|intent| intent.resource.type_name.as_str()));
+            admission::builtin_modules(&types, &context.policy, &context.engine)?
+        }
     };
     if let Some(admitted) = admitted {
         known.modules.extend(admitted.modules.clone());

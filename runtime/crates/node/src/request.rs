@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host_functions::Interrupt;
+use host_functions::packages::MAX_WAITING_RESOURCES;
 use host_functions::processes::RevealedOutput;
 use runtime_bundle::{Bundle, BundleFile};
+use runtime_engine::{Engine, EngineOptions, SharedEngine};
 use runtime_model::author::RunAuthor;
 use runtime_model::builtins::Builtins;
 use runtime_model::cache::CacheSource;
@@ -25,7 +27,11 @@ use crate::error::NodeError;
 /// Compiles the manifest of a run.
 pub trait ManifestCompiler: fmt::Debug + Send + Sync {
     /// Returns the bundle. All calls return the same one.
-    fn compile(&self, cache: CacheSource<'_>) -> Result<Bundle, Box<dyn Error + Send + Sync>>;
+    fn compile(
+        &self,
+        engine: &SharedEngine,
+        cache: CacheSource<'_>,
+    ) -> Result<Bundle, Box<dyn Error + Send + Sync>>;
 
     /// Returns the new file of the cache, if it differs. Later calls return `None`.
     fn take_cache_file(&self) -> Option<Vec<u8>>;
@@ -38,6 +44,7 @@ pub trait ManifestCompiler: fmt::Debug + Send + Sync {
 #[derive(Debug, Clone)]
 pub struct NodeRequest {
     pub builtins: Builtins,
+    pub engine: SharedEngine,
     /// `None` for a manifest. Only recovery works without either.
     pub bundle: Option<BundleFile>,
     pub manifest: Option<Arc<dyn ManifestCompiler>>,
@@ -106,9 +113,23 @@ impl NodeRequest {
         let location = self.location();
         let cache = |owner: &OwnerName| CacheFile::Compiled.read(&location, owner);
         match &self.manifest {
-            Some(manifest) => manifest.compile(&cache).map_err(NodeError::Compile),
+            Some(manifest) => {
+                // The compiler alone would start an engine with too few slots for the run.
+                self.start_engine()?;
+                manifest.compile(&self.engine, &cache).map_err(NodeError::Compile)
+            }
             None => Ok(self.bundle.as_ref().ok_or(NodeError::NoBundle)?.open()?),
         }
+    }
+
+    /// Returns the engine of the run. Only the first call starts it.
+    pub(crate) fn start_engine(&self) -> Result<Engine, NodeError> {
+        Ok(self.engine.get_or_start(EngineOptions {
+            builtins: self.builtins,
+            cache: self.cache.clone(),
+            attempts: self.parallelism + MAX_WAITING_RESOURCES,
+            ..EngineOptions::default()
+        })?)
     }
 
     pub(crate) fn location(&self) -> StateLocation {

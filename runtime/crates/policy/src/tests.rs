@@ -19,6 +19,7 @@ pub(super) const ONLY_FILE: Builtins = Builtins(&[Builtin {
     name: "file",
     read: |_| &[],
     digest: ComponentDigest::from_bytes([0; 32]),
+    size: 0,
     samples: "",
 }]);
 

@@ -69,6 +69,7 @@ pub fn node_request(
 ) -> Result<NodeRequest, CommandError> {
     Ok(NodeRequest {
         builtins: crate::builtins::ALL,
+        engine: Default::default(),
         manifest: None,
         revealed: None,
         bundle: bundle.map(context::bundle_file).transpose()?,

@@ -79,7 +79,13 @@ pub(super) fn target() -> Target {
 const BUILTINS: Builtins = Builtins(&[builtin("file"), builtin("service")]);
 
 const fn builtin(name: &'static str) -> Builtin {
-    Builtin { name, read: |_| &[], digest: ComponentDigest::from_bytes([0; 32]), samples: "" }
+    Builtin {
+        name,
+        read: |_| &[],
+        digest: ComponentDigest::from_bytes([0; 32]),
+        size: 0,
+        samples: "",
+    }
 }
 
 fn run(input: &[u8]) {

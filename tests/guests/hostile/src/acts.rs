@@ -23,6 +23,10 @@ pub fn perform(act: Act, desired: &Desired) -> Result<(), HostError> {
     let (path, other) = (desired.path.as_bytes(), desired.other.as_bytes());
     match act {
         Act::Spin => spin(),
+        Act::Sleep => {
+            wasi::sleep();
+            Ok(())
+        }
         Act::Dawdle => {
             dawdle();
             Ok(())

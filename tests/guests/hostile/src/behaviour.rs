@@ -69,6 +69,8 @@ words! {
     Act {
         /// Run forever.
         Spin = "spin",
+        /// Wait for a timer of WASI.
+        Sleep = "sleep",
         /// Run for three seconds.
         Dawdle = "dawdle",
         /// Allocate memory until it fails.

@@ -20,9 +20,20 @@ mod bindings {
 
             package wasi:clocks@0.2.6 {
                 interface monotonic-clock {
+                    use wasi:io/poll@0.2.6.{pollable};
+
                     type instant = u64;
 
                     now: func() -> instant;
+                    subscribe-duration: func(nanoseconds: u64) -> pollable;
+                }
+            }
+
+            package wasi:io@0.2.6 {
+                interface poll {
+                    resource pollable {
+                        block: func();
+                    }
                 }
             }
 
@@ -46,6 +57,11 @@ mod bindings {
 /// Returns nanoseconds since an unspecified time.
 pub fn now() -> u64 {
     bindings::wasi::clocks::monotonic_clock::now()
+}
+
+/// Waits for ten minutes, in which no code of the guest runs.
+pub fn sleep() {
+    bindings::wasi::clocks::monotonic_clock::subscribe_duration(600_000_000_000).block();
 }
 
 pub fn random() -> u64 {

@@ -64,6 +64,10 @@ pub fn perform(act: Option<&str>) -> Result<(), HostError> {
         Some("spin") => loop {
             black_box(0);
         },
+        Some("sleep") => {
+            crate::wasi::sleep();
+            Ok(())
+        }
         Some("trap") => panic!("the hostile provider was asked to trap"),
         Some("recurse") => {
             black_box(recurse(1));

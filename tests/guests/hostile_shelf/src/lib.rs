@@ -6,6 +6,9 @@ mod act;
 mod asks;
 mod definition;
 mod lifecycle;
+#[path = "../../hostile/src/wasi.rs"]
+#[expect(dead_code, reason = "the provider only sleeps")]
+mod wasi;
 
 pub struct Shelf;
 

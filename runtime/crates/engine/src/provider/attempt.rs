@@ -120,8 +120,10 @@ impl ProviderInstance {
             live: !running.store.data_mut().host_mut().node().is_image(),
             more: Vec::new(),
         };
+        let deadline = attempt_state.deadline.min(running.started + running.limit);
         running.store.data_mut().host_mut().set_attempt_state(attempt_state);
-        let answer = running.call(call, &self.options, &context).await;
+        let answer =
+            clock::limit_waiting(deadline, running.call(call, &self.options, &context)).await;
         let fault = match answer {
             Ok(Ok(ProviderReply::State(text))) if text.len() > MAX_STATE_BYTES => {
                 Fault::ContractViolation {
@@ -164,7 +166,7 @@ impl ProviderInstance {
         host.set_deadline(deadline);
         let mut store = new_store(self.provider.wasmtime(), *host, self.limits.memory_bytes);
         clock::set_deadline(&mut store, deadline);
-        match self.provider.instantiate(&mut store).await {
+        match clock::limit_waiting(deadline, self.provider.instantiate(&mut store)).await {
             Ok((_, guest)) => {
                 self.state = InstanceState::Running(Box::new(RunningInstance {
                     store,

@@ -67,7 +67,7 @@ pub(super) fn load(
     let mut modules = BTreeMap::new();
     for (name, granted) in granted {
         let entry = &catalog.modules[&name];
-        let loaded = engine.load(&bundle.component(entry.component)?);
+        let loaded = load_component(bundle, &name, entry.component, engine)?.into_type();
         let module = loaded
             .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?;
         let expected = format!("{name}, schema version {}", entry.schema_version);
@@ -88,10 +88,33 @@ pub(super) fn load(
     Ok(modules)
 }
 
-/// Returns the built-in modules with their grants, except those that policy denies.
-pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModules, AdmissionError> {
+/// Loads a component of the bundle, which serves the type `name`. The policy must have granted it.
+pub(super) fn load_component(
+    bundle: &Bundle,
+    name: &TypeName,
+    digest: ComponentDigest,
+    engine: &Engine,
+) -> Result<LoadedComponent, AdmissionError> {
+    let loaded = match engine.builtins().with_digest(&digest) {
+        Some(builtin) => engine.load_builtin(builtin),
+        None => engine.load_any(&bundle.component(digest)?),
+    };
+    loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })
+}
+
+/// Returns the built-in modules and providers of `types` with their grants, except those that
+/// policy denies.
+pub fn builtin_modules(
+    types: &[&str],
+    policy: &Policy,
+    engine: &Engine,
+) -> Result<BuiltinModules, AdmissionError> {
     let mut builtins = BuiltinModules::default();
     for builtin in engine.builtins().iter() {
+        let served = engine.builtins().type_of_provider(builtin.name);
+        if !types.iter().any(|&name| name == builtin.name || Some(name) == served) {
+            continue;
+        }
         let name: TypeName =
             builtin.name.parse().expect("the build checks the names of built-in modules");
         let required = BTreeSet::new();
@@ -103,7 +126,7 @@ pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModule
             required: &required,
         };
         let Decision::Granted { grant, .. } = policy.decide(&identity) else { continue };
-        let loaded = engine.load_any(builtin.bytes());
+        let loaded = engine.load_builtin(builtin);
         match loaded
             .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?
         {

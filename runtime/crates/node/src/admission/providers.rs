@@ -118,11 +118,8 @@ pub(super) fn load(
     for (type_name, of_type) in granted {
         for (name, granted) in of_type {
             let entry = &catalog.providers[&type_name][&name];
-            let loaded = engine.load_any(&bundle.component(entry.component)?);
-            let loaded = loaded.map_err(|source| AdmissionError::Component {
-                type_name: type_name.clone(),
-                source,
-            })?;
+            let loaded =
+                super::modules::load_component(bundle, &type_name, entry.component, engine)?;
             let expected = format!(
                 "the provider {name} of {type_name}, schema version {}",
                 entry.schema_version

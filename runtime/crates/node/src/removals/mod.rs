@@ -87,7 +87,7 @@ struct Planner<'r> {
     context: &'r RunContext,
     unresolved: &'r BTreeMap<ResourceId, UnresolvedIntent>,
     secrets: SecretSources<'r>,
-    builtins: OnceCell<Result<BuiltinModules, String>>,
+    builtins: BTreeMap<&'static str, OnceCell<Result<BuiltinModules, String>>>,
 }
 
 /// Adds a resource to the catalog for each object to delete, and returns the others.
@@ -113,8 +113,19 @@ pub(crate) fn add(
     if !recorded.values().any(|record| record.removal.deletes) {
         return Ok(KeptObjects { noted: left_to_rules, retained, ..KeptObjects::default() });
     }
-    let planner =
-        Planner { admitted, view, context, unresolved, secrets, builtins: OnceCell::new() };
+    let planner = Planner {
+        admitted,
+        view,
+        context,
+        unresolved,
+        secrets,
+        builtins: context
+            .engine
+            .builtins()
+            .iter()
+            .map(|builtin| (builtin.name, OnceCell::new()))
+            .collect(),
+    };
     let (inventory, mut kept) = planner.inventory(recorded.clone(), left_to_rules)?;
     kept.retained.extend(retained);
     let (deletions, notes) = planner.plan(&inventory, &mut kept)?;
@@ -358,12 +369,16 @@ impl Planner<'_> {
         if let Some(module) = admitted.modules.get(name) {
             return Ok(TypeModules { module, providers: admitted.providers.get(name) });
         }
-        let load =
-            || builtin_modules(&context.policy, &context.engine).map_err(|error| error.to_string());
-        let builtins = self.builtins.get_or_init(load).as_ref().map_err(String::clone)?;
-        let module = builtins.modules.get(name).ok_or_else(|| {
+        let load = || {
+            builtin_modules(&[name.as_str()], &context.policy, &context.engine)
+                .map_err(|error| error.to_string())
+        };
+        let missing = || {
             format!("neither the bundle nor the node has a module `{name}` that the policy allows")
-        })?;
+        };
+        let of_type = self.builtins.get(name.as_str()).ok_or_else(missing)?;
+        let builtins = of_type.get_or_init(load).as_ref().map_err(String::clone)?;
+        let module = builtins.modules.get(name).ok_or_else(missing)?;
         Ok(TypeModules { module, providers: builtins.providers.get(name) })
     }
 

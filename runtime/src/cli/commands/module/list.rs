@@ -7,13 +7,12 @@ use runtime_command::output::CommandResult;
 use serde_json::json;
 
 use crate::builtins;
-use crate::cli::context;
 use crate::cli::render::table;
 
 pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CommandError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
-    for builtin in builtins::ALL.iter() {
-        let (digest, described) = context::describe(builtin.bytes(), environment)?;
+    let all = runtime_controller::describe_builtins(builtins::ALL, environment.cache())?;
+    for (builtin, (digest, described)) in builtins::ALL.iter().zip(all) {
         let description = described.into_type();
         rows.push(vec![builtin.name.to_owned(), line(&description.summary)]);
         modules.push(json!({
