@@ -6,6 +6,7 @@ mod accounts;
 mod fleets;
 mod packages;
 mod services;
+mod upgrades;
 
 /// Configures a machine that has the program, and the compiled code of its components.
 fn with_runtime(system: System) -> Setup {

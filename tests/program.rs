@@ -10,4 +10,3 @@ mod language;
 mod pipeline;
 mod recovery;
 mod secrets;
-mod upgrades;

@@ -26,7 +26,7 @@ jobs:
         run: |
           # Without its keys, a release would be signed with throwaway keys.
           : "${RUNTIME_PGP_KEY:?}" "${RUNTIME_PEM_KEY:?}"
-          cargo xtask package amd64 arm64
+          cargo xtask release amd64 arm64
       - name: Draft the release
         working-directory: target/package
         env:

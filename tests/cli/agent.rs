@@ -431,55 +431,6 @@ fn failed_release_is_taken_back_as_a_whole() {
 }
 
 #[test]
-fn commit_is_refused_unless_it_is_whole_and_pinned() {
-    let agent = Agent::new();
-    agent.write("policy.hcl", ALLOW_BUILTINS);
-    let commit = |directory: &str, script: &str| {
-        let git =
-            "git init -qb main; git add -A; git -c user.name=a -c user.email=a@b commit -qm a";
-        let mut shell = std::process::Command::new("sh");
-        assert!(
-            shell
-                .args(["-ec", &format!("{script}; {git}")])
-                .current_dir(agent.path(directory))
-                .status()
-                .unwrap()
-                .success()
-        );
-    };
-    let named = |name: &str| format!("manifest {{ name = \"{name}\" }}\n{}", motd("one"));
-    agent.write("infra/site.hcl", named("site"));
-    commit("infra", "git init -qb main --object-format=sha256");
-    agent.write(
-        "agent.hcl",
-        format!("from = \"git+file://{}#main:site.hcl\"", agent.path("infra").display()),
-    );
-    let _ = agent.run_agent().success();
-    let settings = agent.read("agent.hcl");
-    agent.write("agent.hcl", settings.replace("site.hcl", "typo.hcl"));
-    agent.assert_keeps("one", 74, "typo.hcl");
-    agent.write("agent.hcl", settings);
-    commit("infra", "mkdir www; ln -s a www/b");
-    agent.assert_keeps("one", 4, "`www/b`");
-    commit("infra", "rm www/b; echo version https://git-lfs.github.com/spec/v1 > www/c");
-    agent.assert_keeps("one", 4, "`www/c`");
-
-    agent.write("role/main.hcl", "");
-    commit("role", "true");
-    let role = format!(
-        "role \"a\" {{ source = \"git::file://{}?ref=main\" }}\n",
-        agent.path("role").display()
-    );
-    agent.write("infra/site.hcl", named("site") + &role);
-    commit("infra", r#"rm -r www; echo '{"roles":{}}' > runtime.lock"#);
-    agent.assert_keeps("one", 4, "does not pin");
-
-    agent.write("infra/site.hcl", named("renamed").replace("/etc/motd", "/etc/other"));
-    commit("infra", "rm runtime.lock");
-    assert!(agent.run_agent().exits_with(3).stderr.contains("`site` is no longer assigned"));
-}
-
-#[test]
 fn role_chooses_no_plain_registry() {
     let agent = Agent::new();
     agent.write("a/main.hcl", "module \"note\" { source = \"oci+http://127.0.0.1:9/note:1\" }");
@@ -588,4 +539,58 @@ fn output_replaces_no_key() {
     let _ = agent
         .typed(&format!("bundle pull ./stable --signer {} -o ops.key", agent.key("ops")))
         .exits_with(64);
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs git"]
+    fn commit_is_refused_unless_it_is_whole_and_pinned() {
+        let agent = Agent::new();
+        agent.write("policy.hcl", ALLOW_BUILTINS);
+        let commit = |directory: &str, script: &str| {
+            let git =
+                "git init -qb main; git add -A; git -c user.name=a -c user.email=a@b commit -qm a";
+            let mut shell = std::process::Command::new("sh");
+            assert!(
+                shell
+                    .args(["-ec", &format!("{script}; {git}")])
+                    .current_dir(agent.path(directory))
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        };
+        let named = |name: &str| format!("manifest {{ name = \"{name}\" }}\n{}", motd("one"));
+        agent.write("infra/site.hcl", named("site"));
+        commit("infra", "git init -qb main --object-format=sha256");
+        agent.write(
+            "agent.hcl",
+            format!("from = \"git+file://{}#main:site.hcl\"", agent.path("infra").display()),
+        );
+        let _ = agent.run_agent().success();
+        let settings = agent.read("agent.hcl");
+        agent.write("agent.hcl", settings.replace("site.hcl", "typo.hcl"));
+        agent.assert_keeps("one", 74, "typo.hcl");
+        agent.write("agent.hcl", settings);
+        commit("infra", "mkdir www; ln -s a www/b");
+        agent.assert_keeps("one", 4, "`www/b`");
+        commit("infra", "rm www/b; echo version https://git-lfs.github.com/spec/v1 > www/c");
+        agent.assert_keeps("one", 4, "`www/c`");
+
+        agent.write("role/main.hcl", "");
+        commit("role", "true");
+        let role = format!(
+            "role \"a\" {{ source = \"git::file://{}?ref=main\" }}\n",
+            agent.path("role").display()
+        );
+        agent.write("infra/site.hcl", named("site") + &role);
+        commit("infra", r#"rm -r www; echo '{"roles":{}}' > runtime.lock"#);
+        agent.assert_keeps("one", 4, "does not pin");
+
+        agent.write("infra/site.hcl", named("renamed").replace("/etc/motd", "/etc/other"));
+        commit("infra", "rm runtime.lock");
+        assert!(agent.run_agent().exits_with(3).stderr.contains("`site` is no longer assigned"));
+    }
 }

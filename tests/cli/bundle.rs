@@ -17,25 +17,6 @@ fn example(node: &testkit::TestNode, directory: &str) {
 }
 
 #[test]
-fn bundle_is_reproducible_oci_archive() {
-    let node = node();
-    example(&node, "one");
-    example(&node, "two/deeper");
-    node.run(&["compile", "one/site.hcl", "-o", "one/a.wasm.tar"]).success();
-    node.run(&["compile", "two/deeper/site.hcl", "-o", "b.wasm.tar"]).success();
-    let bundle = std::fs::read(node.path("one/a.wasm.tar")).unwrap();
-    assert_eq!(bundle, std::fs::read(node.path("b.wasm.tar")).unwrap());
-
-    let archive = format!("oci-archive:{}", node.path("b.wasm.tar").display());
-    let skopeo = Command::new("skopeo").args(["inspect", "--raw", &archive]).output();
-    let skopeo = skopeo.expect("this test needs skopeo: apt-get install skopeo");
-    assert!(skopeo.status.success(), "{}", String::from_utf8_lossy(&skopeo.stderr));
-    let manifest: serde_json::Value = serde_json::from_slice(&skopeo.stdout).unwrap();
-    assert_eq!(manifest["artifactType"], "application/vnd.runtime.bundle.v1");
-    assert_eq!(manifest["config"]["mediaType"], "application/vnd.runtime.catalog.v1+json");
-}
-
-#[test]
 fn flipped_bit_is_rejected() {
     let node = node();
     example(&node, "site");
@@ -56,5 +37,29 @@ fn flipped_bit_is_rejected() {
             .map(|entry| entry.unwrap().file_name())
             .collect();
         assert_eq!(left, [".keep"], "byte {place}, bit {bit}");
+    }
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs skopeo"]
+    fn bundle_is_reproducible_oci_archive() {
+        let node = node();
+        example(&node, "one");
+        example(&node, "two/deeper");
+        node.run(&["compile", "one/site.hcl", "-o", "one/a.wasm.tar"]).success();
+        node.run(&["compile", "two/deeper/site.hcl", "-o", "b.wasm.tar"]).success();
+        let bundle = std::fs::read(node.path("one/a.wasm.tar")).unwrap();
+        assert_eq!(bundle, std::fs::read(node.path("b.wasm.tar")).unwrap());
+
+        let archive = format!("oci-archive:{}", node.path("b.wasm.tar").display());
+        let skopeo = Command::new("skopeo").args(["inspect", "--raw", &archive]).output();
+        let skopeo = skopeo.expect("this test needs skopeo: apt-get install skopeo");
+        assert!(skopeo.status.success(), "{}", String::from_utf8_lossy(&skopeo.stderr));
+        let manifest: serde_json::Value = serde_json::from_slice(&skopeo.stdout).unwrap();
+        assert_eq!(manifest["artifactType"], "application/vnd.runtime.bundle.v1");
+        assert_eq!(manifest["config"]["mediaType"], "application/vnd.runtime.catalog.v1+json");
     }
 }

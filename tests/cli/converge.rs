@@ -322,37 +322,6 @@ fn facts_prints_all_or_selected() {
 }
 
 #[test]
-fn executable_provides_custom_fact() {
-    let node = node();
-    let busybox =
-        std::fs::read("/bin/busybox").expect("this test needs Debian's package `busybox-static`");
-    let script = "root/etc/runtime/facts.d/rack.sh";
-    node.write("root/bin/sh", busybox);
-    node.write(script, "#!/bin/sh\necho '{\"row\": 4}'\n");
-    for name in ["root/bin/sh", script] {
-        std::fs::set_permissions(
-            node.path(name),
-            std::os::unix::fs::PermissionsExt::from_mode(0o755),
-        )
-        .unwrap();
-    }
-    node.write(
-        "site.hcl",
-        "resource \"file\" \"a\" {\n  path    = \"/etc/rule\"\n  content = \"rule ${facts.custom.rack.row}\"\n}\n",
-    );
-    node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
-    node.run(&["apply", "site.wasm.tar"]).success();
-    assert_eq!(node.read("root/etc/rule"), "rule 4");
-    assert_eq!(node.run(&["facts", "custom.rack.row"]).success().stdout, "4\n");
-    node.write(script, "#!/bin/sh\nexit 3\n");
-    let output = node.run(&["apply", "site.wasm.tar"]).to_string();
-    assert!(
-        output.contains("`/etc/runtime/facts.d/rack.sh`: the program exited with code 3"),
-        "{output}"
-    );
-}
-
-#[test]
 fn target_takes_facts_records() {
     let node = node();
     node.write("site.hcl", "\u{feff}resource \"file\" \"a\" {\n  path    = \"/etc/${facts.os.id}\"\n  content = \"x\"\n}\n");
@@ -405,5 +374,41 @@ fn apply_starts_one_engine_and_loads_each_module_once() {
         assert_eq!(output.status.code(), Some(2), "{log}");
         let events = ["started an engine", "loaded a module", "module=file", "module=line"];
         assert_eq!(events.map(|event| log.matches(event).count()), [1, 2, 1, 1], "{log}");
+    }
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn executable_provides_custom_fact() {
+        let node = node();
+        let busybox = std::fs::read("/bin/busybox")
+            .expect("this test needs Debian's package `busybox-static`");
+        let script = "root/etc/runtime/facts.d/rack.sh";
+        node.write("root/bin/sh", busybox);
+        node.write(script, "#!/bin/sh\necho '{\"row\": 4}'\n");
+        for name in ["root/bin/sh", script] {
+            std::fs::set_permissions(
+                node.path(name),
+                std::os::unix::fs::PermissionsExt::from_mode(0o755),
+            )
+            .unwrap();
+        }
+        node.write(
+        "site.hcl",
+        "resource \"file\" \"a\" {\n  path    = \"/etc/rule\"\n  content = \"rule ${facts.custom.rack.row}\"\n}\n",
+    );
+        node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
+        node.run(&["apply", "site.wasm.tar"]).success();
+        assert_eq!(node.read("root/etc/rule"), "rule 4");
+        assert_eq!(node.run(&["facts", "custom.rack.row"]).success().stdout, "4\n");
+        node.write(script, "#!/bin/sh\nexit 3\n");
+        let output = node.run(&["apply", "site.wasm.tar"]).to_string();
+        assert!(
+            output.contains("`/etc/runtime/facts.d/rack.sh`: the program exited with code 3"),
+            "{output}"
+        );
     }
 }

@@ -148,46 +148,11 @@ fn no_value_is_silently_another() {
 }
 
 #[test]
-fn encrypted_variables_need_no_option() {
-    let node = layered();
-    shell(
-        &node,
-        "age-keygen -o key; echo 'token: hunter3' | age -r $(age-keygen -y key) > group_vars/web.yaml.age",
-    );
-    let output = with_tools(
-        &node,
-        &["console", "site.hcl", "--host=web1", "var.token", "nonsensitive(length(var.token))"],
-    );
-    assert!(output.starts_with("\"(sensitive)\"") && output.contains("\n7\n"), "{output}");
-    node.write("key", "");
-    assert_eq!(
-        with_tools(&node, &["validate", "site.hcl", "--on=db1"]),
-        "db1: valid, 1 resource\n"
-    );
-    assert!(with_tools(&node, &["validate", "site.hcl", "--on=all"]).contains("cannot decrypt"));
-}
-
-#[test]
 fn secret_in_readable_file_has_warning() {
     let node = layered();
     let _ = node.run(&["apply", "site.hcl"]).success();
     node.write("site.hcl", SITE.replace("= local.line", "= sensitive(\"a\")"));
     assert!(node.run(&["apply", "site.hcl"]).stdout.contains("every user can read its secret"));
-}
-
-#[test]
-fn validation_names_the_reached_hosts() {
-    let node = layered();
-    shell(
-        &node,
-        "git init; git add *.hcl group_vars; git -c user.name=a -c user.email=a@b commit -m a",
-    );
-    node.write("site.hcl", format!("# All lines move.\n{SITE}"));
-    node.write("group_vars/production/time.yml", "zone: Asia/Tokyo\n");
-    assert_snapshot!(with_tools(&node, &["validate", "site.hcl", "--on=all", "--since=HEAD"]), @r"
-    web1: valid, and reached by file.app
-    db1: valid, and not reached
-    ");
 }
 
 #[test]
@@ -289,4 +254,47 @@ fn hosts_come_from_json_file_or_command() {
         with_tools(&node, &["hosts", "--hosts", "command:echo {}; false"])
             .contains("the command has failed")
     );
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs age or git"]
+    fn encrypted_variables_need_no_option() {
+        let node = layered();
+        shell(
+            &node,
+            "age-keygen -o key; echo 'token: hunter3' | age -r $(age-keygen -y key) > group_vars/web.yaml.age",
+        );
+        let output = with_tools(
+            &node,
+            &["console", "site.hcl", "--host=web1", "var.token", "nonsensitive(length(var.token))"],
+        );
+        assert!(output.starts_with("\"(sensitive)\"") && output.contains("\n7\n"), "{output}");
+        node.write("key", "");
+        assert_eq!(
+            with_tools(&node, &["validate", "site.hcl", "--on=db1"]),
+            "db1: valid, 1 resource\n"
+        );
+        assert!(
+            with_tools(&node, &["validate", "site.hcl", "--on=all"]).contains("cannot decrypt")
+        );
+    }
+
+    #[test]
+    #[ignore = "needs age or git"]
+    fn validation_names_the_reached_hosts() {
+        let node = layered();
+        shell(
+            &node,
+            "git init; git add *.hcl group_vars; git -c user.name=a -c user.email=a@b commit -m a",
+        );
+        node.write("site.hcl", format!("# All lines move.\n{SITE}"));
+        node.write("group_vars/production/time.yml", "zone: Asia/Tokyo\n");
+        assert_snapshot!(with_tools(&node, &["validate", "site.hcl", "--on=all", "--since=HEAD"]), @r"
+    web1: valid, and reached by file.app
+    db1: valid, and not reached
+    ");
+    }
 }

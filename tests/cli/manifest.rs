@@ -68,42 +68,56 @@ fn bundle_rejects_manifest_options() {
     ");
 }
 
-#[test]
-fn encrypted_variables_are_sensitive() {
-    let node = node();
-    node.write("root/srv/.keep", "");
-    node.write("site.hcl", SITE);
-    node.write("secrets.hcl", "greeting = \"correct-horse\"\n");
-    let tool = |words: &[&str]| {
-        let output =
-            Command::new(words[0]).args(&words[1..]).current_dir(node.path("")).output().unwrap();
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
-    };
-    tool(&["age-keygen", "-o", "keys.txt"]);
-    let recipient = tool(&["age-keygen", "-y", "keys.txt"]);
-    tool(&["age", "-r", recipient.trim(), "-o", "secrets.hcl.age", "secrets.hcl"]);
-    let run = |command: &str, keys: &str| {
-        let mut run = node.command(&[command, "site.hcl", "--var-file", "secrets.hcl.age"]);
-        let output = run.env("SOPS_AGE_KEY_FILE", node.path(keys)).output().unwrap();
-        (
-            output.status.code(),
-            format!(
-                "{}{}",
-                String::from_utf8_lossy(&output.stdout),
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs age"]
+    fn encrypted_variables_are_sensitive() {
+        let node = node();
+        node.write("root/srv/.keep", "");
+        node.write("site.hcl", SITE);
+        node.write("secrets.hcl", "greeting = \"correct-horse\"\n");
+        let tool = |words: &[&str]| {
+            let output = Command::new(words[0])
+                .args(&words[1..])
+                .current_dir(node.path(""))
+                .output()
+                .unwrap();
+            assert!(
+                output.status.success(),
+                "{words:?}: {}",
                 String::from_utf8_lossy(&output.stderr)
-            ),
-        )
-    };
-    let (code, plan) = run("plan", "keys.txt");
-    assert!(
-        code == Some(0) && plan.contains("sensitive, not shown") && !plan.contains("correct-horse"),
-        "{plan}"
-    );
-    let (code, lost) = run("apply", "secrets.hcl");
-    assert!(
-        code == Some(65) && lost.contains("cannot decrypt `secrets.hcl.age` with `age`"),
-        "{lost}"
-    );
-    assert!(!lost.contains("correct-horse"), "{lost}");
+            );
+            String::from_utf8(output.stdout).unwrap()
+        };
+        tool(&["age-keygen", "-o", "keys.txt"]);
+        let recipient = tool(&["age-keygen", "-y", "keys.txt"]);
+        tool(&["age", "-r", recipient.trim(), "-o", "secrets.hcl.age", "secrets.hcl"]);
+        let run = |command: &str, keys: &str| {
+            let mut run = node.command(&[command, "site.hcl", "--var-file", "secrets.hcl.age"]);
+            let output = run.env("SOPS_AGE_KEY_FILE", node.path(keys)).output().unwrap();
+            (
+                output.status.code(),
+                format!(
+                    "{}{}",
+                    String::from_utf8_lossy(&output.stdout),
+                    String::from_utf8_lossy(&output.stderr)
+                ),
+            )
+        };
+        let (code, plan) = run("plan", "keys.txt");
+        assert!(
+            code == Some(0)
+                && plan.contains("sensitive, not shown")
+                && !plan.contains("correct-horse"),
+            "{plan}"
+        );
+        let (code, lost) = run("apply", "secrets.hcl");
+        assert!(
+            code == Some(65) && lost.contains("cannot decrypt `secrets.hcl.age` with `age`"),
+            "{lost}"
+        );
+        assert!(!lost.contains("correct-horse"), "{lost}");
+    }
 }

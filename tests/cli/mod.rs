@@ -2,7 +2,6 @@
 //! subject.
 #![allow(clippy::disallowed_methods, reason = "a test reads and writes its own scratch directory")]
 
-mod after_failure;
 mod agent;
 mod beginners;
 mod blocks;
@@ -15,13 +14,11 @@ mod contract;
 mod converge;
 mod documentation;
 mod examples;
-mod fetch;
 mod for_each;
 mod format;
 mod graph;
 mod help;
 mod history;
-mod hostile_roles;
 mod hosts;
 mod language_server;
 mod low_memory;
@@ -33,13 +30,10 @@ mod module_blocks;
 mod node_queries;
 mod orders;
 mod partial_runs;
-mod permissions;
-pub(crate) mod programs;
-mod progress;
 mod records;
 mod releases;
-mod retries;
 mod roles;
+pub(crate) mod root;
 mod saved_plans;
 mod sources;
 mod tests_of_manifests;

@@ -25,6 +25,14 @@ fn build_greeting(node: &TestNode) -> String {
         krate.join("Cargo.lock"),
     )
     .unwrap();
+    // In the directory and with the profile of the built-in components, cargo reuses their macros.
+    let components = component_build::nested_target_directory(&krate).join("rustup");
+    for directory in [&components, &krate.join("target")] {
+        std::fs::create_dir_all(directory).unwrap();
+    }
+    std::os::unix::fs::symlink(components, krate.join("target/runtime")).unwrap();
+    let profile = "profile.release.package.serde_json.opt-level = 's'";
+    node.write(krate.join(".cargo/config.toml").to_str().unwrap(), profile);
     let output = run_with_compiler(
         node,
         &["module", "build", krate.to_str().unwrap(), "-o", "greeting.wasm"],
@@ -35,7 +43,7 @@ fn build_greeting(node: &TestNode) -> String {
 
 fn run_with_compiler(node: &TestNode, arguments: &[&str]) -> std::process::Output {
     let mut command = node.command(arguments);
-    command.env("CARGO_TARGET_DIR", greeting_crate().with_file_name("target"));
+    command.env("CARGO_TARGET_DIR", greeting_crate().join("target"));
     // Compilers need these variables of this computer.
     for name in [
         "PATH",

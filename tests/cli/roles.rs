@@ -3,7 +3,8 @@
 use insta::assert_snapshot;
 use testkit::TestNode;
 
-use crate::cli::{node, programs};
+use crate::cli::node;
+use crate::cli::root::programs;
 
 const VHOST: &str = r#"
 variable "name" { type = string }
@@ -325,56 +326,6 @@ fn manifest_can_be_a_directory() {
     "#);
 }
 
-#[test]
-fn change_in_role_refreshes_others() {
-    let node = programs::compiled("");
-    node.write(
-        "roles/conf/main.hcl",
-        "variable \"text\" {}\nresource \"file\" \"a\" {\n  path    = \"/srv/conf\"\n  content = var.text\n}\n",
-    );
-    node.write(
-        "roles/app/main.hcl",
-        "resource \"file\" \"b\" {\n  path = \"/srv/app\"\n}\n\
-         resource \"exec\" \"restart\" {\n  shell        = \"echo restart >> /srv/log\"\n  refresh_only = true\n}\n",
-    );
-    let site = r#"
-role "conf" {
-  source = "./roles/conf"
-  text   = "one"
-}
-
-role "app" {
-  source = "./roles/app"
-  meta { subscribe = [role.conf] }
-}
-
-resource "exec" "reload" {
-  shell        = "echo reload >> /srv/log"
-  refresh_only = true
-  meta { subscribe = [role.conf] }
-}
-
-resource "file" "last" {
-  path    = "/srv/last"
-  content = "one"
-  meta { notify = [role.app] }
-}
-"#;
-    let logged = |site: &str| {
-        programs::compile(&node, site);
-        programs::apply(&node).success();
-        let mut lines: Vec<String> = node.read("root/srv/log").lines().map(str::to_owned).collect();
-        lines.sort_unstable();
-        lines
-    };
-    assert_eq!(logged(site), ["reload", "restart"]);
-    assert_eq!(logged(site), ["reload", "restart"]);
-    assert_eq!(
-        logged(&site.replace("text   = \"one\"", "text   = \"two\"")),
-        ["reload", "reload", "restart", "restart"]
-    );
-}
-
 const DATABASE: &str = r#"
 variable "password" { type = string }
 resource "file" "data" {
@@ -442,4 +393,60 @@ fn role_notifies_the_service_of_a_role_that_it_requires() {
     assert!(order.is_sorted(), "{graph}");
     let cycle = roles("require = [role.site]", "require = [role.server]");
     assert!(cycle.stderr.contains("dependency cycle"), "{cycle}");
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn change_in_role_refreshes_others() {
+        let node = programs::compiled("");
+        node.write(
+        "roles/conf/main.hcl",
+        "variable \"text\" {}\nresource \"file\" \"a\" {\n  path    = \"/srv/conf\"\n  content = var.text\n}\n",
+    );
+        node.write(
+        "roles/app/main.hcl",
+        "resource \"file\" \"b\" {\n  path = \"/srv/app\"\n}\n\
+         resource \"exec\" \"restart\" {\n  shell        = \"echo restart >> /srv/log\"\n  refresh_only = true\n}\n",
+    );
+        let site = r#"
+role "conf" {
+  source = "./roles/conf"
+  text   = "one"
+}
+
+role "app" {
+  source = "./roles/app"
+  meta { subscribe = [role.conf] }
+}
+
+resource "exec" "reload" {
+  shell        = "echo reload >> /srv/log"
+  refresh_only = true
+  meta { subscribe = [role.conf] }
+}
+
+resource "file" "last" {
+  path    = "/srv/last"
+  content = "one"
+  meta { notify = [role.app] }
+}
+"#;
+        let logged = |site: &str| {
+            programs::compile(&node, site);
+            programs::apply(&node).success();
+            let mut lines: Vec<String> =
+                node.read("root/srv/log").lines().map(str::to_owned).collect();
+            lines.sort_unstable();
+            lines
+        };
+        assert_eq!(logged(site), ["reload", "restart"]);
+        assert_eq!(logged(site), ["reload", "restart"]);
+        assert_eq!(
+            logged(&site.replace("text   = \"one\"", "text   = \"two\"")),
+            ["reload", "reload", "restart", "restart"]
+        );
+    }
 }

@@ -129,47 +129,54 @@ fn comparison_allows_only_additions() {
     assert!(is_kept("record attributes {", "later: func(); record attributes {"));
 }
 
-#[test]
-fn stored_modules_give_their_reports() {
-    for version in versions() {
-        let (node, mut policy) = (crate::cli::programs::compiled(""), String::new());
-        for entry in fs::read_dir(version.join("site")).unwrap() {
-            let (name, bytes) = entry
-                .map(|it| (it.file_name().into_string().unwrap(), fs::read(it.path()).unwrap()))
-                .unwrap();
-            node.write(&name, &bytes);
-            if name != "site.hcl" {
-                let rule =
-                    guests::policy_rule(&node.run(&["module", "inspect", &name]).success().stdout);
-                policy +=
-                    &rule.replace("sha256:[digest]", &ComponentDigest::of(&bytes).to_string());
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn stored_modules_give_their_reports() {
+        for version in versions() {
+            let (node, mut policy) = (crate::cli::root::programs::compiled(""), String::new());
+            for entry in fs::read_dir(version.join("site")).unwrap() {
+                let (name, bytes) = entry
+                    .map(|it| (it.file_name().into_string().unwrap(), fs::read(it.path()).unwrap()))
+                    .unwrap();
+                node.write(&name, &bytes);
+                if name != "site.hcl" {
+                    let rule = guests::policy_rule(
+                        &node.run(&["module", "inspect", &name]).success().stdout,
+                    );
+                    policy +=
+                        &rule.replace("sha256:[digest]", &ComponentDigest::of(&bytes).to_string());
+                }
             }
-        }
-        let stored_policy = version.join("policy.hcl");
-        let stored = |path: PathBuf, text: String| {
-            if !path.exists() && std::env::var_os("BLESS").is_some() {
-                fs::write(&path, text).unwrap();
+            let stored_policy = version.join("policy.hcl");
+            let stored = |path: PathBuf, text: String| {
+                if !path.exists() && std::env::var_os("BLESS").is_some() {
+                    fs::write(&path, text).unwrap();
+                }
+                fs::read_to_string(path).unwrap()
+            };
+            node.write("policy.hcl", stored(stored_policy, policy));
+            node.write("root/srv/a/.keep", "");
+            node.write("root/srv/marks/.keep", "");
+            let mut reports = String::new();
+            for command in ["plan", "apply", "apply"] {
+                let output =
+                    node.run(&[command, "site.hcl", "--policy=policy.hcl", "--json"]).success();
+                let records = output
+                    .stdout
+                    .lines()
+                    .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+                let resources =
+                    records.map(|record| record["resource"].clone()).filter(|it| it.is_object());
+                let lines = resources.map(|it| {
+                    format!("{command} {} {} {}\n", it["id"], it["outcome"], it["action"])
+                });
+                reports.extend(BTreeSet::from_iter(lines));
             }
-            fs::read_to_string(path).unwrap()
-        };
-        node.write("policy.hcl", stored(stored_policy, policy));
-        node.write("root/srv/a/.keep", "");
-        node.write("root/srv/marks/.keep", "");
-        let mut reports = String::new();
-        for command in ["plan", "apply", "apply"] {
-            let output =
-                node.run(&[command, "site.hcl", "--policy=policy.hcl", "--json"]).success();
-            let records = output
-                .stdout
-                .lines()
-                .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-            let resources =
-                records.map(|record| record["resource"].clone()).filter(|it| it.is_object());
-            let lines = resources
-                .map(|it| format!("{command} {} {} {}\n", it["id"], it["outcome"], it["action"]));
-            reports.extend(BTreeSet::from_iter(lines));
+            assert_eq!(reports, stored(version.join("reports.txt"), reports.clone()));
+            assert_eq!(node.read("root/srv/marks/one"), "words\n");
         }
-        assert_eq!(reports, stored(version.join("reports.txt"), reports.clone()));
-        assert_eq!(node.read("root/srv/marks/one"), "words\n");
     }
 }

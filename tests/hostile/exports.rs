@@ -313,7 +313,8 @@ fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
     let before = fixture.outside();
     // A guest that never ends gets one second, like a definition call. All others get more time
     // than they need.
-    let deadline = if matches!(act, "spin" | "sleep") { Duration::from_secs(1) } else { DEADLINE };
+    let deadline =
+        if matches!(act.as_str(), "spin" | "sleep") { Duration::from_secs(1) } else { DEADLINE };
     let (interface, name) = function.split_once('#').unwrap();
     let answer = match interface {
         _ if is_definition(function) => on_large_stack(|| of_definition(name, act)),

@@ -16,7 +16,7 @@ mod limits;
 mod output;
 mod permissions;
 mod policy;
-mod races;
+mod root;
 mod secrets;
 mod stage;
 mod wit;

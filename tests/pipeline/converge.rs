@@ -79,62 +79,6 @@ fn facts_of(node: &InProcessNode, path: &str) -> (u32, u32, u32) {
 }
 
 #[test]
-fn apply_creates_declared_state() {
-    let node = node();
-    fs::set_permissions(node.rooted("/srv/changed"), fs::Permissions::from_mode(0o640)).unwrap();
-    let report = node.apply("site");
-    let actions: Vec<Action> =
-        ["directory", "made", "changed", "mode_alone", "link", "gone", "forced", "right"]
-            .iter()
-            .map(|name| of(&report, &format!("file.{name}")).action)
-            .collect();
-    use Action::{Create, Delete, Replace, Unchanged, Update};
-    assert_eq!(
-        actions,
-        [Create, Create, Update, Update, Create, Delete, Replace, Unchanged],
-        "{report:?}"
-    );
-    assert_eq!(facts_of(&node, "/srv/site"), (0o750, 12, 33));
-    assert_eq!(
-        (node.read("/srv/site/made"), facts_of(&node, "/srv/site/made")),
-        ("made\n".into(), (0o640, 33, 34))
-    );
-    assert_eq!(
-        (node.read("/srv/changed"), facts_of(&node, "/srv/changed")),
-        ("new\n".into(), (0o640, 0, 0))
-    );
-    assert_eq!(
-        (node.read("/srv/mode_alone"), facts_of(&node, "/srv/mode_alone").0),
-        ("left as it is\n".into(), 0o600)
-    );
-    assert_eq!(fs::read_link(node.rooted("/srv/site/link")).unwrap().to_str(), Some("made"));
-    assert!(fs::symlink_metadata(node.rooted("/srv/gone")).is_err());
-    assert_eq!(node.read("/srv/forced"), "a file now\n");
-    assert_eq!((exit_code(&report, false), exit_code(&report, true)), (0, 2));
-    let ledger = node.ledger();
-    ledger.assert_settled();
-    assert_eq!(ledger.intents.len(), 7, "only changes may have an intent, one each: {ledger:?}");
-    assert_eq!(ledger.endings, [Some("converged".to_owned())]);
-    assert_eq!(node.state().staged(), [] as [&std::path::Path; 0]);
-}
-
-#[test]
-fn second_apply_writes_nothing() {
-    let node = node();
-    let _ = node.apply("site");
-    let before = node.exact();
-    let report = node.apply("site");
-    assert_all(&report, Outcome::Unchanged);
-    assert!(
-        report.resources.iter().all(|resource| resource.changes.is_empty() && !resource.drift),
-        "{report:?}"
-    );
-    assert_eq!(exit_code(&report, true), 0);
-    assert_eq!(node.exact(), before, "times and inodes must not change");
-    assert_eq!(node.ledger().intents.len(), 7, "no intent without a change");
-}
-
-#[test]
 fn parallelism_does_not_change_result() {
     let ends: Vec<_> = [1, 16]
         .into_iter()
@@ -209,40 +153,112 @@ fn unresolvable_path_is_not_absent() {
     assert_eq!(of(&report, "file.a").outcome, Outcome::Failed, "{report:?}");
 }
 
-/// Root can read everything, so another user runs the program. That user may be unable to access
-/// the build directory, so the program is copied.
-#[test]
-fn permission_denied_is_not_absence() {
-    let node = InProcessNode::new();
-    let program = node.path("runtime");
-    fs::copy(env!("CARGO_BIN_EXE_runtime"), &program)
-        .expect("there is room for a copy of the program");
-    let user = 65_534;
-    fs::create_dir(node.rooted("/srv/closed")).unwrap();
-    node.write("root/srv/closed/kept", "kept\n");
-    let absent =
-        "resource \"file\" \"a\" {\n  path = \"/srv/closed/kept\"\n  ensure = \"absent\"\n}\n";
-    node.compile("site", absent);
-    fs::set_permissions(node.rooted("/srv/closed"), fs::Permissions::from_mode(0o700)).unwrap();
-    fs::set_permissions(node.directory(), fs::Permissions::from_mode(0o755)).unwrap();
-    fs::create_dir(node.path("state")).unwrap();
-    chown(node.path("state"), Some(user), Some(user)).unwrap();
-    for verb in ["plan", "apply"] {
-        let mut command = Command::new(&program);
-        command
-            .env_clear()
-            .env("TMPDIR", "/tmp")
-            .uid(user)
-            .gid(user)
-            .arg(verb)
-            .arg(node.bundle("site"));
-        command.arg("--root").arg(node.path("root")).arg("--state-dir").arg(node.path("state"));
-        let output =
-            command.output().expect("a directory for temporary files can be reached by every user");
-        let output_text = String::from_utf8_lossy(&output.stdout).into_owned()
-            + &String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{verb}: {output_text}");
-        assert!(output_text.to_lowercase().contains("permission denied"), "{verb}: {output_text}");
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn apply_creates_declared_state() {
+        let node = node();
+        fs::set_permissions(node.rooted("/srv/changed"), fs::Permissions::from_mode(0o640))
+            .unwrap();
+        let report = node.apply("site");
+        let actions: Vec<Action> =
+            ["directory", "made", "changed", "mode_alone", "link", "gone", "forced", "right"]
+                .iter()
+                .map(|name| of(&report, &format!("file.{name}")).action)
+                .collect();
+        use Action::{Create, Delete, Replace, Unchanged, Update};
+        assert_eq!(
+            actions,
+            [Create, Create, Update, Update, Create, Delete, Replace, Unchanged],
+            "{report:?}"
+        );
+        assert_eq!(facts_of(&node, "/srv/site"), (0o750, 12, 33));
+        assert_eq!(
+            (node.read("/srv/site/made"), facts_of(&node, "/srv/site/made")),
+            ("made\n".into(), (0o640, 33, 34))
+        );
+        assert_eq!(
+            (node.read("/srv/changed"), facts_of(&node, "/srv/changed")),
+            ("new\n".into(), (0o640, 0, 0))
+        );
+        assert_eq!(
+            (node.read("/srv/mode_alone"), facts_of(&node, "/srv/mode_alone").0),
+            ("left as it is\n".into(), 0o600)
+        );
+        assert_eq!(fs::read_link(node.rooted("/srv/site/link")).unwrap().to_str(), Some("made"));
+        assert!(fs::symlink_metadata(node.rooted("/srv/gone")).is_err());
+        assert_eq!(node.read("/srv/forced"), "a file now\n");
+        assert_eq!((exit_code(&report, false), exit_code(&report, true)), (0, 2));
+        let ledger = node.ledger();
+        ledger.assert_settled();
+        assert_eq!(
+            ledger.intents.len(),
+            7,
+            "only changes may have an intent, one each: {ledger:?}"
+        );
+        assert_eq!(ledger.endings, [Some("converged".to_owned())]);
+        assert_eq!(node.state().staged(), [] as [&std::path::Path; 0]);
     }
-    assert_eq!(node.read("/srv/closed/kept"), "kept\n");
+
+    /// Root can read everything, so another user runs the program. That user may be unable to access
+    /// the build directory, so the program is copied.
+    #[test]
+    #[ignore = "needs root"]
+    fn permission_denied_is_not_absence() {
+        let node = InProcessNode::new();
+        let program = node.path("runtime");
+        fs::copy(env!("CARGO_BIN_EXE_runtime"), &program)
+            .expect("there is room for a copy of the program");
+        let user = 65_534;
+        fs::create_dir(node.rooted("/srv/closed")).unwrap();
+        node.write("root/srv/closed/kept", "kept\n");
+        let absent =
+            "resource \"file\" \"a\" {\n  path = \"/srv/closed/kept\"\n  ensure = \"absent\"\n}\n";
+        node.compile("site", absent);
+        fs::set_permissions(node.rooted("/srv/closed"), fs::Permissions::from_mode(0o700)).unwrap();
+        fs::set_permissions(node.directory(), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::create_dir(node.path("state")).unwrap();
+        chown(node.path("state"), Some(user), Some(user)).unwrap();
+        for verb in ["plan", "apply"] {
+            let mut command = Command::new(&program);
+            command
+                .env_clear()
+                .env("TMPDIR", "/tmp")
+                .uid(user)
+                .gid(user)
+                .arg(verb)
+                .arg(node.bundle("site"));
+            command.arg("--root").arg(node.path("root")).arg("--state-dir").arg(node.path("state"));
+            let output = command
+                .output()
+                .expect("a directory for temporary files can be reached by every user");
+            let output_text = String::from_utf8_lossy(&output.stdout).into_owned()
+                + &String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(1), "{verb}: {output_text}");
+            assert!(
+                output_text.to_lowercase().contains("permission denied"),
+                "{verb}: {output_text}"
+            );
+        }
+        assert_eq!(node.read("/srv/closed/kept"), "kept\n");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn second_apply_writes_nothing() {
+        let node = node();
+        let _ = node.apply("site");
+        let before = node.exact();
+        let report = node.apply("site");
+        assert_all(&report, Outcome::Unchanged);
+        assert!(
+            report.resources.iter().all(|resource| resource.changes.is_empty() && !resource.drift),
+            "{report:?}"
+        );
+        assert_eq!(exit_code(&report, true), 0);
+        assert_eq!(node.exact(), before, "times and inodes must not change");
+        assert_eq!(node.ledger().intents.len(), 7, "no intent without a change");
+    }
 }

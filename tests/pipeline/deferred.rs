@@ -30,41 +30,6 @@ resource "file" "chained" {
 "#;
 
 #[test]
-fn deferred_values_resolve_on_node() {
-    let node = InProcessNode::new();
-    node.write("site/taken", "from the manifest's directory\n");
-    node.compile("site", DEFERRED);
-    assert_all(&node.noop("site"), Outcome::WouldChange);
-    assert_all(&node.apply("site"), Outcome::Changed);
-    assert_eq!(node.read("/srv/content"), "db1 runs testos\n");
-    assert_eq!(node.read("/srv/owner"), "from the manifest's directory\n");
-    assert_eq!(fs::metadata(node.rooted("/srv/owner")).unwrap().uid(), 33);
-    assert_eq!(
-        fs::read_link(node.rooted("/srv/chained")).unwrap().to_str(),
-        Some("/srv/content-db1")
-    );
-    let before = node.exact();
-    assert_all(&node.apply("site"), Outcome::Unchanged);
-    assert_eq!(node.exact(), before);
-}
-
-#[test]
-fn changed_fact_updates_dependent_resource() {
-    let node = InProcessNode::new();
-    node.write("site/taken", "");
-    node.compile("site", DEFERRED);
-    let _ = node.apply("site");
-    node.write("root/etc/hostname", "db2\n");
-    let report = node.apply("site");
-    assert_eq!(of(&report, "file.content").outcome, Outcome::Changed);
-    assert!(!of(&report, "file.content").drift, "a changed declaration must not count as drift");
-    assert_eq!(
-        (of(&report, "file.owner").outcome, node.read("/srv/content").as_str()),
-        (Outcome::Unchanged, "db2 runs testos\n")
-    );
-}
-
-#[test]
 fn missing_fact_fails_only_its_resource() {
     let node = InProcessNode::new();
     let lacking =
@@ -81,26 +46,74 @@ fn missing_fact_fails_only_its_resource() {
     assert!(!node.rooted("/srv/a").exists());
 }
 
-#[test]
-fn different_target_facts_refuse_run() {
-    let node = InProcessNode::new();
-    node.write("site/taken", "");
-    node.write("site/site.hcl", DEFERRED);
-    node.write("facts.json", runtime_node::facts(&node.path("root")).unwrap().all().to_string());
-    let mut request = node.compile_request("site");
-    request.facts = TargetFacts::File(node.path("facts.json"));
-    let summary = runtime_controller::compile(&request, Arc::new(NoProgress)).unwrap();
-    assert_eq!(summary.deferred, 0, "all is known");
-    node.write("root/etc/hostname", "db2\n");
-    let before = node.exact();
-    let error = node.try_apply("site").unwrap_err();
-    let message = error_message(&error);
-    assert!(
-        error_code(&error) == 4
-            && message.contains("`facts.hostname` is \"db2\" here, not \"db1\""),
-        "{message}"
-    );
-    assert_eq!(node.exact(), before);
-    node.write("root/etc/hostname", "db1\n");
-    assert_all(&node.apply("site"), Outcome::Changed);
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn changed_fact_updates_dependent_resource() {
+        let node = InProcessNode::new();
+        node.write("site/taken", "");
+        node.compile("site", DEFERRED);
+        let _ = node.apply("site");
+        node.write("root/etc/hostname", "db2\n");
+        let report = node.apply("site");
+        assert_eq!(of(&report, "file.content").outcome, Outcome::Changed);
+        assert!(
+            !of(&report, "file.content").drift,
+            "a changed declaration must not count as drift"
+        );
+        assert_eq!(
+            (of(&report, "file.owner").outcome, node.read("/srv/content").as_str()),
+            (Outcome::Unchanged, "db2 runs testos\n")
+        );
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn deferred_values_resolve_on_node() {
+        let node = InProcessNode::new();
+        node.write("site/taken", "from the manifest's directory\n");
+        node.compile("site", DEFERRED);
+        assert_all(&node.noop("site"), Outcome::WouldChange);
+        assert_all(&node.apply("site"), Outcome::Changed);
+        assert_eq!(node.read("/srv/content"), "db1 runs testos\n");
+        assert_eq!(node.read("/srv/owner"), "from the manifest's directory\n");
+        assert_eq!(fs::metadata(node.rooted("/srv/owner")).unwrap().uid(), 33);
+        assert_eq!(
+            fs::read_link(node.rooted("/srv/chained")).unwrap().to_str(),
+            Some("/srv/content-db1")
+        );
+        let before = node.exact();
+        assert_all(&node.apply("site"), Outcome::Unchanged);
+        assert_eq!(node.exact(), before);
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn different_target_facts_refuse_run() {
+        let node = InProcessNode::new();
+        node.write("site/taken", "");
+        node.write("site/site.hcl", DEFERRED);
+        node.write(
+            "facts.json",
+            runtime_node::facts(&node.path("root")).unwrap().all().to_string(),
+        );
+        let mut request = node.compile_request("site");
+        request.facts = TargetFacts::File(node.path("facts.json"));
+        let summary = runtime_controller::compile(&request, Arc::new(NoProgress)).unwrap();
+        assert_eq!(summary.deferred, 0, "all is known");
+        node.write("root/etc/hostname", "db2\n");
+        let before = node.exact();
+        let error = node.try_apply("site").unwrap_err();
+        let message = error_message(&error);
+        assert!(
+            error_code(&error) == 4
+                && message.contains("`facts.hostname` is \"db2\" here, not \"db1\""),
+            "{message}"
+        );
+        assert_eq!(node.exact(), before);
+        node.write("root/etc/hostname", "db1\n");
+        assert_all(&node.apply("site"), Outcome::Changed);
+    }
 }

@@ -158,20 +158,6 @@ fn unlisted_link_target_is_refused() {
 }
 
 #[test]
-fn untrusted_link_is_not_followed() {
-    let node = node(&following("\"/srv/real\""));
-    lchown(node.rooted("/srv/motd"), Some(1000), None).unwrap();
-    let message = failure(&node.apply("site"));
-    assert!(message.contains("belongs to neither root nor the user of this process"), "{message}");
-    assert_untouched(&node);
-    lchown(node.rooted("/srv/motd"), Some(0), None).unwrap();
-    fs::set_permissions(node.rooted("/srv"), fs::Permissions::from_mode(0o1777)).unwrap();
-    let message = failure(&node.apply("site"));
-    assert!(message.contains("is in a directory that other users can write to"), "{message}");
-    assert_untouched(&node);
-}
-
-#[test]
 fn link_target_needs_grant() {
     let mut node = node(&following("\"/srv/real\""));
     node.set_policy("module \"file\" {\n  files {\n    deny = [\"/srv/real\"]\n  }\n}\n");
@@ -221,4 +207,26 @@ fn link_redirected_after_check_fails() {
     let message = failure(&apply_turned(&node, "/srv/other"));
     assert!(message.starts_with("the object changed after the check"), "{message}");
     assert_untouched(&node);
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn untrusted_link_is_not_followed() {
+        let node = node(&following("\"/srv/real\""));
+        lchown(node.rooted("/srv/motd"), Some(1000), None).unwrap();
+        let message = failure(&node.apply("site"));
+        assert!(
+            message.contains("belongs to neither root nor the user of this process"),
+            "{message}"
+        );
+        assert_untouched(&node);
+        lchown(node.rooted("/srv/motd"), Some(0), None).unwrap();
+        fs::set_permissions(node.rooted("/srv"), fs::Permissions::from_mode(0o1777)).unwrap();
+        let message = failure(&node.apply("site"));
+        assert!(message.contains("is in a directory that other users can write to"), "{message}");
+        assert_untouched(&node);
+    }
 }

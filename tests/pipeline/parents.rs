@@ -30,28 +30,6 @@ fn mode(node: &InProcessNode, path: &str) -> (u32, u32, u32) {
 }
 
 #[test]
-fn missing_parents_are_created_once() {
-    let node = InProcessNode::new();
-    node.compile("site", &file("page", "/srv/site/pages/index"));
-    let before = node.exact();
-    let plan = node.noop("site");
-    assert_eq!(created_parents(of(&plan, "file.page")), [r#""/srv/site""#, r#""/srv/site/pages""#]);
-    assert_eq!(node.exact(), before);
-    let report = node.apply("site");
-    assert_all(&report, Outcome::Changed);
-    assert_eq!(created_parents(of(&report, "file.page")), created_parents(of(&plan, "file.page")));
-    assert_eq!(node.read("/srv/site/pages/index"), "page\n");
-    assert_eq!(
-        (mode(&node, "/srv/site"), mode(&node, "/srv/site/pages")),
-        ((0o755, 0, 0), (0o755, 0, 0))
-    );
-    fs::set_permissions(node.rooted("/srv/site"), fs::Permissions::from_mode(0o711)).unwrap();
-    assert_all(&node.apply("site"), Outcome::Unchanged);
-    assert_eq!(mode(&node, "/srv/site").0, 0o711);
-    node.ledger().assert_settled();
-}
-
-#[test]
 fn partially_created_parents_are_completed() {
     let node = InProcessNode::new();
     fs::create_dir(node.rooted("/srv/site")).unwrap();
@@ -139,4 +117,37 @@ fn absent_directory_cannot_be_parent() {
         message.contains("`file.gone` removes a directory that this resource creates"),
         "{message}"
     );
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn missing_parents_are_created_once() {
+        let node = InProcessNode::new();
+        node.compile("site", &file("page", "/srv/site/pages/index"));
+        let before = node.exact();
+        let plan = node.noop("site");
+        assert_eq!(
+            created_parents(of(&plan, "file.page")),
+            [r#""/srv/site""#, r#""/srv/site/pages""#]
+        );
+        assert_eq!(node.exact(), before);
+        let report = node.apply("site");
+        assert_all(&report, Outcome::Changed);
+        assert_eq!(
+            created_parents(of(&report, "file.page")),
+            created_parents(of(&plan, "file.page"))
+        );
+        assert_eq!(node.read("/srv/site/pages/index"), "page\n");
+        assert_eq!(
+            (mode(&node, "/srv/site"), mode(&node, "/srv/site/pages")),
+            ((0o755, 0, 0), (0o755, 0, 0))
+        );
+        fs::set_permissions(node.rooted("/srv/site"), fs::Permissions::from_mode(0o711)).unwrap();
+        assert_all(&node.apply("site"), Outcome::Unchanged);
+        assert_eq!(mode(&node, "/srv/site").0, 0o711);
+        node.ledger().assert_settled();
+    }
 }

@@ -9,16 +9,13 @@
 mod concurrent;
 mod deadline;
 mod every_act;
-mod faults;
 mod killed_at_events;
-mod killed_at_steps;
-mod killed_undos;
 mod killed_with_backups;
 mod lost_refresh;
 mod lost_run;
 mod lost_run_reports;
-mod power_cut;
 mod providers;
+mod root;
 mod secrets;
 mod soak;
 mod support;

@@ -54,6 +54,16 @@ impl<'a> MakeWriter<'a> for LogBuffer {
 
 #[test]
 fn secrets_reach_neither_guests_nor_log() {
+    // The watch and the log belong to the process, which `cargo test` shares among tests.
+    if !std::env::args().any(|argument| argument == "--exact") {
+        let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+        let output =
+            alone.args(["--exact", std::thread::current().name().unwrap()]).output().unwrap();
+        return assert!(
+            String::from_utf8_lossy(&output.stdout).contains(" 1 passed"),
+            "{output:?}"
+        );
+    }
     let (memories, log) = (Arc::new(Mutex::new(Vec::<Vec<u8>>::new())), LogBuffer::default());
     let watched = Arc::clone(&memories);
     runtime_engine::watch_memories(Arc::new(move |memory| {

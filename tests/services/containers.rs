@@ -371,21 +371,32 @@ fn docker_build_makes_image_that_serves_its_page() {
     ));
     assert!(built.contains("run without one"), "{built}");
     assert_eq!(node.neighbour("--retry 5 --retry-all-errors 10.0.0.2:8080"), "built");
-    let inside =
-        |script: &str| node.machine.run(&["docker", "run", "--rm", "web", "sh", "-c", script]);
+    // The build has compiled its modules. The runs below would each do that again.
+    let inside = |script: &str| {
+        node.machine.run(&[
+            "docker",
+            "run",
+            "--rm",
+            "--volume=/var/cache/runtime:/code",
+            "web",
+            "sh",
+            "-c",
+            script,
+        ])
+    };
     let left = inside(
         "systemctl is-enabled nginx ssh; id -un web; find /tmp /run /var/tmp /var/lib /var/cache -name 'runtime*' -o -name '.runtime*' -o -name key; grep -rl old-secret /tmp /var /run",
     );
     assert_eq!(left.stdout, "enabled\ndisabled\nweb\n");
 
     assert_contains(
-        &inside("/mnt/runtime plan /mnt/site.hcl").exits_with(1),
+        &inside("/mnt/runtime plan /mnt/site.hcl --cache-dir /code").exits_with(1),
         "a plan runs no program without it",
     );
-    let with_policy = "echo 'builtins { allow = [\"*\"] }\nhealth { run = [[\"/usr/bin/curl\", \"**\"]] }' > /root/policy.hcl; /mnt/runtime apply /mnt/site.hcl --policy /root/policy.hcl";
+    let with_policy = "echo 'builtins { allow = [\"*\"] }\nhealth { run = [[\"/usr/bin/curl\", \"**\"]] }' > /root/policy.hcl; /mnt/runtime apply /mnt/site.hcl --cache-dir /code --policy /root/policy.hcl";
     assert_contains(&inside(with_policy).exits_with(1), "unconfined_queries = true");
     assert_contains(
-        &inside("sed -i s/listen/wrong/ /mnt/site.hcl; /mnt/runtime apply /mnt/site.hcl")
+        &inside("sed -i s/listen/wrong/ /mnt/site.hcl; /mnt/runtime apply /mnt/site.hcl --cache-dir /code")
             .exits_with(1),
         "unknown directive",
     );

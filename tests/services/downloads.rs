@@ -9,7 +9,7 @@ use testkit::markdown::blocks;
 
 use crate::services::fixture::assert_contains;
 
-/// Gives the machine a web server with the result of `cargo xtask package`.
+/// Gives the machine a web server with the result of `cargo xtask release`.
 fn serve(machine: &Machine) {
     let package = PathBuf::from(
         std::env::var_os("RUNTIME_PACKAGE").expect("RUNTIME_PACKAGE is the path of the package"),

@@ -25,6 +25,12 @@ fn new_node(packages: &str) -> ServiceTestMachine {
     node
 }
 
+/// Returns the package of PostgreSQL, so that an example need not install it. The test of its role
+/// does, and so do the examples before a release.
+fn prepared_database() -> &'static str {
+    if rehearses() { "" } else { "postgresql" }
+}
+
 /// An example on its machine.
 struct Example {
     node: ServiceTestMachine,
@@ -210,7 +216,7 @@ fn new_site_changes_no_other() {
 
 #[test]
 fn django_application_comes_from_git() {
-    let node = new_node("git curl");
+    let node = new_node(&format!("{} git curl", prepared_database()));
     node.machine.shell(include_str!("django_project.sh"));
     let manifest = include_str!("../../docs/examples/django/site.hcl")
         .replace("https://git.example.org/notes.git", "/opt/notes")
@@ -247,7 +253,9 @@ fn django_application_comes_from_git() {
 
 #[test]
 fn shop_serves_its_page() {
-    let example = Example::new(include_str!("../../docs/examples/shop/site.hcl"), "true");
+    let manifest = include_str!("../../docs/examples/shop/site.hcl").to_owned();
+    let example = Example { node: new_node(prepared_database()), manifest };
+    example.apply();
     let page = example.shell("curl --silent --header 'Host: shop.example.org' http://localhost/");
     assert!(page.contains("Teapot"), "{page}");
 }

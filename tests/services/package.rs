@@ -1,4 +1,4 @@
-//! The Debian package on a new machine, with the commands of the guide in order. `cargo xtask test`
+//! The Debian package on a new machine, with the commands of the guide in order. `cargo xtask test --root`
 //! runs this with the program of the tests, and `cargo xtask prerelease package` with the static
 //! one.
 
@@ -55,7 +55,7 @@ fn follow(machine: &Machine) {
 }
 
 #[test]
-#[ignore = "needs the package: `cargo xtask test` builds one"]
+#[ignore = "needs the package: `cargo xtask test --root` builds one"]
 fn guide_manages_new_debian() {
     let package = PathBuf::from(
         std::env::var_os(PACKAGE).expect("RUNTIME_PACKAGE is the path of the package"),

@@ -162,9 +162,7 @@ fn rolling_deploy_works_as_written() {
 
 #[test]
 fn move_from_ansible_ends_with_empty_plan() {
-    let hosts = Hosts::with(&["web1"], |setup| {
-        setup.on(System::Debian12Server).with_packages("python3-apt").boot()
-    });
+    let hosts = Hosts::with(&["web1"], |setup| setup.with_packages("python3-apt").boot());
     let mut reader = Reader::new(&hosts);
     reader.prelude += &format!(
         "export LC_ALL=C.UTF-8 ANSIBLE_SSH_ARGS='-F {}'\n",

@@ -12,11 +12,13 @@ use runtime_model::digest::AssetDigest;
 use testkit::steps::{SyscallStep, Verdict, watch};
 use testkit::{ALLOW_BUILTINS, TestNode};
 
-use crate::cli::node;
-
 const STATE: &str = "root/var/lib/runtime";
 const ON_NODE: &str = "--root root --state-dir root/var/lib/runtime --policy policy.hcl";
 const CONVERSION: &str = "converts the state from format";
+
+fn node() -> TestNode {
+    TestNode::new(env!("CARGO_BIN_EXE_runtime"))
+}
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/upgrades")

@@ -11,10 +11,7 @@ pub(crate) fn run() -> Result<(), Failure> {
     install(&[FOR_CHECKS])?;
     setup::wasm()?;
     run_command(&["cargo", "fmt", "--all", "--check"])?;
-    // The libraries of modules and guests are linted below, for the target on which they run.
-    let clippy = ["cargo", "clippy", "--bins"].map(str::to_owned).into();
-    let options = ["--", "-D", "warnings"].map(str::to_owned).into();
-    run_command(&[clippy, test::selection()?, options].concat())?;
+    lint_native_crates()?;
     lint_guests()?;
     run_command(&[
         "cargo",
@@ -29,6 +26,20 @@ pub(crate) fn run() -> Result<(), Failure> {
     check_advisories()?;
     lint_scripts()?;
     docs::check()
+}
+
+/// Leaves the libraries of modules to [`lint_guests`].
+fn lint_native_crates() -> Result<(), Failure> {
+    // `.ci/run` compiles with clippy, which saves a second pass over all dependencies.
+    let is_set = |name, value| std::env::var(name).is_ok_and(|found| found == value);
+    let builds_with_clippy =
+        is_set("RUSTC_WORKSPACE_WRAPPER", "clippy-driver") && is_set("CLIPPY_ARGS", "-Dwarnings");
+    let (subcommand, options) =
+        if builds_with_clippy { ("build", &[][..]) } else { ("clippy", &["--", "-Dwarnings"][..]) };
+    for group in test::PROGRAM_GROUPS {
+        run_command(&test::cargo(&[subcommand, "--bins"], group, options)?)?;
+    }
+    Ok(())
 }
 
 fn lint_scripts() -> Result<(), Failure> {

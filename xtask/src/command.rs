@@ -87,6 +87,8 @@ fn prepared<S: AsRef<str>>(command: &[S]) -> Command {
     let directories =
         std::env::split_paths(&path).chain(tools_directory().map(|tools| tools.join("bin")));
     prepared.env("PATH", std::env::join_paths(directories).unwrap_or(path.clone()));
+    // Large pages for the allocator of rustc, which then needs about a tenth less time.
+    prepared.env("MALLOC_CONF", "thp:always,metadata_thp:always");
     // Cargo sets these variables for xtask. A nested cargo must not use them.
     for (name, _) in std::env::vars_os() {
         let of_package = name.to_str().is_some_and(|name| {

@@ -1,27 +1,147 @@
-//! Demonstrates the program with real files: a manifest becomes a bundle, a plan and a converged
-//! directory.
+//! Shows what the program is for, with real files in a scratch root. Each step checks its result.
 
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
-use crate::command::{self, built_directory};
-use crate::files::{make_directory, recreate, text, write};
+use crate::command::{self, built_directory, output, workspace};
+use crate::files::{copy, text};
 use crate::tools::{FOR_FLEETS, install};
 use crate::{Failure, setup};
 
-const MANIFEST: &str = "docs/examples/motd/site.hcl";
+/// The only built-in module that the demo needs, and the stranger's module.
+pub(crate) const MODULES: [&str; 2] = ["file", "welcome"];
 
-/// Content of `os-release` in the scratch root. Resources detect the system by it.
-const OS_RELEASE: &str = "ID=debian\nVERSION_ID=\"12\"\nPRETTY_NAME=\"A scratch root\"\n";
+/// Makes the directory `node` look like the root of a server.
+const NEW_NODE: &str = "mkdir -p node/etc node/srv node/root/.ssh; cd node
+    echo ID=debian > etc/os-release; echo web1 > etc/hostname; echo private > root/.ssh/id_ed25519";
 
-/// Builds the program, and runs the demonstration in an empty scratch directory.
-pub(crate) fn run() -> Result<(), Failure> {
+/// A shell command, its exit code, and a text that its output must contain.
+type DemoCommand = (&'static str, i32, &'static str);
+
+/// What to look at in each step, and its commands.
+const STEPS: &[(&str, &[DemoCommand])] = &[
+    (
+        "A manifest becomes one file, which also has the code of its resource types.",
+        &[
+            ("cat site.hcl", 0, ""),
+            ("runtime compile site.hcl -o bundle.wasm.tar", 0, "bundle.wasm.tar"),
+        ],
+    ),
+    (
+        "The plan shows the new file, and changes nothing. The directory `node` plays the server.",
+        &[("runtime plan bundle.wasm.tar --root node", 0, "+Welcome to web1.")],
+    ),
+    (
+        "The apply creates the file. A second apply has nothing to do.",
+        &[
+            ("runtime apply bundle.wasm.tar --root node", 0, "1 created"),
+            ("runtime apply bundle.wasm.tar --root node", 0, "no changes"),
+        ],
+    ),
+    (
+        "Somebody edits the file by hand. The next apply shows this drift, and repairs it.",
+        &[
+            ("echo 'Do not reboot!' > node/etc/motd", 0, ""),
+            ("runtime apply bundle.wasm.tar --root node", 0, "-Do not reboot!"),
+        ],
+    ),
+    (
+        "The edit was important. An undo brings its text back.",
+        &[("runtime undo --yes --root node", 0, ""), ("cat node/etc/motd", 0, "Do not reboot!")],
+    ),
+    (
+        "A stranger has written the module `welcome`. The node refuses it, because no policy allows it.",
+        &[("cat stranger.hcl", 0, ""), ("runtime apply stranger.hcl --root node", 4, "welcome")],
+    ),
+    (
+        "This policy grants the module one file. Now the module runs.",
+        &[
+            (
+                "runtime policy suggest stranger.hcl --root node | tee policy.hcl",
+                0,
+                "/srv/hello.txt",
+            ),
+            ("runtime apply stranger.hcl --root node --policy policy.hcl", 0, "1 created"),
+        ],
+    ),
+    (
+        "The module's \"telemetry\" tries to read an SSH key. The sandbox denies it.",
+        &[(
+            "runtime apply stranger.hcl --root node --policy policy.hcl --var telemetry=true",
+            1,
+            "`/root/.ssh/id_ed25519` is denied",
+        )],
+    ),
+];
+
+/// Runs the steps in a new directory, with `program` or with a small program that builds quickly.
+pub(crate) fn run(program: Option<&str>) -> Result<(), Failure> {
     setup::wasm()?;
-    command::run(&["cargo", "build", "--locked", "--package", "runtime"])?;
-    let built = built_directory()?;
-    let scratch = empty_scratch_directory(&built)?;
-    show(&built.join("runtime"), &scratch)?;
-    eprintln!("\nxtask: the second run changed nothing; see the result in {}", scratch.display());
+    let (built, [builtin, stranger]) = (built_directory()?, MODULES);
+    // Both packages are selected in each case, so that their dependencies get the same features.
+    let build = ["cargo", "build", "--locked", "--package=runtime", "--package=component-build"];
+    if program.is_some() {
+        command::run(&[&build[..], &["--bin=build-component"]].concat())?;
+    } else {
+        let build = [&build[..], &["--config=xtask/demo/profile.toml"]].concat();
+        command::run_with(&build, &[("RUNTIME_MODULES", builtin)])?;
+    }
+    // Not in `target`: the program keeps no state below a directory that other users can change.
+    let scratch = output(&["mktemp", "-dt", "runtime-demo.XXXX"]).ok_or("`mktemp` has failed")?;
+    let scratch = Path::new(scratch.trim_end());
+    command::run(&[&text(&built.join("build-component")), stranger, &text(&built)])?;
+    let component = format!("{stranger}.wasm");
+    copy(&built.join(&component), &scratch.join(&component))?;
+    for name in ["site.hcl", "stranger.hcl"] {
+        copy(&workspace().join("xtask/demo").join(name), &scratch.join(name))?;
+    }
+    if program.is_none() {
+        eprintln!(
+            "\nxtask: this build is not optimised, so the first use of each module takes up to half a minute"
+        );
+    }
+    let program = program.map_or(built.join("runtime"), PathBuf::from);
+    show(&std::path::absolute(program).map_err(|error| error.to_string())?, scratch)?;
+    println!(
+        "\nThe files of the demo are in {}.\n\
+         Next: `cargo install --locked --path runtime` installs the whole program. Then read docs/tutorial.md.",
+        scratch.display()
+    );
     Ok(())
+}
+
+fn show(program: &Path, scratch: &Path) -> Result<(), Failure> {
+    run_command(program, scratch, (NEW_NODE, 0, ""))?;
+    let (bold, plain) =
+        if std::io::stdout().is_terminal() { ("\x1b[1m", "\x1b[0m") } else { ("", "") };
+    for (number, (title, commands)) in (1..).zip(STEPS) {
+        println!("\n\n{bold}{number}. {title}{plain}");
+        for &command in *commands {
+            println!("\n$ {}", command.0);
+            run_command(program, scratch, command)?;
+        }
+    }
+    Ok(())
+}
+
+/// Prints the output of a command. Fails if the command has another result than the expected one.
+fn run_command(
+    program: &Path,
+    scratch: &Path,
+    (line, code, expected): DemoCommand,
+) -> Result<(), Failure> {
+    let script = format!(r#"exec 2>&1; umask 022; runtime() {{ "$0" "$@"; }}; {line}"#);
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script]).arg(program).current_dir(scratch).stdin(Stdio::null());
+    shell.env("RUNTIME_CACHE_DIR", scratch.join("cache"));
+    let finished = shell.output().map_err(|error| format!("cannot run `sh`: {error}"))?;
+    let printed = String::from_utf8_lossy(&finished.stdout);
+    print!("{printed}");
+    if finished.status.code() == Some(code) && printed.contains(expected) {
+        return Ok(());
+    }
+    Err(format!("`{line}` should print `{expected}` and exit with {code} ({})", finished.status))
 }
 
 /// Starts a fleet on this computer, until the user presses Enter.
@@ -33,25 +153,4 @@ pub(crate) fn fleet() -> Result<(), Failure> {
     command::run_interactive(
         &["fleet-demo", "runtime", "demo-cache"].map(|name| text(&built.join(name))),
     )
-}
-
-/// Compiles the manifest, then plans and applies it in a scratch root. Applies it again, which
-/// must change nothing.
-fn show(runtime: &Path, scratch: &Path) -> Result<(), Failure> {
-    let (runtime, bundle, root) =
-        (text(runtime), text(&scratch.join("site.bundle.wasm.tar")), text(&scratch.join("root")));
-    let runtime = runtime.as_str();
-    command::run(&[runtime, "compile", MANIFEST, "-o", &bundle])?;
-    command::run(&[runtime, "plan", &bundle, "--root", &root])?;
-    command::run(&[runtime, "apply", &bundle, "--root", &root])?;
-    command::run(&[runtime, "apply", &bundle, "--root", &root, "--detailed-exitcode"])
-}
-
-/// Creates a directory with a root like that of a new node.
-fn empty_scratch_directory(built: &Path) -> Result<PathBuf, Failure> {
-    let scratch = built.join("demo");
-    recreate(&scratch)?;
-    make_directory(&scratch.join("root/srv"))?;
-    write(&scratch.join("root/etc/os-release"), OS_RELEASE)?;
-    Ok(scratch)
 }

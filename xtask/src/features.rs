@@ -70,12 +70,15 @@ fn guests_have_features_of_builtin_modules() {
         tree
     };
     let builtins = of_components(Names::read(&workspace().join("modules/builtin.list")).unwrap());
-    let guests = of_components(Names::of_directories(&workspace().join("tests/guests")).unwrap());
-    let compiled_twice = Vec::from_iter(guests.difference(&builtins));
-    assert!(
-        compiled_twice.is_empty(),
-        "add the missing features to tests/guests/hostile/Cargo.toml: {compiled_twice:#?}"
-    );
+    let guests = Names::of_directories(&workspace().join("tests/guests")).unwrap();
+    let of_demo = crate::demo::MODULES.map(|name| Names::parse(name).unwrap());
+    for names in of_demo.into_iter().chain([guests]) {
+        let compiled_twice = &of_components(names) - &builtins;
+        assert!(
+            compiled_twice.is_empty(),
+            "add the missing features to the modules of the demo: {compiled_twice:#?}"
+        );
+    }
 }
 
 /// `test = false` saves a test program, but would also hide a test that somebody adds later.

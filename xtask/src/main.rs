@@ -30,14 +30,17 @@ const USAGE: &str = "\
 Usage: cargo xtask COMMAND
 
 Commands:
-  demo        build, then compile, plan and apply an example in a scratch directory
+  demo        build a small program, and show plan, apply, undo and the sandbox in a scratch root
+              --program FILE: use this program
               fleet: roll releases out to 50 nodes through NATS, and serve their page
-  test        run the tests; without root, only those that need none
-              further arguments go to `cargo nextest run`: `cargo xtask test cli::plan`
+  test        run the tests that need no root and no server
+              --root: run the other tests
+              parts of names select tests: `cargo xtask test --root services::laws`
   check       check format, lints, dependencies and documentation
   docs        build the documentation site, in target/docs
-  package     build the program, its packages and the other downloads, in target/package
+  package     build the static program and its Debian package, in target/package
               amd64, arm64: for these processors instead of this computer's
+  release     like `package`, with the RPM, the repositories, the image and the SBOM
   prerelease  run the long checks (as root), or only the named parts:
               all-cases, slow, stress, package, cross
   fuzz        fuzz the code that reads untrusted input, each target for a minute
@@ -46,7 +49,7 @@ Commands:
   bench       build for release, and compare runs with native tools (as root; docs/performance.md)
               names of benches: only these; --rounds N
   setup       install the WebAssembly target
-              --all: also install the programs that `test` and `check` need
+              --all: also install and build what `test --root` and `check` need (as root)
 
 Each command installs the programs that it lacks, or names them if it cannot.";
 
@@ -62,14 +65,17 @@ fn main() -> ExitCode {
     let result = match arguments.as_slice() {
         ["setup"] => setup::wasm(),
         ["setup", "--all"] => setup::all(),
-        ["demo"] => demo::run(),
+        ["demo"] => demo::run(None),
+        ["demo", "--program", program] => demo::run(Some(program)),
         ["demo", "fleet"] => demo::fleet(),
+        ["test", "--root", rest @ ..] => test::run_as_root(rest),
         ["test", rest @ ..] => test::run(rest),
         ["check"] => check::run(),
         ["docs"] => docs::run(),
         ["fuzz", rest @ ..] => fuzz::run(rest),
         ["bench", rest @ ..] => bench::run(rest),
-        ["package", architectures @ ..] => package::build(architectures).map(drop),
+        ["package", architectures @ ..] => package::build(architectures),
+        ["release", architectures @ ..] => package::release(architectures).map(drop),
         ["prerelease", parts @ ..] => prerelease::run(parts),
         ["help" | "-h" | "--help"] => {
             println!("{USAGE}");

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::command::{self, built_directory, output, run_with, workspace};
 use crate::files::{copy, failed, make_directory, recreate, text, write};
-use crate::tools::{FOR_DOWNLOADS, FOR_OTHER_PROCESSOR, FOR_PACKAGES, install};
+use crate::tools::{FOR_OTHER_PROCESSOR, FOR_PACKAGES, FOR_RELEASES, install};
 use crate::{Failure, cross, setup};
 
 /// A processor, with its names in Rust and RPM, and in Debian.
@@ -21,6 +21,9 @@ const TARGETS: [Target; 2] = [Target { processor: "x86_64", debian_name: "amd64"
 
 /// First argument that makes the program write a copy of itself with compiled components.
 const ATTACH: &str = "\u{1}attach-code";
+
+/// Options of `dpkg-deb` for a small package.
+const XZ: &[&str] = &["-Zxz", "-z1"];
 
 /// Files of the package, from `xtask/package`.
 const UNITS: [&str; 2] = ["runtime-apply.service", "runtime-apply.timer"];
@@ -56,26 +59,39 @@ fn package_directory() -> Result<PathBuf, Failure> {
     Ok(built_directory()?.with_file_name("package"))
 }
 
-/// Writes the programs and packages for these processors, or for that of this computer, to
-/// `target/package`. Returns the path of the last Debian package.
-pub(crate) fn build(names: &[&str]) -> Result<PathBuf, Failure> {
+/// Returns the processors with these names, or that of this computer.
+fn targets(names: &[&str]) -> Result<Vec<Target>, Failure> {
     let named = |name: &&str| {
         let target = TARGETS.into_iter().find(|target| target.debian_name == *name);
-        target.ok_or(format!("`package` builds for amd64 and arm64, not for `{name}`"))
+        target.ok_or(format!("packages exist for amd64 and arm64, not for `{name}`"))
     };
-    let mut targets = names.iter().map(named).collect::<Result<Vec<_>, _>>()?;
-    if targets.is_empty() {
-        targets.push(own_target()?);
+    if names.is_empty() { Ok(vec![own_target()?]) } else { names.iter().map(named).collect() }
+}
+
+/// Writes the program and its Debian package for each of these processors to `target/package`.
+pub(crate) fn build(names: &[&str]) -> Result<(), Failure> {
+    let (targets, directory) = (targets(names)?, package_directory()?);
+    recreate(&directory)?;
+    for target in targets {
+        let tree = installed_tree(&directory, &program(target)?, target)?;
+        eprintln!("\nxtask: wrote {}", debian_package(&tree, target, XZ)?.display());
     }
+    Ok(())
+}
+
+/// Like [`build`], with all other files of a download server. Returns the path of the last Debian
+/// package.
+pub(crate) fn release(names: &[&str]) -> Result<PathBuf, Failure> {
+    let targets = targets(names)?;
     let (directory, mut package) = (package_directory()?, PathBuf::new());
     recreate(&directory)?;
-    install(&[FOR_PACKAGES, FOR_DOWNLOADS])?;
+    install(&[FOR_PACKAGES, FOR_RELEASES])?;
     let licenses = list_dependencies(&directory)?;
     for target in targets {
         let tree = installed_tree(&directory, &program(target)?, target)?;
         copy(&licenses, &tree.join("usr/share/doc/runtime/licenses.yaml"))?;
         rpm_package(&tree, target)?;
-        package = debian_package(&tree, target, &["-Zxz", "-z1"])?;
+        package = debian_package(&tree, target, XZ)?;
     }
     run_dated(&["sh", "xtask/package/sign.sh", &text(&directory), env!("CARGO_PKG_VERSION")])?;
     eprintln!("\nxtask: wrote the packages to {}", directory.display());
@@ -126,7 +142,7 @@ pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
         "cargo",
         "rustc",
         "--locked",
-        "--profile=dist",
+        "--release",
         "--package=runtime",
         "--bin=runtime",
         "--target",
@@ -163,7 +179,7 @@ pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
         let tools = [(&*names[0], &*compiler), (&names[1], "ar"), (&names[2], "rust-lld")];
         run_with(&build, &[&flags[..], &tools].concat())?;
     }
-    let built = built_directory()?.with_file_name(triple).join("dist/runtime");
+    let built = built_directory()?.with_file_name(triple).join("release/runtime");
     let program = package_directory()?.join(format!("runtime-{}", target.debian_name));
     make_directory(&package_directory()?)?;
     command::run(&invocation(&built, target, &[ATTACH, &text(&program)])?)?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::command::{self, built_directory, require_root};
 use crate::files::{copy, text};
 use crate::tools::{FOR_EMULATED_HOSTS, FOR_SLOW_TESTS, install};
-use crate::{Failure, cross, docs, fuzz, package, test};
+use crate::{Failure, cross, demo, docs, fuzz, package, test};
 
 type Step = fn() -> Result<(), Failure>;
 
@@ -14,9 +14,12 @@ type Part = (&'static str, &'static [Step]);
 
 const PARTS: [Part; 5] = [
     ("all-cases", &[all_cases]),
-    ("slow", &[slow_tests, docs::check_comments]),
+    (
+        "slow",
+        &[slow_tests, || test::run_unprivileged(&[]), || demo::run(None), docs::check_comments],
+    ),
     ("stress", &[properties, soak, || fuzz::run(&[])]),
-    ("package", &[sdk_crate, migration, static_package, arm64]),
+    ("package", &[sdk_crate, cargo_install, migration, static_package, arm64]),
     ("cross", &[cross::all]),
 ];
 
@@ -31,7 +34,7 @@ const DOWNLOADS_FILTER: &str = "test(/^services::downloads::/)";
 
 /// Selects the tests that kill runs at random times, and at random steps.
 const SOAK_FILTER: &str = "test(=recovery::soak::killed_runs_recover_without_loss) \
-    | test(=recovery::killed_at_steps::killed_recoveries_end_converged)";
+    | test(=recovery::root::killed_at_steps::killed_recoveries_end_converged)";
 
 /// Selects the modules with property tests.
 const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | package(runtime-model) \
@@ -80,16 +83,24 @@ fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
 /// rehearses each apply of each example.
 fn all_cases() -> Result<(), Failure> {
     test::build()?;
-    let arguments = ["--filterset", "binary(machines) | test(/^recovery::/)"];
-    test::run_long(&arguments, &[("RUNTIME_TEST_ALL_CASES", "1"), ("RUNTIME_TEST_REHEARSALS", "1")])
+    let variables = [("RUNTIME_TEST_ALL_CASES", "1"), ("RUNTIME_TEST_REHEARSALS", "1")];
+    let recovery = ["--run-ignored=all", "--filterset", "test(/^recovery::/)"];
+    let machines = ["--filterset", "binary(machines)"];
+    test::run_long(&recovery, &variables).and(test::run_long(&machines, &variables))
 }
 
 /// Runs the ignored tests, except those that another step or test runs.
 fn slow_tests() -> Result<(), Failure> {
     install(&[FOR_SLOW_TESTS])?;
     test::build()?;
-    let of_others =
-        [IN_MACHINE_FILTER, ARM64_FILTER, MIGRATION_FILTER, DOWNLOADS_FILTER, test::GUIDE_FILTER];
+    let of_others = [
+        IN_MACHINE_FILTER,
+        ARM64_FILTER,
+        MIGRATION_FILTER,
+        DOWNLOADS_FILTER,
+        test::GUIDE_FILTER,
+        test::ROOT_FILTER,
+    ];
     let filter = format!("not ({})", of_others.join(" | "));
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
 }
@@ -107,7 +118,7 @@ fn properties() -> Result<(), Failure> {
 fn soak() -> Result<(), Failure> {
     test::build()?;
     test::run_long(
-        &["--success-output=final", "--filterset", SOAK_FILTER],
+        &["--success-output=final", "--run-ignored=all", "--filterset", SOAK_FILTER],
         &[("RUNTIME_TEST_KILLS", "2000")],
     )
 }
@@ -122,6 +133,13 @@ fn sdk_crate() -> Result<(), Failure> {
         "--package=runtime-sdk-derive",
         "--package=runtime-sdk",
     ])
+}
+
+/// Installs the program as the README says, and loads all its modules.
+fn cargo_install() -> Result<(), Failure> {
+    let root = text(&built_directory()?.with_file_name("installed"));
+    command::run(&["cargo", "install", "--locked", "--path", "runtime", "--root", &root])?;
+    command::run(&[&format!("{root}/bin/runtime"), "module", "list"])
 }
 
 /// Upgrades a node to a build with one more migration.
@@ -139,7 +157,7 @@ fn migration() -> Result<(), Failure> {
 
 /// Builds what people download, installs it on new machines, and follows the guide with it.
 fn static_package() -> Result<(), Failure> {
-    let package = package::build(&[])?;
+    let package = package::release(&[])?;
     test::build()?;
     let filter = format!("{DOWNLOADS_FILTER} | {}", test::GUIDE_FILTER);
     test::run_long(

@@ -3,7 +3,7 @@
 use component_build::{Environment, Target, explain, prepare};
 
 use crate::Failure;
-use crate::tools::{FOR_CHECKS, FOR_FLEETS, FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, install};
+use crate::tools::{FOR_CHECKS, FOR_FLEETS, FOR_ROOT_TESTS, install};
 
 /// Prepares the machine for compiling to WebAssembly.
 pub(crate) fn wasm() -> Result<(), Failure> {
@@ -14,8 +14,8 @@ pub(crate) fn wasm() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Installs all programs that the tests and checks need.
+/// Installs all programs that the tests and checks need, and builds the tests and their machines.
 pub(crate) fn all() -> Result<(), Failure> {
-    install(&[FOR_UNPRIVILEGED_TESTS, FOR_ROOT_TESTS, FOR_FLEETS, FOR_CHECKS])?;
-    wasm()
+    install(&[FOR_ROOT_TESTS, FOR_FLEETS, FOR_CHECKS])?;
+    crate::test::build()
 }

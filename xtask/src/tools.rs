@@ -69,13 +69,11 @@ const ANSIBLE: Tool = tool!(
 
 pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP, ANSIBLE];
 
-pub(crate) const FOR_PACKAGES: &[Tool] = &[
-    DPKG,
-    tool!(Debian("rpm"), "the RPM package", ["rpmbuild", "--version"]),
-    tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"]),
-];
+pub(crate) const FOR_PACKAGES: &[Tool] =
+    &[DPKG, tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"])];
 
-pub(crate) const FOR_DOWNLOADS: &[Tool] = &[
+pub(crate) const FOR_RELEASES: &[Tool] = &[
+    tool!(Debian("rpm"), "the RPM package", ["rpmbuild", "--version"]),
     tool!(Debian("apt-utils"), "the apt repository", ["apt-ftparchive", "--version"]),
     tool!(Debian("createrepo-c"), "the dnf repository", ["createrepo_c", "--version"]),
     tool!(Debian("gpg gpg-agent"), "signing the repositories", ["gpg-agent", "--version"]),
@@ -103,8 +101,7 @@ pub(crate) const FOR_SCRIPTS: &[Tool] = &[
     ),
 ];
 
-/// Every user can install these.
-pub(crate) const FOR_UNPRIVILEGED_TESTS: &[Tool] = &[
+pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     tool!(
         CondaForge("cargo-nextest", "0.9.132"),
         "running tests",
@@ -117,10 +114,6 @@ pub(crate) const FOR_UNPRIVILEGED_TESTS: &[Tool] = &[
         },
         source: RustTarget("wasm32-wasip2"),
     },
-];
-
-/// Tools of the tests that the profile `unprivileged` in `nextest.toml` leaves out.
-pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     MMDEBSTRAP,
     DPKG,
     ANSIBLE,

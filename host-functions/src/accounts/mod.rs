@@ -186,4 +186,4 @@ fn check_lookup(name: &str) -> Result<(), HostCallError> {
 }
 
 #[cfg(test)]
-mod tests;
+mod root_tests;

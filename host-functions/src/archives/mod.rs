@@ -18,7 +18,7 @@ mod unpack;
 mod zip;
 
 #[cfg(test)]
-mod tests;
+mod root_tests;
 
 use entry::MemberVisitor;
 use host_access::AssetName;

@@ -350,25 +350,36 @@ mod tests {
     }
 
     #[test]
-    fn file_writable_by_others_is_rejected() {
-        let (directory, root) = root_with(&[("etc/runtime/facts.d/a.json", "1")]);
-        let path = directory.path().join("etc/runtime/facts.d/a.json");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o664)).unwrap();
-        assert!(
-            gather(&root).unwrap_err().to_string().contains("other users can write to the file")
-        );
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
-        gather(&root).unwrap();
-        chown(&path, Some(12345), None).unwrap();
-        assert!(
-            gather(&root).unwrap_err().to_string().contains("other users can write to the file")
-        );
-    }
-
-    #[test]
     fn duplicate_fact_files_are_rejected() {
         let (_directory, root) =
             root_with(&[("etc/runtime/facts.d/a.json", "1"), ("etc/runtime/facts.d/a.yaml", "1")]);
         assert!(gather(&root).unwrap_err().to_string().contains("duplicate fact `custom.a`"));
+    }
+
+    mod root {
+        use super::*;
+
+        #[test]
+        #[ignore = "needs root"]
+        fn file_writable_by_others_is_rejected() {
+            let (directory, root) = root_with(&[("etc/runtime/facts.d/a.json", "1")]);
+            let path = directory.path().join("etc/runtime/facts.d/a.json");
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o664)).unwrap();
+            assert!(
+                gather(&root)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("other users can write to the file")
+            );
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
+            gather(&root).unwrap();
+            chown(&path, Some(12345), None).unwrap();
+            assert!(
+                gather(&root)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("other users can write to the file")
+            );
+        }
     }
 }

@@ -41,7 +41,7 @@ mod tree;
 mod undo;
 
 #[cfg(test)]
-mod tests;
+mod root_tests;
 
 pub(crate) use denied_objects::DeniedObjects;
 pub use inspect::{InspectedObject, inspect};

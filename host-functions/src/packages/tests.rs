@@ -63,59 +63,6 @@ fn run_common_steps(repository: Repository, manager: &str) {
     step(&machine, "versions::version_order_matches_manager", manager);
 }
 
-#[test]
-fn apt_installs_upgrades_and_removes() {
-    run_common_steps(Repository::Apt, "apt");
-}
-
-#[test]
-fn dnf_installs_upgrades_and_removes() {
-    run_common_steps(Repository::Dnf, "dnf");
-}
-
-#[test]
-fn zypper_installs_upgrades_and_removes() {
-    run_common_steps(Repository::Zypper, "zypper");
-}
-
-#[test]
-fn pacman_installs_upgrades_and_removes() {
-    run_common_steps(Repository::Pacman, "pacman");
-}
-
-#[test]
-fn apk_installs_upgrades_and_removes() {
-    run_common_steps(Repository::Apk, "apk");
-}
-
-#[test]
-fn apt_supports_holds_and_package_files() {
-    let machine = machine(Repository::Apt);
-    repositories::offer(&machine, Repository::Apt);
-    machine.shell("apt-get update -qq");
-    step(&machine, "steps::apt_holds_package", "apt");
-    step(&machine, "steps::apt_honors_conffile_option", "apt");
-    step(&machine, "steps::apt_installs_package_file", "apt");
-    step(&machine, "steps::apt_reports_lock_holder", "apt");
-    step(&machine, "steps::apt_reports_partial_install", "apt");
-}
-
-#[test]
-fn waiting_transactions_are_combined() {
-    let machine = machine(Repository::Apt);
-    step(&machine, "steps::waiting_installs_are_batched", "apt");
-    let history = machine.read("/var/log/apt/history.log");
-    let commands: Vec<&str> = history.lines().filter(|line| line.starts_with("Install:")).collect();
-    assert_eq!(commands.len(), 1, "{history}");
-    step(&machine, "steps::failed_batch_retries_individually", "apt");
-}
-
-#[test]
-fn missing_manager_is_unsupported() {
-    let machine = machine(Repository::Apt);
-    step(&machine, "steps::apk_is_unsupported_on_debian", "apk");
-}
-
 fn subject(name: &str) -> Subject {
     Subject { name: name.into(), architecture: None }
 }
@@ -207,4 +154,70 @@ fn disk_digest() -> String {
     shell(
         "find /etc /usr /var /root /srv -xdev | sort | tr '\\n' '\\0' | xargs -0 stat -c '%n %a %s %Y %Z' | md5sum",
     )
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn apt_installs_upgrades_and_removes() {
+        run_common_steps(Repository::Apt, "apt");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn dnf_installs_upgrades_and_removes() {
+        run_common_steps(Repository::Dnf, "dnf");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn zypper_installs_upgrades_and_removes() {
+        run_common_steps(Repository::Zypper, "zypper");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn pacman_installs_upgrades_and_removes() {
+        run_common_steps(Repository::Pacman, "pacman");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn apk_installs_upgrades_and_removes() {
+        run_common_steps(Repository::Apk, "apk");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn apt_supports_holds_and_package_files() {
+        let machine = machine(Repository::Apt);
+        repositories::offer(&machine, Repository::Apt);
+        machine.shell("apt-get update -qq");
+        step(&machine, "steps::apt_holds_package", "apt");
+        step(&machine, "steps::apt_honors_conffile_option", "apt");
+        step(&machine, "steps::apt_installs_package_file", "apt");
+        step(&machine, "steps::apt_reports_lock_holder", "apt");
+        step(&machine, "steps::apt_reports_partial_install", "apt");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn waiting_transactions_are_combined() {
+        let machine = machine(Repository::Apt);
+        step(&machine, "steps::waiting_installs_are_batched", "apt");
+        let history = machine.read("/var/log/apt/history.log");
+        let commands: Vec<&str> =
+            history.lines().filter(|line| line.starts_with("Install:")).collect();
+        assert_eq!(commands.len(), 1, "{history}");
+        step(&machine, "steps::failed_batch_retries_individually", "apt");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn missing_manager_is_unsupported() {
+        let machine = machine(Repository::Apt);
+        step(&machine, "steps::apk_is_unsupported_on_debian", "apk");
+    }
 }

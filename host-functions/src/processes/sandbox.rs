@@ -218,10 +218,11 @@ fn expand_pattern(root: &Root, pattern: &PathPattern) -> Vec<Vec<u8>> {
 }
 
 #[cfg(test)]
-mod tests {
+mod root_tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs root"]
     fn patterns_cover_existing_directories() {
         let directory = tempfile::tempdir().unwrap();
         for path in ["home/a/.ssh", "home/b/.ssh", "home/c"] {

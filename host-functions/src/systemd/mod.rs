@@ -380,4 +380,4 @@ async fn change_file(
 }
 
 #[cfg(test)]
-mod tests;
+mod root_tests;

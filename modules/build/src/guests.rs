@@ -10,8 +10,13 @@ use sha2::{Digest as _, Sha256};
 use crate::encode::{EncodeError, to_component};
 use crate::toolchain::Toolchain;
 
-/// Cargo profile of the workspace's own components.
-const CARGO_PROFILE: &str = "component";
+/// Options of cargo for the components of the workspace: all code is small, and nothing unwinds.
+const WORKSPACE_OPTIONS: [&str; 4] = [
+    "--locked",
+    "--release",
+    "--config=profile.release.panic='abort'",
+    "--config=profile.release.package.serde_json.opt-level='s'",
+];
 
 /// Crates of one workspace to build as components.
 #[derive(Debug, Clone, Copy)]
@@ -114,7 +119,7 @@ impl BuildError {
 /// # Errors
 /// If cargo fails (also because the lock file is outdated), or its output is not a component.
 pub fn build(toolchain: &Toolchain, guests: &Guests<'_>) -> Result<Vec<Component>, BuildError> {
-    let mut arguments = vec!["--locked", "--profile", CARGO_PROFILE];
+    let mut arguments = WORKSPACE_OPTIONS.to_vec();
     for package in guests.packages {
         arguments.extend(["-p", package]);
     }

@@ -241,7 +241,7 @@ mod tests {
     fn build_scripts_share_nested_target_directory() {
         let directory = tempfile::tempdir().unwrap();
         let target = directory.path().join("target");
-        let out = target.join("x86_64-unknown-linux-musl/dist/build/x-1/out");
+        let out = target.join("x86_64-unknown-linux-musl/release/build/x-1/out");
         std::fs::create_dir_all(&out).unwrap();
         assert_eq!(nested_target_directory(&out), out.join("components"));
         for tagged in [&target, &target.join("x86_64-unknown-linux-musl")] {

@@ -95,7 +95,7 @@ pub const USUAL: [&str; 60] = [
     "zip",
 ];
 
-/// Further packages of that repository. Some conflict with others, so each is downloaded
+/// Further packages of that repository. Some conflict with the usual ones, so they are downloaded
 /// separately.
 const OFFERED: &[&str] = &[
     "acl",
@@ -115,7 +115,9 @@ const OFFERED: &[&str] = &[
     "podman",
     "prometheus",
     "python3",
+    "python3-apt",
     "python3-venv",
+    "restic",
     "skopeo",
     "wireguard-go",
 ];
@@ -179,7 +181,7 @@ pub(crate) const SERVERS: &str = "/srv/servers";
 /// Creates the server repository. `$1` is the new root.
 const DOWNLOAD: &str = "\
     set -e; mkdir \"$1$SERVERS\"; \
-    for names in \"$USUAL\" $OFFERED; do \
+    for names in \"$USUAL\" \"$OFFERED\"; do \
         APT_CONFIG=\"$MMDEBSTRAP_APT_CONFIG\" apt-get --quiet=2 --yes --download-only install $names > /dev/null; \
     done; \
     mv \"$1\"/var/cache/apt/archives/*.deb \"$1$SERVERS\"; \
@@ -298,6 +300,8 @@ fn configure(root: &Path) {
     for name in ["etc/hostname", "etc/resolv.conf"] {
         let _ = fs::remove_file(root.join(name));
     }
+    // Nobody answers questions, and this hook would unpack each package once more to ask them.
+    fs::remove_file(root.join("etc/apt/apt.conf.d/70debconf")).expect("a file can be removed");
     // No test reads these, and they are a quarter of each copy of the root.
     for name in ["usr/share/doc", "usr/share/locale"] {
         fs::remove_dir_all(root.join(name)).expect("a directory can be removed");

@@ -34,4 +34,4 @@ pub mod swapper;
 mod system;
 
 #[cfg(test)]
-mod tests;
+mod root_tests;

@@ -1,4 +1,4 @@
-//! Creates the roots of all machines. `cargo xtask test` runs this while the tests compile, so that
+//! Creates the roots of all machines. `cargo xtask test --root` runs this while the tests compile, so that
 //! no test waits for it.
 
 use test_machine::System;

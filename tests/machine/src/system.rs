@@ -37,9 +37,9 @@ impl System {
     /// or of the way in which its layers are made.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            System::Debian => "debian-12-11",
-            System::Debian13 => "debian-13-4",
-            System::Debian12Server => "debian-12-server-1",
+            System::Debian => "debian-12-12",
+            System::Debian13 => "debian-13-5",
+            System::Debian12Server => "debian-12-server-2",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",
         }

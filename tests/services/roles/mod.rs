@@ -136,13 +136,12 @@ macro_rules! roles {
             use super::*;
 
             #[test]
-            #[ignore = "installs a server: `cargo xtask prerelease slow`"]
+            #[ignore = "repeats the test on a second system: `cargo xtask prerelease slow`"]
             fn on_debian_12() {
                 run_script(System::Debian12Server, stringify!($role), $script);
             }
 
             #[test]
-            #[ignore = "installs a server: `cargo xtask prerelease slow`"]
             fn on_debian_13() {
                 run_script(System::Debian13, stringify!($role), $script);
             }

@@ -54,6 +54,31 @@ pub fn files_of(builtin: &runtime_model::builtins::Builtin) -> Vec<PathBuf> {
     files_with_digest(&builtin.digest.hex())
 }
 
+/// Returns `component` after an `edit` of its constant data. Compiled code has the same data, so the
+/// cache gets the code with the same edit. That saves seconds for each variant of a guest.
+pub(crate) fn with_edited_data(component: &[u8], edit: impl Fn(&mut [u8])) -> Vec<u8> {
+    let mut variant = component.to_vec();
+    edit(&mut variant);
+    plain_engine().load_any(component).expect("the guest loads");
+    let [old, new] = [component, &variant].map(|bytes| hex::encode(Sha256::digest(bytes)));
+    for path in files_with_digest(&old) {
+        let mut content = fs::read(&path).expect("the cache can be read");
+        let (checksum, code) = content.split_at_mut(blake3::OUT_LEN);
+        edit(code);
+        checksum.copy_from_slice(blake3::hash(code).as_bytes());
+        let file = tempfile::NamedTempFile::new_in(directory()).expect("a file can be created");
+        fs::write(&file, content).expect("a file can be written");
+        file.persist(path.to_string_lossy().replace(&old, &new)).expect("a file can be renamed");
+    }
+    variant
+}
+
+/// Returns an engine that uses the cache, and knows no built-in component.
+fn plain_engine() -> Engine {
+    let options = EngineOptions { cache: Some(directory()), ..EngineOptions::default() };
+    Engine::new(options).expect("the engine starts")
+}
+
 fn files_with_digest(digest: &str) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory())
         .expect("the cache can be read")
@@ -72,9 +97,7 @@ fn ensure_builtins_layer() -> PathBuf {
     let test_program = std::env::current_exe().expect("a test knows its own file");
     once_for_build("layer", &test_program, |layer| {
         let node_cache = create_directory(layer.join("var/cache/runtime"));
-        let engine =
-            Engine::new(EngineOptions { cache: Some(directory()), ..EngineOptions::default() })
-                .expect("it starts");
+        let engine = plain_engine();
         for builtin in builtins::ALL.0 {
             // The interpreter of declared types is compiled, but does not load without a text.
             let loaded = engine.load_any(builtin.bytes());

@@ -42,16 +42,17 @@ pub fn hostile_shelf(behaviour: &str) -> Vec<u8> {
 
 /// Returns `component` with `word` in its slot, which starts with `mark` and is `room` bytes long.
 fn marked(component: &[u8], mark: &[u8], room: usize, word: &str) -> Vec<u8> {
-    let mut bytes = component.to_vec();
-    let mut found =
-        bytes.windows(mark.len()).enumerate().filter(|(_, part)| *part == mark).map(|(at, _)| at);
+    crate::code_cache::with_edited_data(component, |bytes| write_word(bytes, mark, room, word))
+}
+
+fn write_word(bytes: &mut [u8], mark: &[u8], room: usize, word: &str) {
+    let mut found = memchr::memmem::find_iter(bytes, mark);
     let (at, other) = (found.next().expect("the component has a place for the word"), found.next());
     assert_eq!(other, None, "the component has two places for the word");
     let place = &mut bytes[at + mark.len()..at + room];
     assert!(word.len() < place.len(), "`{word}` fits");
     place.fill(b'.');
     place[..word.len()].copy_from_slice(word.as_bytes());
-    bytes
 }
 
 /// Returns [`HOSTILE`] with a table of this many elements in its first module.

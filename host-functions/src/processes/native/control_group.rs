@@ -170,23 +170,28 @@ mod tests {
         assert!(ControlGroup::named("/user.slice/runtime-0a").is_ok());
     }
 
-    #[test]
-    fn end_kills_processes_in_group() {
-        let name = format!("test-{}", std::process::id());
-        let group = ControlGroup::below_current(&name)
-            .expect("this test needs control groups of version 2, and the rights of root");
-        group.make().unwrap();
-        group.make().unwrap();
-        let below = group.directory().join("container/init");
-        std::fs::create_dir_all(&below).unwrap();
-        let mut sleeper = std::process::Command::new("sleep").arg("600").spawn().unwrap();
-        std::fs::write(below.join("cgroup.procs"), sleeper.id().to_string()).unwrap();
-        let again = ControlGroup::named(group.path()).unwrap().unwrap();
-        // A killed process only disappears when its parent waits for it.
-        let waiting = std::thread::spawn(move || sleeper.wait().unwrap());
-        again.end().unwrap();
-        assert!(!waiting.join().unwrap().success());
-        assert!(!group.directory().exists());
-        again.end().unwrap();
+    mod root {
+        use super::*;
+
+        #[test]
+        #[ignore = "needs root"]
+        fn end_kills_processes_in_group() {
+            let name = format!("test-{}", std::process::id());
+            let group = ControlGroup::below_current(&name)
+                .expect("this test needs control groups of version 2, and the rights of root");
+            group.make().unwrap();
+            group.make().unwrap();
+            let below = group.directory().join("container/init");
+            std::fs::create_dir_all(&below).unwrap();
+            let mut sleeper = std::process::Command::new("sleep").arg("600").spawn().unwrap();
+            std::fs::write(below.join("cgroup.procs"), sleeper.id().to_string()).unwrap();
+            let again = ControlGroup::named(group.path()).unwrap().unwrap();
+            // A killed process only disappears when its parent waits for it.
+            let waiting = std::thread::spawn(move || sleeper.wait().unwrap());
+            again.end().unwrap();
+            assert!(!waiting.join().unwrap().success());
+            assert!(!group.directory().exists());
+            again.end().unwrap();
+        }
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! A cached file becomes machine code in this process. The directory is therefore used only if no
 //! other user can write to it. Each file name holds the digest of the component and a hash of
-//! everything else that affects the code. Each file begins with the digest of its content. If the
-//! directory or a file fails a check, the component is compiled again: the cache never causes a
-//! failure.
+//! everything else that affects the code. Each file begins with the BLAKE3 digest of its content.
+//! If the directory or a file fails a check, the component is compiled again: the cache never causes
+//! a failure.
 
 use std::fs;
 use std::hash::{Hash, Hasher};
@@ -32,6 +32,8 @@ impl CodeCache {
     /// returns `None` if other users could write to it.
     pub(super) fn open(directory: &Path, engine: &Engine) -> Option<Self> {
         let mut hasher = DigestHasher::default();
+        // Version 0.2.0 has another digest in its files. The two must not replace each other's.
+        "blake3".hash(&mut hasher);
         engine.precompile_compatibility_hash().hash(&mut hasher);
         let compatibility = hex::encode(hasher.0.finalize());
         match private_directory::create_private(directory) {
@@ -90,7 +92,7 @@ pub(super) fn read_checked(path: &Path) -> Option<Vec<u8>> {
     }
     let (mut file, mut digest, mut code) = (fs::File::open(path).ok()?, [0; 32], Vec::new());
     file.read_exact(&mut digest).and_then(|()| file.read_to_end(&mut code)).ok()?;
-    (Sha256::digest(&code).as_slice() == digest).then_some(code)
+    (blake3::hash(&code) == digest).then_some(code)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the code cache writes its own directory")]
@@ -101,7 +103,7 @@ pub(super) fn write_checked(path: &Path, code: &[u8]) -> std::io::Result<()> {
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         let mut file = options.write(true).create_new(true).open(&temporary)?;
-        file.write_all(&Sha256::digest(code))?;
+        file.write_all(blake3::hash(code).as_bytes())?;
         file.write_all(code)?;
         file.sync_all()?;
         fs::rename(&temporary, path)

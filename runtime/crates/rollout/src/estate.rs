@@ -83,6 +83,7 @@ impl Estate {
         let settings = ConnectionSettings {
             ssh: environment.ssh(),
             sudo_password,
+            cache: environment.cache(),
             login_timeout: options.timeout.unwrap_or(LOGIN_TIMEOUT),
             interrupts: Arc::clone(&interrupts.0),
         };

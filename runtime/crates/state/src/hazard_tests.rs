@@ -387,41 +387,6 @@ fn open_requires_private_directory() {
     assert_eq!(problem(&deep).1, "has several hard links");
 }
 
-#[test]
-fn open_rejects_paths_of_other_users() {
-    let base = tempfile::tempdir().unwrap();
-    let theirs = base.path().join("theirs");
-    std::fs::create_dir(&theirs).unwrap();
-    std::os::unix::fs::chown(&theirs, Some(12345), None).expect("this test must be run as root");
-    let location = StateLocation { directory: theirs.join("state"), ..location(base.path()) };
-    let error = expect_error(Store::open(&location));
-    assert!(
-        matches!(&error, StoreError::Directory(DirectoryError::Unsafe { path, problem, .. }) if *path == theirs && problem == "belongs to user id 12345"),
-        "{error}"
-    );
-    assert_eq!(std::fs::read_dir(&theirs).unwrap().count(), 0, "nothing is created there");
-
-    let link = base.path().join("link");
-    symlink(base.path(), &link).unwrap();
-    let through = StateLocation { directory: link.join("state"), ..location.clone() };
-    drop(Store::open(&through).expect("a link of our own is followed"));
-    assert!(base.path().join("state/state.db").exists());
-    std::os::unix::fs::lchown(&link, Some(12345), None).unwrap();
-    assert!(
-        matches!(expect_error(Store::open(&through)), StoreError::Directory(DirectoryError::Unsafe { path, .. }) if path == link)
-    );
-    std::os::unix::fs::lchown(&link, Some(0), None).unwrap();
-    std::fs::remove_file(&link).unwrap();
-    symlink(&link, &link).unwrap();
-    assert!(
-        matches!(
-            expect_error(Store::open(&through)),
-            StoreError::Directory(DirectoryError::Unsafe { .. })
-        ),
-        "a link to itself leads nowhere"
-    );
-}
-
 /// A temporary file system, mounted for one test.
 struct Mount(tempfile::TempDir);
 
@@ -459,40 +424,6 @@ impl Drop for Mount {
     }
 }
 
-#[test]
-fn read_only_state_allows_only_snapshots() {
-    let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("4m"));
-    let location = StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
-    let absent = StateLocation { directory: mount.path().join("absent"), ..location.clone() };
-    let scratch = scratch();
-    for is_lost in [false, true] {
-        let mut store = Store::open(&location).unwrap();
-        begin(&mut store, "site");
-        if is_lost {
-            simulate_crash(store)
-        } else {
-            drop(store)
-        }
-        mount.make_read_only();
-        let snapshot = StateSnapshot::open(&location, scratch.path()).unwrap();
-        assert_eq!(snapshot.view().runs(None, 9).unwrap().len(), 1 + usize::from(is_lost));
-        let error = expect_error(Store::open(&location));
-        assert!(
-            matches!(
-                error,
-                StoreError::Directory(DirectoryError::File { .. }) | StoreError::NotWritable { .. }
-            ),
-            "{error:?}"
-        );
-        assert!(matches!(
-            expect_error(Store::open(&absent)),
-            StoreError::Directory(DirectoryError::File { doing: "create the directory", .. })
-        ));
-        drop(snapshot);
-        Mount::run("mount", &["-o", "remount,rw"], mount.path());
-    }
-}
-
 pub(super) fn intention(resource: &str, size: usize) -> NewIntent {
     NewIntent {
         owner: name("site"),
@@ -506,62 +437,149 @@ pub(super) fn intention(resource: &str, size: usize) -> NewIntent {
     }
 }
 
-#[test]
-fn full_disk_loses_no_settlement() {
-    let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("2m"));
-    let location = StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
-    let mut store = Store::open(&location).unwrap();
-    let run = begin(&mut store, "site");
-    let journal = Journal::start(store, run).unwrap();
-    let handle = journal.handle();
-    let token = handle.intend_blocking(intention("file.before", 10)).unwrap();
-    let ballast = fill(mount.path());
-
-    let Err(JournalError::Store(error)) =
-        handle.intend_blocking(intention("file.too_big", 100_000))
-    else {
-        panic!("there is no space for it")
-    };
-    assert!(matches!(*error, StoreError::Full { .. }), "{error}");
-    let detail = Some("y".repeat(100_000));
-    handle
-        .settle(
-            token,
-            Settlement { ending: IntentOutcome::Done, record: None, detail, closes: Vec::new() },
-        )
-        .unwrap();
-    let Err(JournalError::Store(error)) = handle.flush_blocking() else {
-        panic!("there is no space for it")
-    };
-    assert!(error.to_string().contains("no space left"), "{error}");
-
-    std::fs::remove_file(ballast).unwrap();
-    handle.flush_blocking().expect("what was settled is still there to be written");
-    let store = journal.finish().unwrap();
-    assert_eq!(store.view().open_work().unwrap().intents, 0);
-    assert_eq!(store.view().all_intents().len(), 1, "the refused intent has left nothing");
-    drop(store);
-    assert_eq!(Store::open(&location).unwrap().view().all_intents().len(), 1);
-}
-
-#[test]
-fn open_reports_full_disk() {
-    let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("64k"));
-    let location = StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
-    let ballast = fill(mount.path());
-    let error = expect_error(Store::open(&location));
-    let text = format!("{error} {:?}", std::error::Error::source(&error));
-    assert!(
-        text.contains("no space") || text.contains("No space") || text.contains("StorageFull"),
-        "{text}"
-    );
-    std::fs::remove_file(ballast).unwrap();
-    drop(mount);
-}
-
 fn fill(directory: &Path) -> PathBuf {
     let path = directory.join("ballast");
     let mut file = std::fs::File::create(&path).unwrap();
     while file.write_all(&[7; 4096]).is_ok() {}
     path
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn full_disk_loses_no_settlement() {
+        let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("2m"));
+        let location =
+            StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
+        let mut store = Store::open(&location).unwrap();
+        let run = begin(&mut store, "site");
+        let journal = Journal::start(store, run).unwrap();
+        let handle = journal.handle();
+        let token = handle.intend_blocking(intention("file.before", 10)).unwrap();
+        let ballast = fill(mount.path());
+
+        let Err(JournalError::Store(error)) =
+            handle.intend_blocking(intention("file.too_big", 100_000))
+        else {
+            panic!("there is no space for it")
+        };
+        assert!(matches!(*error, StoreError::Full { .. }), "{error}");
+        let detail = Some("y".repeat(100_000));
+        handle
+            .settle(
+                token,
+                Settlement {
+                    ending: IntentOutcome::Done,
+                    record: None,
+                    detail,
+                    closes: Vec::new(),
+                },
+            )
+            .unwrap();
+        let Err(JournalError::Store(error)) = handle.flush_blocking() else {
+            panic!("there is no space for it")
+        };
+        assert!(error.to_string().contains("no space left"), "{error}");
+
+        std::fs::remove_file(ballast).unwrap();
+        handle.flush_blocking().expect("what was settled is still there to be written");
+        let store = journal.finish().unwrap();
+        assert_eq!(store.view().open_work().unwrap().intents, 0);
+        assert_eq!(store.view().all_intents().len(), 1, "the refused intent has left nothing");
+        drop(store);
+        assert_eq!(Store::open(&location).unwrap().view().all_intents().len(), 1);
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn open_rejects_paths_of_other_users() {
+        let base = tempfile::tempdir().unwrap();
+        let theirs = base.path().join("theirs");
+        std::fs::create_dir(&theirs).unwrap();
+        std::os::unix::fs::chown(&theirs, Some(12345), None)
+            .expect("this test must be run as root");
+        let location = StateLocation { directory: theirs.join("state"), ..location(base.path()) };
+        let error = expect_error(Store::open(&location));
+        assert!(
+            matches!(&error, StoreError::Directory(DirectoryError::Unsafe { path, problem, .. }) if *path == theirs && problem == "belongs to user id 12345"),
+            "{error}"
+        );
+        assert_eq!(std::fs::read_dir(&theirs).unwrap().count(), 0, "nothing is created there");
+
+        let link = base.path().join("link");
+        symlink(base.path(), &link).unwrap();
+        let through = StateLocation { directory: link.join("state"), ..location.clone() };
+        drop(Store::open(&through).expect("a link of our own is followed"));
+        assert!(base.path().join("state/state.db").exists());
+        std::os::unix::fs::lchown(&link, Some(12345), None).unwrap();
+        assert!(
+            matches!(expect_error(Store::open(&through)), StoreError::Directory(DirectoryError::Unsafe { path, .. }) if path == link)
+        );
+        std::os::unix::fs::lchown(&link, Some(0), None).unwrap();
+        std::fs::remove_file(&link).unwrap();
+        symlink(&link, &link).unwrap();
+        assert!(
+            matches!(
+                expect_error(Store::open(&through)),
+                StoreError::Directory(DirectoryError::Unsafe { .. })
+            ),
+            "a link to itself leads nowhere"
+        );
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn open_reports_full_disk() {
+        let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("64k"));
+        let location =
+            StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
+        let ballast = fill(mount.path());
+        let error = expect_error(Store::open(&location));
+        let text = format!("{error} {:?}", std::error::Error::source(&error));
+        assert!(
+            text.contains("no space") || text.contains("No space") || text.contains("StorageFull"),
+            "{text}"
+        );
+        std::fs::remove_file(ballast).unwrap();
+        drop(mount);
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn read_only_state_allows_only_snapshots() {
+        let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("4m"));
+        let location =
+            StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
+        let absent = StateLocation { directory: mount.path().join("absent"), ..location.clone() };
+        let scratch = scratch();
+        for is_lost in [false, true] {
+            let mut store = Store::open(&location).unwrap();
+            begin(&mut store, "site");
+            if is_lost {
+                simulate_crash(store)
+            } else {
+                drop(store)
+            }
+            mount.make_read_only();
+            let snapshot = StateSnapshot::open(&location, scratch.path()).unwrap();
+            assert_eq!(snapshot.view().runs(None, 9).unwrap().len(), 1 + usize::from(is_lost));
+            let error = expect_error(Store::open(&location));
+            assert!(
+                matches!(
+                    error,
+                    StoreError::Directory(DirectoryError::File { .. })
+                        | StoreError::NotWritable { .. }
+                ),
+                "{error:?}"
+            );
+            assert!(matches!(
+                expect_error(Store::open(&absent)),
+                StoreError::Directory(DirectoryError::File { doing: "create the directory", .. })
+            ));
+            drop(snapshot);
+            Mount::run("mount", &["-o", "remount,rw"], mount.path());
+        }
+    }
 }

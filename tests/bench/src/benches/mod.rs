@@ -9,6 +9,7 @@ mod mixed;
 mod rehearsal;
 mod server;
 mod shop;
+mod types;
 
 use crate::Failure;
 use crate::context::BenchContext;
@@ -20,6 +21,7 @@ pub(crate) enum Bench {
     Files10k,
     Ansible,
     Shop,
+    Types,
     Mixed,
     Server,
     Hosts,
@@ -30,11 +32,12 @@ pub(crate) enum Bench {
 }
 
 impl Bench {
-    pub(crate) const ALL: [Bench; 11] = [
+    pub(crate) const ALL: [Bench; 12] = [
         Bench::Files,
         Bench::Files10k,
         Bench::Ansible,
         Bench::Shop,
+        Bench::Types,
         Bench::Mixed,
         Bench::Server,
         Bench::Hosts,
@@ -50,6 +53,7 @@ impl Bench {
             Bench::Files10k => "files-10k",
             Bench::Ansible => "ansible",
             Bench::Shop => "shop",
+            Bench::Types => "types",
             Bench::Mixed => "mixed",
             Bench::Server => "server",
             Bench::Hosts => "hosts",
@@ -68,6 +72,7 @@ impl Bench {
             Bench::Files10k => "the same with 10,000 files",
             Bench::Ansible => "the same with 20 files, against `ansible-playbook`",
             Bench::Shop => "the shop example: with nothing to do, after an edit and after drift",
+            Bench::Types => "100 resources of ten types that are as declared: applied",
             Bench::Mixed => {
                 "1,000 resources of all types that are as declared: planned and applied"
             }
@@ -90,6 +95,7 @@ impl Bench {
             Bench::Files10k => files::run(self, 10_000, context),
             Bench::Ansible => files::beside_ansible(context),
             Bench::Shop => shop::run(context),
+            Bench::Types => types::run(context),
             Bench::Mixed => mixed::run(context),
             Bench::Server => server::run(context),
             Bench::Hosts => hosts::run(context),

@@ -147,7 +147,7 @@ impl<D: FnMut(&SyscallStep) -> Verdict> StepWatcher<D> {
 }
 
 #[cfg(test)]
-mod tests {
+mod root_tests {
     use std::os::unix::process::ExitStatusExt as _;
     use std::path::Path;
 
@@ -175,6 +175,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn only_file_changes_are_steps() {
         let (directory, directories) = scratch();
         let script = "echo one > a; cat a > /dev/null; ls > /dev/null; mv a b; ln -s x l; mkdir d; chmod 700 d; rmdir d; sync b; rm b l";
@@ -200,6 +201,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn kill_prevents_current_step() {
         let script = "mkdir a; mkdir b; mkdir c";
         for last in 1..=3 {
@@ -217,6 +219,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn failed_step_returns_error() {
         let (directory, directories) = scratch();
         let fail = |step: &SyscallStep| {
@@ -231,6 +234,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn delayed_step_does_not_block_others() {
         let (directory, directories) = scratch();
         let since = Instant::now();

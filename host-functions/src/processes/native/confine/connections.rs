@@ -307,21 +307,6 @@ mod tests {
     }
 
     #[test]
-    fn listener_ends_with_program() {
-        let calls =
-            std::thread::spawn(super::super::calls::install_listener).join().unwrap().unwrap();
-        let (network, blocked) = (PrivateNetwork::new(&[]).unwrap().into(), Arc::default());
-        let listener = Listener {
-            sockets: Vec::new(),
-            hides_sockets: true,
-            network,
-            processes_of_node: None,
-            blocked,
-        };
-        assert_eq!(listener.answer_next(&calls), Err(Errno::PIPE));
-    }
-
-    #[test]
     fn unreachable_addresses_are_readable() {
         assert_eq!(
             blocked_address(libc::AF_INET, &[0x1f, 0x90, 127, 0, 0, 1]).as_deref(),
@@ -344,5 +329,28 @@ mod tests {
         let with = |granted: Vec<PathBuf>| unreachable_address(&address, &granted);
         assert_eq!(with(vec![]), Some(path.display().to_string()));
         assert_eq!(with(vec![path.parent().unwrap().to_owned()]), None);
+    }
+
+    mod root {
+        use super::*;
+
+        #[test]
+        #[ignore = "needs root"]
+        fn listener_ends_with_program() {
+            let calls =
+                std::thread::spawn(crate::processes::native::confine::calls::install_listener)
+                    .join()
+                    .unwrap()
+                    .unwrap();
+            let (network, blocked) = (PrivateNetwork::new(&[]).unwrap().into(), Arc::default());
+            let listener = Listener {
+                sockets: Vec::new(),
+                hides_sockets: true,
+                network,
+                processes_of_node: None,
+                blocked,
+            };
+            assert_eq!(listener.answer_next(&calls), Err(Errno::PIPE));
+        }
     }
 }

@@ -80,6 +80,8 @@ pub struct ConnectionSettings {
     /// The `ssh` program and its options.
     pub ssh: Vec<String>,
     pub sudo_password: Option<Zeroizing<String>>,
+    /// Directory that keeps the digests of the programs.
+    pub cache: Option<PathBuf>,
     /// Limit of a login, with `sudo`.
     pub login_timeout: Duration,
     /// Number of times that the user has pressed Ctrl-C.
@@ -161,7 +163,7 @@ impl Connector {
         };
         let program = self.programs.iter().find(|program| program.system == found);
         let program = program.ok_or(RemoteError::System { found })?;
-        channel.write_line(program.identity()?);
+        channel.write_line(program.identity(self.settings.cache.as_deref())?);
         let mut line = channel.read_line(&mut channel.limits(timeout, MAX_GREETING_BYTES))?;
         if line == b"runtime: copy" {
             on_copy();

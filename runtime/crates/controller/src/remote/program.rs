@@ -1,8 +1,8 @@
 //! The programs that hosts get: one for each system.
 #![allow(clippy::disallowed_methods, reason = "reads this program, and those beside it")]
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::fs::{self, File};
+use std::io::{self, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -55,15 +55,23 @@ impl HostProgram {
         Ok(Some(Self { path: path.to_owned(), system, identity, packed }))
     }
 
-    /// Returns the digest and the size, with a space between them.
-    pub(super) fn identity(&self) -> Result<String, RemoteError> {
+    /// Returns the SHA-256 digest and the size, with a space between them.
+    ///
+    /// That digest takes half a second on older processors. So `cache` keeps it, under the BLAKE3
+    /// digest of the same content.
+    pub(super) fn identity(&self, cache: Option<&Path>) -> Result<String, RemoteError> {
         self.once(&self.identity, |mut file| {
-            let (mut digest, mut buffer, mut size) = (Sha256::new(), vec![0; 128 << 10], 0);
-            while let count @ 1.. = file.read(&mut buffer)? {
-                digest.update(&buffer[..count]);
-                size += count;
+            let key = blake3::Hasher::new().update_reader(&file)?.finalize();
+            let size = file.stream_position()?;
+            let cache = cache.and_then(|cache| private_directory::existing(cache).ok()?);
+            let path = cache.map(|cache| cache.join(format!("{key}.sha256")));
+            let stored = path.as_ref().and_then(|path| fs::read(path).ok()?.try_into().ok());
+            let digest = stored.map_or_else(|| sha256(file), Ok)?;
+            if let (Some(path), None) = (path, stored) {
+                // After a failure, the next command computes the digest again.
+                let _ = store(&path, &digest);
             }
-            Ok(format!("{} {size}", hex::encode(digest.finalize())))
+            Ok(format!("{} {size}", hex::encode(digest)))
         })
     }
 
@@ -88,16 +96,47 @@ impl HostProgram {
     }
 }
 
+fn sha256(mut file: File) -> io::Result<[u8; 32]> {
+    file.rewind()?;
+    let (mut digest, mut buffer) = (Sha256::new(), vec![0; 128 << 10]);
+    while let count @ 1.. = file.read(&mut buffer)? {
+        digest.update(&buffer[..count]);
+    }
+    Ok(digest.finalize().into())
+}
+
+/// Writes a file that only this user can change, and that a crash leaves whole or absent.
+fn store(path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = tempfile::NamedTempFile::new_in(path.with_file_name(""))?;
+    file.write_all(content)?;
+    file.as_file().sync_all()?;
+    Ok(file.persist(path).map(drop)?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cached_identity_follows_content() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = private_directory::create_private(&directory.path().join("cache")).unwrap();
+        let path = directory.path().join("runtime");
+        for version in [1, 1, 2, 1] {
+            let content = [b"\x7fELF\x02".as_slice(), &[version; 13], &[0x3e, 0]].concat();
+            fs::write(&path, &content).unwrap();
+            let identity = HostProgram::open(&path).unwrap().unwrap().identity(Some(&cache));
+            assert_eq!(identity.unwrap(), format!("{} 20", hex::encode(Sha256::digest(content))));
+        }
+        assert_eq!(fs::read_dir(cache).unwrap().count(), 2);
+    }
 
     #[test]
     fn programs_for_other_processors_are_found() {
         let directory = tempfile::tempdir().unwrap();
         let write = |name: &str, machine: u8| {
             let header = [b"\x7fELF\x02".as_slice(), &[0; 13], &[machine, 0]].concat();
-            std::fs::write(directory.path().join(name), header).unwrap();
+            fs::write(directory.path().join(name), header).unwrap();
             directory.path().join(name)
         };
         let (own, _, unknown) =

@@ -1,0 +1,9 @@
+//! Tests that need root, or a tool that root installs.
+
+mod after_failure;
+pub(crate) mod fetch;
+mod hostile_roles;
+mod permissions;
+pub(crate) mod programs;
+mod progress;
+mod retries;

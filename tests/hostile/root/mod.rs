@@ -1,0 +1,3 @@
+//! Tests that need root, or a tool that root installs.
+
+mod races;
