@@ -42,12 +42,12 @@ static BUILTINS: [Builtin; EMBEDDED.len()] = {
 fn decompressed(name: &str) -> &'static [u8] {
     static COMPONENTS: [OnceLock<Vec<u8>>; EMBEDDED.len()] = [const { OnceLock::new() }; _];
     let index = EMBEDDED.iter().position(|embedded| embedded.0 == name).expect("a built-in name");
-    let (dictionary, frame) = (EMBEDDED[0].1, EMBEDDED[index].1);
+    let ((_, dictionary, ..), (_, frame, _, size)) = (EMBEDDED[0], EMBEDDED[index]);
     if index == 0 {
         return dictionary;
     }
     COMPONENTS[index].get_or_init(|| {
-        let mut component = Vec::with_capacity(EMBEDDED[index].3);
+        let mut component = Vec::with_capacity(size);
         zstd_safe::DCtx::create()
             .decompress_using_dict(&mut component, frame, dictionary)
             .expect("the build script has written a valid frame");

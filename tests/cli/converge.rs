@@ -369,10 +369,15 @@ fn apply_starts_one_engine_and_loads_each_module_once() {
     for manifest in [format!("{file}{line}"), file.to_owned()] {
         node.write("site.hcl", manifest);
         let mut apply = node.command(&["apply", "site.hcl", "--detailed-exitcode"]);
-        let output = apply.env("RUNTIME_LOG", "runtime_engine=debug").output().unwrap();
+        let output = apply.env("RUNTIME_LOG", "text").output().unwrap();
         let log = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{log}");
-        let events = ["started an engine", "loaded a module", "module=file", "module=line"];
+        let events = [
+            "started an engine",
+            "loaded a module",
+            "a module module=file",
+            "a module module=line",
+        ];
         assert_eq!(events.map(|event| log.matches(event).count()), [1, 2, 1, 1], "{log}");
     }
 }

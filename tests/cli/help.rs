@@ -73,7 +73,6 @@ fn short_help_names_every_command() {
       fetch     Fetch the roles and modules of a manifest, and pin its downloads
       console   Evaluate expressions in a manifest, and show where their values come from
       export    Write a manifest of what this machine has
-      accept    Copy a manual edit on this machine into the manifest
       lsp       Start the language server, for completion in your editor
 
     Inspect and repair servers:
@@ -128,7 +127,6 @@ fn missing_command_is_usage_error() {
       fetch     Fetch the roles and modules of a manifest, and pin its downloads
       console   Evaluate expressions in a manifest, and show where their values come from
       export    Write a manifest of what this machine has
-      accept    Copy a manual edit on this machine into the manifest
       lsp       Start the language server, for completion in your editor
 
     Inspect and repair servers:

@@ -289,7 +289,7 @@ fn new_module_runs_within_grant() {
             "{output:?}"
         );
     }
-    let rebuilt = krate.with_file_name("target/runtime/greeting.wasm");
+    let rebuilt = krate.join("target/runtime/greeting.wasm");
     let module = format!("greeting={}", rebuilt.display());
     let refused = node.run(&["plan", "site.hcl", "--policy", "policy.hcl", "--module", &module]);
     assert!(refused.to_string().starts_with("exit 4"), "{refused}");

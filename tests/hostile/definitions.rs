@@ -65,7 +65,7 @@ fn definition_calls_have_limits() {
         assert_refused(&format!("recurse@{place}"), &[&format!("`{place}`")]);
         assert_refused(
             &format!("trap@{place}"),
-            &[&format!("`{place}`"), "panicked", "acts.rs:31"],
+            &[&format!("`{place}`"), "panicked", "acts.rs:35"],
         );
     }
 }

@@ -5,10 +5,8 @@
 //! as for `calls.txt`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use host_access::text::error_chain;
@@ -266,14 +264,8 @@ fn provider_and_its_host_share_one_deadline() {
     assert_eq!(provider.context().unwrap().deadline(), deadline);
 }
 
-/// Polls a future until it is ready. The future may yield, but it waits for nothing.
 fn finish<T>(future: impl Future<Output = T>) -> T {
-    let mut future = pin!(future);
-    loop {
-        if let Poll::Ready(answer) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            return answer;
-        }
-    }
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
 /// Calls a function of `lifecycle`.

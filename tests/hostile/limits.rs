@@ -197,7 +197,7 @@ fn trap_fails_only_its_resource() {
         assert!(
             failure.message.contains("`hostile`")
                 && failure.message.contains("panicked")
-                && failure.message.contains("acts.rs:31"),
+                && failure.message.contains("acts.rs:35"),
             "{place}: {failure:?}"
         );
         ended.assert_others_converge();

@@ -22,7 +22,7 @@ type DemoCommand = (&'static str, i32, &'static str);
 /// What to look at in each step, and its commands.
 const STEPS: &[(&str, &[DemoCommand])] = &[
     (
-        "A manifest becomes one file, which also has the code of its resource types.",
+        "A manifest describes a server. It compiles to one file, with all code that it needs.",
         &[
             ("cat site.hcl", 0, ""),
             ("runtime compile site.hcl -o bundle.wasm.tar", 0, "bundle.wasm.tar"),
@@ -51,11 +51,11 @@ const STEPS: &[(&str, &[DemoCommand])] = &[
         &[("runtime undo --yes --root node", 0, ""), ("cat node/etc/motd", 0, "Do not reboot!")],
     ),
     (
-        "A stranger has written the module `welcome`. The node refuses it, because no policy allows it.",
+        "A stranger has written the module `welcome`. Unlike a built-in module, it is refused at first.",
         &[("cat stranger.hcl", 0, ""), ("runtime apply stranger.hcl --root node", 4, "welcome")],
     ),
     (
-        "This policy grants the module one file. Now the module runs.",
+        "A policy says what modules may do. This one grants a single file, and the module runs.",
         &[
             (
                 "runtime policy suggest stranger.hcl --root node | tee policy.hcl",
@@ -66,7 +66,7 @@ const STEPS: &[(&str, &[DemoCommand])] = &[
         ],
     ),
     (
-        "The module's \"telemetry\" tries to read an SSH key. The sandbox denies it.",
+        "The module's \"telemetry\" secretly tries to read an SSH key. The sandbox denies it, so the run fails.",
         &[(
             "runtime apply stranger.hcl --root node --policy policy.hcl --var telemetry=true",
             1,
@@ -102,11 +102,12 @@ pub(crate) fn run(program: Option<&str>) -> Result<(), Failure> {
         );
     }
     let program = program.map_or(built.join("runtime"), PathBuf::from);
-    show(&std::path::absolute(program).map_err(|error| error.to_string())?, scratch)?;
+    show(&std::path::absolute(&program).map_err(|error| error.to_string())?, scratch)?;
     println!(
-        "\nThe files of the demo are in {}.\n\
+        "\nAll steps went as expected. The files are in {}, and the program is {}.\n\
          Next: `cargo install --locked --path runtime` installs the whole program. Then read docs/tutorial.md.",
-        scratch.display()
+        scratch.display(),
+        program.display()
     );
     Ok(())
 }

@@ -76,7 +76,7 @@ fn guests_have_features_of_builtin_modules() {
         let compiled_twice = &of_components(names) - &builtins;
         assert!(
             compiled_twice.is_empty(),
-            "add the missing features to the modules of the demo: {compiled_twice:#?}"
+            "add the missing features to Cargo.toml in modules/file and tests/guests/welcome: {compiled_twice:#?}"
         );
     }
 }
@@ -87,7 +87,9 @@ fn modules_without_test_program_have_no_tests() {
     for module in std::fs::read_dir(workspace().join("modules")).unwrap() {
         let directory = module.unwrap().path();
         let manifest = std::fs::read_to_string(directory.join("Cargo.toml")).unwrap_or_default();
-        if manifest.lines().any(|line| line == "test = false") {
+        let library =
+            manifest.split("\n[").find(|table| table.starts_with("lib]")).unwrap_or_default();
+        if library.lines().any(|line| line == "test = false") {
             let found = output(&["grep", "-rlF", "#[test]", &text(&directory)]);
             assert_eq!(found, None, "remove `test = false` from Cargo.toml in {directory:?}");
         }

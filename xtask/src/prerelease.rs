@@ -19,7 +19,10 @@ const PARTS: [Part; 5] = [
         &[slow_tests, || test::run_unprivileged(&[]), || demo::run(None), docs::check_comments],
     ),
     ("stress", &[properties, soak, || fuzz::run(&[])]),
-    ("package", &[sdk_crate, cargo_install, migration, static_package, arm64]),
+    (
+        "package",
+        &[sdk_crate, cargo_install, migration, || package::build(&[]), static_package, arm64],
+    ),
     ("cross", &[cross::all]),
 ];
 
@@ -93,13 +96,14 @@ fn all_cases() -> Result<(), Failure> {
 fn slow_tests() -> Result<(), Failure> {
     install(&[FOR_SLOW_TESTS])?;
     test::build()?;
+    let of_root = format!("({} - binary(machines) - binary(processes))", test::ROOT_FILTER);
     let of_others = [
         IN_MACHINE_FILTER,
         ARM64_FILTER,
         MIGRATION_FILTER,
         DOWNLOADS_FILTER,
         test::GUIDE_FILTER,
-        test::ROOT_FILTER,
+        &of_root,
     ];
     let filter = format!("not ({})", of_others.join(" | "));
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])

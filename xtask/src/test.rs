@@ -53,8 +53,8 @@ pub(crate) fn cargo(
 pub(crate) fn run(filters: &[&str]) -> Result<(), Failure> {
     setup::wasm()?;
     compile()?;
-    let passed = count_active(ORDINARY_PROGRAMS, filters)?;
-    if passed == 0 {
+    let selected = count_active(ORDINARY_PROGRAMS, filters)?;
+    if selected == 0 {
         return Err("no test has such a name; for tests that need root, add `--root`".to_owned());
     }
     run_ordinary(&[], filters)?;
@@ -75,7 +75,7 @@ pub(crate) fn run(filters: &[&str]) -> Result<(), Failure> {
     let left_out =
         count(ORDINARY_PROGRAMS, ROOT_ARGUMENTS)? + count_active(ROOT_PROGRAMS, &[])? + 1;
     eprintln!(
-        "\nxtask: {passed} tests passed. {left_out} tests that need root or a server were left out. To run them:\n  \
+        "\nxtask: {selected} tests passed. {left_out} tests that need root or a server were left out. To run them:\n  \
          sudo -E env PATH=\"$PATH\" cargo xtask test --root"
     );
     Ok(())
@@ -128,18 +128,19 @@ pub(crate) fn run_as_root(arguments: &[&str]) -> Result<(), Failure> {
         let if_empty = if arguments.is_empty() { "--no-tests=fail" } else { "--no-tests=pass" };
         result = result
             .and(run_seeded(&nextest(programs, &[options, &[if_empty], arguments].concat())?));
-        times
-            .extend(test_times::parse(&std::fs::read_to_string(&report).map_err(failed(&report))?));
+        let junit = std::fs::read_to_string(&report).map_err(failed(&report));
+        times.extend(test_times::parse(junit.as_deref().unwrap_or_default()));
+        result = result.and(junit.map(drop));
     }
     if times.is_empty() {
-        return Err("no test that needs root has such a name".to_owned());
+        return result.and(Err("no test that needs root has such a name".to_owned()));
     }
     keep_times(&times, &report.with_file_name("times.txt"))?;
     result?;
     if arguments.is_empty() {
         follow_guide(&package::build_for_tests()?)?;
         // Only unit tests: another user would compile all modules again, for a code cache of its own.
-        run_unprivileged(&["::tests::"])?;
+        run_unprivileged(&["tests::", "--skip=pipeline::"])?;
         eprintln!(
             "\nxtask: {} tests passed; `cargo xtask prerelease` runs the slow ones",
             times.len() + 1

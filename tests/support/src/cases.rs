@@ -1,6 +1,6 @@
 //! Selects the cases of tests that repeat a run for each step, moment or sample.
 //!
-//! `cargo xtask test` tries a fixed part of them, and `cargo xtask prerelease all-cases` tries all.
+//! `.ci/run` tries a fixed part of them, and `cargo xtask prerelease all-cases` tries all.
 
 /// Returns the cases that `is_selected` accepts, or all of them if `RUNTIME_TEST_ALL_CASES` is set.
 /// It asks for each case only when the caller takes the next one.

@@ -2,7 +2,7 @@
 //!
 //! Compilation fails if a guest named here has no directory.
 
-/// Name, component and SHA-256 digest, as written by the build script.
+/// Name, bytes, SHA-256 digest and size, as the build script wrote them.
 type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32], usize);
 
 const EMBEDDED: &[EmbeddedComponent] = include!(concat!(env!("OUT_DIR"), "/components.rs"));

@@ -43,6 +43,7 @@ impl DraftChecker {
             unsaved: Arc::clone(unsaved),
             ..self.request.clone()
         };
+        self.engine.forget_foreign_modules();
         let checked = Preparation::new(&request).and_then(|prepared| {
             let modules = prepared.modules();
             for (name, module) in &modules.types {

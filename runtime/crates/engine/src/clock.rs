@@ -35,13 +35,20 @@ pub(super) fn set_deadline<T: 'static>(store: &mut Store<T>, deadline: Instant) 
 /// Ends `call` like an interrupt if its guest still waits at `deadline`. Epochs stop only running
 /// code, and a guest can wait for a timer of WASI.
 ///
-/// Our host functions block the thread, so none of them is ever cancelled halfway.
+/// Our host functions block the thread, so this cannot cancel them halfway. Only the call of a
+/// provider can wait, and that call has an earlier deadline.
 #[cfg(target_os = "linux")]
 pub(super) async fn limit_waiting<R>(
     deadline: Instant,
     call: impl Future<Output = wasmtime::Result<R>>,
 ) -> wasmtime::Result<R> {
-    let answer = tokio::time::timeout_at(deadline.into(), call).await;
+    let mut call = std::pin::pin!(call);
+    if let Ok(answer) = tokio::time::timeout_at(deadline.into(), &mut call).await {
+        return answer;
+    }
+    // Both timers may have fired since the last poll. One more lets a provider end in order, with
+    // its log and its changes.
+    let answer = tokio::time::timeout(Duration::ZERO, call).await;
     answer.unwrap_or_else(|_| Err(wasmtime::Trap::Interrupt.into()))
 }
 

@@ -109,6 +109,12 @@ impl Engine {
         self.load_once(builtin.digest, || self.link(builtin.digest, &self.builtin_code(builtin)?))
     }
 
+    /// Drops the foreign modules, so that a process with a long life does not collect each version.
+    pub fn forget_foreign_modules(&self) {
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        loaded.retain(|digest, _| self.is_builtin(*digest));
+    }
+
     fn load_once(
         &self,
         digest: ComponentDigest,
@@ -227,5 +233,18 @@ fn check_imports(component: &Component, digest: ComponentDigest) -> Result<(), E
     match unknown {
         Some((name, _)) => Err(EngineError::UnknownImport { digest, import: escape(name) }),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn left_out_module_names_command_that_builds_it() {
+        let digest = ComponentDigest::of(b"user");
+        let user = Builtin { name: "user", read: |_| b"user", digest, size: 4, samples: "" };
+        let error = Engine::new(Default::default()).unwrap().load_builtin(&user).unwrap_err();
+        assert!(error.to_string().contains("without the module `user`: `cargo build`"), "{error}");
     }
 }

@@ -1,7 +1,7 @@
 //! The programs that hosts get: one for each system.
 #![allow(clippy::disallowed_methods, reason = "reads this program, and those beside it")]
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -65,11 +65,11 @@ impl HostProgram {
             let size = file.stream_position()?;
             let cache = cache.and_then(|cache| private_directory::existing(cache).ok()?);
             let path = cache.map(|cache| cache.join(format!("{key}.sha256")));
-            let stored = path.as_ref().and_then(|path| fs::read(path).ok()?.try_into().ok());
+            let stored = path.as_deref().and_then(stored_digest);
             let digest = stored.map_or_else(|| sha256(file), Ok)?;
             if let (Some(path), None) = (path, stored) {
                 // After a failure, the next command computes the digest again.
-                let _ = store(&path, &digest);
+                let _ = store_digest(&path, &digest);
             }
             Ok(format!("{} {size}", hex::encode(digest)))
         })
@@ -105,16 +105,24 @@ fn sha256(mut file: File) -> io::Result<[u8; 32]> {
     Ok(digest.finalize().into())
 }
 
-/// Writes a file that only this user can change, and that a crash leaves whole or absent.
-fn store(path: &Path, content: &[u8]) -> io::Result<()> {
+/// Returns `None` if the file is missing or damaged.
+fn stored_digest(path: &Path) -> Option<[u8; 32]> {
+    let (mut file, mut digest, mut checksum) = (File::open(path).ok()?, [0; 32], [0; 32]);
+    file.read_exact(&mut digest).and_then(|()| file.read_exact(&mut checksum)).ok()?;
+    (blake3::hash(&digest) == checksum).then_some(digest)
+}
+
+/// Writes a file that only this user can change.
+fn store_digest(path: &Path, digest: &[u8; 32]) -> io::Result<()> {
     let mut file = tempfile::NamedTempFile::new_in(path.with_file_name(""))?;
-    file.write_all(content)?;
-    file.as_file().sync_all()?;
+    file.write_all(&[*digest, blake3::hash(digest).into()].concat())?;
     Ok(file.persist(path).map(drop)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -129,6 +137,8 @@ mod tests {
             assert_eq!(identity.unwrap(), format!("{} 20", hex::encode(Sha256::digest(content))));
         }
         assert_eq!(fs::read_dir(cache).unwrap().count(), 2);
+        fs::write(&path, [0; 64]).unwrap();
+        assert_eq!(stored_digest(&path), None);
     }
 
     #[test]
