@@ -363,7 +363,7 @@ fn targeted_bundle_needs_matching_facts() {
 #[test]
 fn apply_starts_one_engine_and_loads_each_module_once() {
     let node = node();
-    let file = "manifest { removed = \"delete\" }\nresource \"file\" \"a\" {\npath = \"/etc/a\"\ncontent = \"a\"\n}\n";
+    let file = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\nresource \"file\" \"a\" {\npath = \"/etc/a\"\ncontent = \"a\"\n}\n";
     let line = "resource \"line\" \"b\" {\npath = \"/etc/hostname\"\nline = \"# b\"\n}\n";
     // The second run needs `line` only for its removal.
     for manifest in [format!("{file}{line}"), file.to_owned()] {

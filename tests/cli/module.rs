@@ -13,8 +13,6 @@ fn greeting_crate() -> PathBuf {
 }
 
 /// Creates the crate `greeting`, builds it to `greeting.wasm`, and returns its digest.
-///
-/// The crate is always in the same directory, so that cargo can reuse its compiled dependencies.
 fn build_greeting(node: &TestNode) -> String {
     let krate = greeting_crate();
     let _ = std::fs::remove_dir_all(&krate);
@@ -25,12 +23,13 @@ fn build_greeting(node: &TestNode) -> String {
         krate.join("Cargo.lock"),
     )
     .unwrap();
-    // In the directory and with the profile of the built-in components, cargo reuses their macros.
-    let components = component_build::nested_target_directory(&krate).join("rustup");
-    for directory in [&components, &krate.join("target")] {
+    // With the profile of the built-in components, cargo reuses their macros. The WebAssembly code
+    // has other flags, and must not replace theirs.
+    let components = component_build::nested_target_directory(&krate).join("rustup/release");
+    for directory in [&components, &krate.join("target/runtime")] {
         std::fs::create_dir_all(directory).unwrap();
     }
-    std::os::unix::fs::symlink(components, krate.join("target/runtime")).unwrap();
+    std::os::unix::fs::symlink(components, krate.join("target/runtime/release")).unwrap();
     let profile = "profile.release.package.serde_json.opt-level = 's'";
     node.write(krate.join(".cargo/config.toml").to_str().unwrap(), profile);
     let output = run_with_compiler(

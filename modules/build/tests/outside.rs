@@ -74,8 +74,16 @@ impl Crate {
             .unwrap_or_else(|error| {
                 panic!("{error}; this test needs it: {}", error.hint().unwrap_or_default())
             });
-        let target_directory = nested_target_directory(Path::new(env!("CARGO_TARGET_TMPDIR")))
-            .join(toolchain.origin().name());
+        // Only the macros are shared. The WebAssembly code has other flags, and must not replace
+        // that of the built-in components.
+        let components = nested_target_directory(Path::new(env!("CARGO_TARGET_TMPDIR")));
+        let macros = components.join(toolchain.origin().name()).join("release");
+        let target_directory = self.0.path().join("target");
+        for directory in [&macros, &target_directory] {
+            std::fs::create_dir_all(directory).unwrap();
+        }
+        #[cfg(unix)]
+        std::os::unix::fs::symlink(macros, target_directory.join("release")).unwrap();
         build_crate(&toolchain, self.0.path(), &target_directory)
     }
 }
