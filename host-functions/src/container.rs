@@ -28,12 +28,14 @@ pub fn lacks_namespaces() -> bool {
     *ANSWER
 }
 
-/// Returns true if, in addition, no init system runs. The container then builds an image.
-pub fn builds_image() -> bool {
-    lacks_namespaces()
-        && !["/run/systemd/system", "/run/openrc/softlevel"]
-            .iter()
-            .any(|path| Path::new(path).exists())
+/// Returns true if systemd or OpenRC runs.
+pub fn has_init() -> bool {
+    ["/run/systemd/system", "/run/openrc/softlevel"].iter().any(|path| Path::new(path).exists())
+}
+
+/// Returns true in a container that can neither start services nor change the kernel.
+pub fn is_bare() -> bool {
+    lacks_namespaces() && !has_init()
 }
 
 /// What a run lets the programs of built-in types do in such a container.

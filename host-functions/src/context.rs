@@ -65,6 +65,8 @@ pub struct HostContext {
     /// Message about a file of the resource whose readers exceed the limit of its secret. The
     /// resource is not in sync then.
     pub exposed_secret: Option<String>,
+    /// Set if the sandbox has misled a program of the module.
+    pub missing_answer: Option<crate::processes::MissingAnswer>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold
     /// yet.
     pub adds_secret: bool,
@@ -122,6 +124,7 @@ impl HostContext {
             tracer: None,
             has_read_secret: false,
             exposed_secret: None,
+            missing_answer: None,
             adds_secret: false,
             has_new_secrets: true,
             secret_usage: SecretUsage::default(),
@@ -239,6 +242,7 @@ impl HostContext {
     pub(crate) fn merge_provider_log(&mut self, own: &mut HostContext) {
         self.may_have_changed |= own.may_have_changed;
         self.still_at_work = self.still_at_work.take().or(own.still_at_work.take());
+        self.missing_answer = self.missing_answer.take().or(own.missing_answer.take());
         self.omitted_denials += std::mem::take(&mut own.omitted_denials);
         for denial in std::mem::take(&mut own.denials) {
             self.remember_denial(denial);

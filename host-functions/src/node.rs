@@ -53,6 +53,8 @@ pub struct Node {
     files_read: Mutex<HashSet<FileIdentity>>,
     runner: Runner,
     without_sandbox: WithoutSandbox,
+    sandbox_lacks: OnceLock<String>,
+    firewall_declarations: OnceLock<Vec<String>>,
 }
 
 /// Error of opening a node.
@@ -83,7 +85,7 @@ impl Node {
 
     /// Returns true for another root, and in `docker build`. Neither has a kernel or services of its own.
     pub fn is_image(&self) -> bool {
-        !self.is_live() || container::builds_image()
+        !self.is_live() || container::is_bare()
     }
 
     /// Sets what may run in a container that [lacks namespaces](container::lacks_namespaces).
@@ -94,6 +96,20 @@ impl Node {
 
     pub(crate) fn without_sandbox(&self) -> WithoutSandbox {
         self.without_sandbox
+    }
+
+    /// Returns false in a plan.
+    pub(crate) fn is_applying(&self) -> bool {
+        self.without_sandbox != WithoutSandbox::Never
+    }
+
+    pub(crate) fn note_weak_sandbox(&self, missing_feature: &str) {
+        self.sandbox_lacks.get_or_init(|| missing_feature.to_owned());
+    }
+
+    /// Returns the feature of the kernel without which a sandbox of this run has been made.
+    pub fn sandbox_lacks(&self) -> Option<&str> {
+        self.sandbox_lacks.get().map(String::as_str)
     }
 
     /// Opens the node whose root is the directory `root`. Gathers the built-in facts that are
@@ -145,6 +161,8 @@ impl Node {
             files_read: Mutex::default(),
             runner,
             without_sandbox: WithoutSandbox::default(),
+            sandbox_lacks: OnceLock::new(),
+            firewall_declarations: OnceLock::new(),
         };
         protected.iter().try_for_each(|path| node.protect(path))?;
         Ok(node)
@@ -219,6 +237,15 @@ impl Node {
     /// effects. One query then reads the packages of all resources. This grants no permissions.
     pub fn announce<'e>(&self, objects: impl IntoIterator<Item = (&'e str, &'e [u8])>) {
         self.packages.announce(objects);
+    }
+
+    /// Sets the answer of `kernel.firewall-declarations`. Only the first call has an effect.
+    pub fn set_firewall_declarations(&self, desired_states: Vec<String>) {
+        let _ = self.firewall_declarations.set(desired_states);
+    }
+
+    pub(crate) fn firewall_declarations(&self) -> Vec<String> {
+        self.firewall_declarations.get().cloned().unwrap_or_default()
     }
 
     /// Sets the paths that resources of the run claim. Only the first call has an effect.

@@ -36,6 +36,8 @@ pub struct RehearsalSettings {
     pub settled: BTreeSet<String>,
     /// Addresses of resources whose files the machine lacks, with the reason.
     pub impossible: BTreeMap<String, String>,
+    /// Units that run on the node, but that have not started in the machine before any change.
+    pub unstartable_units: BTreeSet<String>,
     /// Kernel parameters that the manifest names and the node has.
     pub parameters: BTreeSet<String>,
     /// True to log [`REQUEST_USED`].

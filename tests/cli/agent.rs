@@ -243,6 +243,23 @@ fn next_key_takes_over_from_a_stolen_one() {
 }
 
 #[test]
+fn leaver_in_failing_release_stays_out() {
+    let agent = Agent::new();
+    let keys = |name: &str| {
+        motd(&format!("ssh-ed25519 AAAA{name}")).replace("/etc/motd", "/etc/authorized_keys")
+    };
+    agent.push(&keys("leaver"));
+    let _ = agent.run_agent().success();
+    agent.push(
+        &(keys("heir") + &motd("").replace("\"motd\"", "\"broken\"").replace("/etc/", "/missing/")),
+    );
+    for _ in 0..3 {
+        let output = agent.run_agent().exits_with(1);
+        assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir", "{output}");
+    }
+}
+
+#[test]
 fn failed_release_is_taken_back_and_not_tried_again() {
     let agent = Agent::new();
     let broken = motd("two")

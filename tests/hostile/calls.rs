@@ -215,7 +215,7 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn process_and_account_calls_follow_contract() {
-        try_interfaces(&["processes", "accounts"]);
+        try_interfaces(&["processes", "checks", "accounts"]);
     }
 
     #[test]
@@ -241,6 +241,7 @@ mod root {
             "backups",
             "permissions",
             "processes",
+            "checks",
             "accounts",
             "packages",
             "upgrades",

@@ -393,11 +393,45 @@ fn docker_build_makes_image_that_serves_its_page() {
         &inside("/mnt/runtime plan /mnt/site.hcl --cache-dir /code").exits_with(1),
         "a plan runs no program without it",
     );
-    let with_policy = "echo 'builtins { allow = [\"*\"] }\nhealth { run = [[\"/usr/bin/curl\", \"**\"]] }' > /root/policy.hcl; /mnt/runtime apply /mnt/site.hcl --cache-dir /code --policy /root/policy.hcl";
+    let with_policy = "echo 'builtins { allow = [\"*\"] }\nhealth { run = [[\"/usr/bin/curl\", \"**\"]] }' > /root/policy.hcl; /mnt/runtime apply --build-image /mnt/site.hcl --cache-dir /code --policy /root/policy.hcl";
     assert_contains(&inside(with_policy).exits_with(1), "unconfined_queries = true");
     assert_contains(
-        &inside("sed -i s/listen/wrong/ /mnt/site.hcl; /mnt/runtime apply /mnt/site.hcl --cache-dir /code")
+        &inside("sed -i s/listen/wrong/ /mnt/site.hcl; /mnt/runtime apply --build-image /mnt/site.hcl --cache-dir /code")
             .exits_with(1),
-        "unknown directive",
+        "`--reveal`", );
+    assert_contains(
+        &inside("/mnt/runtime apply /mnt/site.hcl").exits_with(64),
+        "pass `--build-image`",
+    );
+
+    // A container that lives on keeps its state. A rejected file is restored, and its validator prints no secret.
+    let file = |name: &str, more: &str| {
+        resource(
+            "file",
+            name,
+            &format!("path = \"/srv/{name}\"; meta {{ removed = \"delete\" }}; {more}"),
+        )
+    };
+    let secret = file("secret", r#"content = sensitive("correct-horse")"#);
+    let rejected = file(
+        "rejected",
+        r#"content = ""; validate = ["/bin/sh", "-c", "cat /srv/secret && false", "{}"]"#,
+    );
+    let apply = |site: &str| {
+        format!(
+            "echo '{site}' > /root/site.hcl; /mnt/runtime apply /root/site.hcl --cache-dir /code"
+        )
+    };
+    let runs = [
+        apply(&(file("dropped", "content = \"\"") + &secret)) + " --state-dir /var/lib/runtime",
+        apply(&secret),
+        apply(&(rejected + &secret)),
+    ];
+    let ended =
+        inside(&(runs.join("; ") + "; cd /srv; test -e secret -a ! -e dropped -a ! -e rejected"))
+            .success();
+    assert!(
+        ended.stdout.contains("; rolled back") && !ended.to_string().contains("correct-horse"),
+        "{ended}"
     );
 }

@@ -53,6 +53,8 @@ fn request() -> NodeRequest {
         approved: None,
         again: false,
         keeps_undo_logs: false,
+        passes_stdout: false,
+        builds_image: false,
         manifests_of_agent: Default::default(),
         undo_on_failure: false,
         confirm: runtime_model::confirm::ConfirmMode::Off,

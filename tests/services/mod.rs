@@ -46,6 +46,7 @@ mod replacement;
 mod retiring;
 mod roles;
 mod rollouts;
+mod safeguards;
 mod sandbox;
 mod secret_files;
 mod servers;

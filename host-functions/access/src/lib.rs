@@ -39,7 +39,7 @@ pub use grant::{
     READ_SECRET_FILES, UNDO_COMMAND_CAPABILITY, is_qualifier,
 };
 pub use objects::{
-    ANY, ArgumentsPattern, CONNECT, Domain, EnvironmentVariable, HostInterface, HttpTarget,
+    ANY, ArgumentsPattern, CHECK, CONNECT, Domain, EnvironmentVariable, HostInterface, HttpTarget,
     InputGrant, JOIN, MAX_ARGUMENTS, NamePattern, NamePatternError, ObjectGrant, ObjectRule,
     ProgramInputs, RequestPattern, TCP, files_run, is_exclusive, is_read_only,
 };

@@ -29,7 +29,7 @@ const INIT_PROCESS_NAMES: [(&str, &str); 5] = [
 
 pub(super) fn gather(root: &Root) -> Option<Json> {
     let system = detect_init_system(root);
-    let is_image = system.is_none() && (!root.is_system() || crate::container::builds_image());
+    let is_image = system.is_none() && (!root.is_system() || crate::container::is_bare());
     // The package of systemd may come in the same run.
     Some(match is_image && !exists(root, "/etc/alpine-release") {
         true => json!({ "system": system, "at_boot": "systemd" }),

@@ -97,6 +97,19 @@ impl kernel::Host for HostContext {
         self.replace_firewall_table(&table, rules.as_deref())
     }
 
+    fn firewall_declarations(&mut self, table: String) -> Result<Vec<String>, HostCallError> {
+        firewall::check_name(&table)?;
+        self.authorize(&host_access::AccessRequest {
+            function: "kernel.firewall-declarations",
+            ..requests::read_firewall(&table)
+        })?;
+        Ok(if self.permissions().grant.builtin {
+            self.node().firewall_declarations()
+        } else {
+            Vec::new()
+        })
+    }
+
     fn local_time(&mut self) -> Result<String, HostCallError> {
         self.authorize(&requests::local_time())?;
         Ok(jiff::ZonedDateTime::now().strftime("%Y-%m-%dT%H:%M:%S").to_string())

@@ -5,7 +5,7 @@ use host_access::objects::pattern::words;
 use host_access::text::escape_bytes;
 use host_access::{
     AccessRequest, DenialRule, Domain, Grant, MAX_NAME, MAX_PATH_BYTES, NamePattern, NodePath,
-    ProgramInputs,
+    Permission, ProgramInputs,
 };
 use rustix::fs::{FileType, OFlags};
 
@@ -17,7 +17,7 @@ use crate::tree::identity::FileIdentity;
 use crate::tree::resolve::{self, PathTarget};
 
 impl HostContext {
-    /// Checks the program of an authorized command, and for `run` its directory and the absolute
+    /// Checks the program of an authorized command, and outside the sandbox its directory and the absolute
     /// paths in its arguments. Policy must not deny them, and a module that is not built in must
     /// not be able to write them. A confined program that writes directories works on such files.
     pub(super) fn check_files_run(
@@ -32,13 +32,17 @@ impl HostContext {
         if !is_foreign && denied.is_empty() {
             return Ok(());
         }
-        let verb = if request.function == "processes.query" { "query" } else { "run" };
+        let verb = request.permissions.iter().find_map(|permission| match permission {
+            Permission::Command { verb, .. } => Some(*verb),
+            _ => None,
+        });
+        let verb = verb.unwrap_or("run");
         let arguments = command.arguments.iter().flat_map(GuestText::plain_parts);
         let paths =
             arguments.flat_map(words).filter(|word| word.starts_with('/')).map(str::as_bytes);
         let paths = paths
             .chain(command.directory.as_ref().map(NodePath::as_bytes))
-            .filter(|_| verb == "run" && command.writes.as_ref().is_none_or(Vec::is_empty));
+            .filter(|_| verb != "query" && command.writes.as_ref().is_none_or(Vec::is_empty));
         for path in std::iter::once(command.program.as_bytes()).chain(paths) {
             let Some(found) = self.find(path)? else { continue };
             if let Some(pattern) = self.find_deny_pattern(&denied, path, &found) {

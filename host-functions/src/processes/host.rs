@@ -6,7 +6,7 @@ use host_access::text::{escape, truncate};
 use host_access::{AccessRequest, NodePath, ProgramInputs, TCP};
 
 use super::command::Command;
-use super::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK};
+use super::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES};
 use super::native::{PrivateCopy, ProcessReport, ProcessStatus};
 use super::requests;
 use crate::accounts::AccountKind;
@@ -26,9 +26,11 @@ impl wit::Host for HostContext {
             self.authorize(&requests::query(&command, self.inputs(&command)?))?;
             self.require_control(&command, directory)?;
         }
-        let report = self.report_of_query("processes.query", &command)?;
-        // The output of a query that succeeds is data, and no message for the operator.
-        self.guest_result(&report, &command, report.ended != ProcessStatus::Exited(0))
+        // A built-in type knows what its own programs need, and they run faster without the watch.
+        let is_watched = !self.permissions().grant.builtin;
+        let report = self.report_of_query("processes.query", &command, is_watched)?;
+        self.require_answer(&report, &command)?;
+        self.query_result(&report, &command)
     }
 
     fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -52,7 +54,7 @@ impl wit::Host for HostContext {
 
     fn capture(&mut self, command: wit::Command) -> Result<String, HostCallError> {
         let command = Command { writes: None, ..self.command(command)? };
-        let report = self.report_of_query("processes.capture", &command)?;
+        let report = self.report_of_query("processes.capture", &command, false)?;
         self.refuse_moved_secret(&report, &command)?;
         // The guest may use the new slot in any form, so it must hold nothing that policy restricts.
         let problem = match report.ended {
@@ -77,7 +79,7 @@ impl wit::Host for HostContext {
 
 impl HostContext {
     /// Converts and checks a guest's command.
-    fn command(&self, from: wit::Command) -> Result<Command, HostCallError> {
+    pub(super) fn command(&self, from: wit::Command) -> Result<Command, HostCallError> {
         let from = supported(from)?;
         if !from.confined && !from.writes.is_empty() {
             return Err(HostCallError::invalid("`writes` needs a confined program"));
@@ -158,18 +160,20 @@ impl HostContext {
     }
 
     /// Runs a query. No [trace](crate::trace) repeats this call: the check itself costs
-    /// little more than the program.
-    fn report_of_query(
+    /// little more than the program. If it `is_watched`, the report has its blind spot.
+    pub(super) fn report_of_query(
         &mut self,
         function: &'static str,
         command: &Command,
+        is_watched: bool,
     ) -> Result<ProcessReport, HostCallError> {
         let request = AccessRequest { function, ..requests::query(command, self.inputs(command)?) };
         self.authorize(&request)?;
         self.spoil_trace();
         self.check_files_run(&request, command)?;
         // The exit code of a query is an answer, so a connection that it misses must not go unnoticed.
-        let view = PrivateCopy { needs_listener: true, ..self.private_copy(command)? };
+        let named_paths = is_watched.then(|| super::checks::named_paths(command));
+        let view = PrivateCopy { needs_listener: true, named_paths, ..self.private_copy(command)? };
         self.query_program(command, view)
     }
 
@@ -189,9 +193,18 @@ impl HostContext {
         )))
     }
 
+    pub(super) fn query_result(
+        &mut self,
+        report: &ProcessReport,
+        command: &Command,
+    ) -> Result<wit::Finished, HostCallError> {
+        // The output of a query that succeeds is data, and no message for the operator.
+        self.guest_result(report, command, report.ended != ProcessStatus::Exited(0))
+    }
+
     /// Converts a report for the guest. Withholds the output if the program may have read a secret. With `reveals`,
     /// the operator can ask for such output.
-    fn guest_result(
+    pub(super) fn guest_result(
         &mut self,
         report: &ProcessReport,
         command: &Command,
@@ -231,7 +244,7 @@ fn unreachable(name: &str) -> wit::Unreachable {
     match name {
         BLOCKED_NETWORK => wit::Unreachable::Network,
         BLOCKED_NAMESPACES => wit::Unreachable::Namespaces,
-        "/proc" => wit::Unreachable::Processes,
+        BLOCKED_PROCESSES => wit::Unreachable::Processes,
         socket => wit::Unreachable::Socket(socket.to_owned()),
     }
 }

@@ -5,6 +5,7 @@
 //! the node, and then [`native`] runs it. There is no shell, no search for the program, and no
 //! inherited environment.
 
+mod checks;
 mod command;
 mod files_run;
 mod host;
@@ -17,6 +18,7 @@ mod start;
 mod validate;
 mod writable_tree;
 
+pub use checks::MissingAnswer;
 pub use command::{Command, MAX_OUTPUT_BYTES, MAX_SOCKETS, MAX_TEXT_BYTES, MAX_VARIABLES};
 pub use reveal::RevealedOutput;
 pub use start::check_health;

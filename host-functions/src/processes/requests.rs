@@ -1,13 +1,19 @@
 //! Permissions that the functions of `processes` need.
 
 use host_access::{
-    AccessRequest, CONNECT, Operation, PathOperation, Permission, ProgramInputs, SecretForm,
+    AccessRequest, CHECK, CONNECT, Operation, PathOperation, Permission, ProgramInputs, SecretForm,
 };
 
 use super::Command;
 
 pub(crate) fn query(command: &Command, inputs: ProgramInputs) -> AccessRequest {
     command_request("processes.query", Operation::Content, "query", command, inputs)
+}
+
+/// A check on the node needs the rights of its query too, since a plan runs that query.
+pub(crate) fn check(command: &Command, inputs: ProgramInputs) -> AccessRequest {
+    command_request("checks.check", Operation::Content, CHECK, command, inputs.clone())
+        .needs(Permission::Command { verb: "query", arguments: command.line(), inputs })
 }
 
 pub(crate) fn run(command: &Command, inputs: ProgramInputs) -> AccessRequest {

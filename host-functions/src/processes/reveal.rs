@@ -39,7 +39,7 @@ impl RevealedOutput {
 
 impl HostContext {
     /// Shows the operator the output that the guest and the report do not get, if the operator has asked for that.
-    pub(super) fn reveal(&self, command: &Command, report: &ProcessReport) {
+    pub(crate) fn reveal(&self, command: &Command, report: &ProcessReport) {
         let Some(revealed) = self.node().revealed() else { return };
         let mut text =
             String::from_utf8_lossy(&[&*report.stdout, &*report.stderr].concat()).into_owned();

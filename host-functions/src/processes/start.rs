@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use super::command::{Command, DEFAULT_UMASK};
 use super::native::{
     Leftovers, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec,
-    RunError, SensitiveBytes, starting,
+    ProcessStatus, RunError, SensitiveBytes, starting,
 };
 use super::own::own_spec;
 use crate::accounts::AccountKind;
@@ -42,7 +42,16 @@ impl HostContext {
         }
         let confined = self.spec(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
-            Ok(report) => return Ok(report),
+            Ok(report) => {
+                let Some(feature) = &report.sandbox_lacks else { return Ok(report) };
+                self.node().note_weak_sandbox(feature);
+                let may_leave = self.permissions().grant.objects.unconfined_queries
+                    && self.permissions().grant.builtin;
+                if report.ended == ProcessStatus::Exited(0) || has_planned || !may_leave {
+                    return Ok(report);
+                }
+                format!("the sandbox lacks {feature}")
+            }
             Err(RunError::Confine { doing, why }) => {
                 format!("{}: {}", escape(&doing), escape(&why))
             }
@@ -70,6 +79,20 @@ impl HostContext {
         let free = ProcessSpec { isolation: ProcessIsolation::NoNewRights, ..confined };
         let report = self.node().runner().run(&free).map_err(|error| call_error(error, command))?;
         Ok(ProcessReport { touched_watched: has_secrets, ..report })
+    }
+
+    /// Runs a check outside the sandbox. The caller has authorized the request.
+    pub(super) fn check_on_node(&self, command: &Command) -> Result<ProcessReport, HostCallError> {
+        let spec = self.spec(command, ProcessIsolation::Free)?;
+        self.run_spec(&spec, command).map_err(|error| call_error(error, command))
+    }
+
+    fn run_spec(&self, spec: &ProcessSpec, command: &Command) -> Result<ProcessReport, RunError> {
+        let run = || self.node().runner().run_command(spec);
+        match command.withholds_output() {
+            true => crate::rehearsal::between_surveys(self.deadline(), run),
+            false => run(),
+        }
     }
 
     /// Returns true in a container that cannot make a sandbox. Fails there, unless this module may do without one.
@@ -141,11 +164,7 @@ impl HostContext {
         self.record_program(command)?;
         let before = self.may_have_changed();
         self.mark_change();
-        let run = || self.node().runner().run(&spec);
-        let result = match command.withholds_output() {
-            true => crate::rehearsal::between_surveys(self.deadline(), run),
-            false => run(),
-        };
+        let result = self.run_spec(&spec, command);
         if let Err(RunError::Start { .. } | RunError::Confine { .. }) = &result {
             self.clear_change_mark(before);
         }

@@ -6,7 +6,11 @@ use std::os::unix::ffi::OsStringExt as _;
 use host_access::{AssetName, Attributes, NodePath, SecretForm, Sensitivity, join};
 use zeroize::Zeroizing;
 
-use super::native::{PlannedContent, PlannedKind, PlannedObject, ProcessStatus, SensitiveBytes};
+use super::checks;
+use super::native::{
+    PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessReport, ProcessStatus,
+    SensitiveBytes,
+};
 use super::{Command, requests};
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -20,8 +24,8 @@ pub struct ValidatorResult {
     pub ended: ProcessStatus,
     /// Complete output of both streams, not escaped. `None` if the program may have read a secret.
     pub output: Option<String>,
-    /// Sockets that the program could not reach.
-    pub blocked: Vec<String>,
+    /// Says how the sandbox may have caused the failure of the program.
+    pub sandbox_cause: Option<String>,
 }
 
 impl HostContext {
@@ -145,10 +149,17 @@ impl HostContext {
         view.watched = self.node().secret_files().existing(self.node().root());
         view.watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
         view.objects = planned;
-        let report = self.query_program(command, view)?;
+        let has_sandbox = !crate::container::lacks_namespaces();
+        let may_read_unseen = !has_sandbox && view.known_secret_files.is_some();
+        let report = self.query_program(command, view.clone())?;
         self.refuse_moved_secret(&report, command)?;
+        // The watch slows a program down, and a validator that passes has passed.
+        let has_failed = has_sandbox && matches!(report.ended, ProcessStatus::Exited(1..));
+        let sandbox_cause =
+            if has_failed { self.sandbox_cause(command, view, &report) } else { None };
         let output = Zeroizing::new([&*report.stdout, &*report.stderr].concat());
-        let has_read_secret = report.touched_watched
+        let has_read_secret = may_read_unseen
+            || report.touched_watched
             || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());
         // Validators open private keys that no run wrote, and their messages are needed. So only a
         // printed key counts.
@@ -163,6 +174,24 @@ impl HostContext {
             self.reveal(command, &report);
         }
         let output = (!is_withheld).then(|| String::from_utf8_lossy(&output).into_owned());
-        Ok(ValidatorResult { ended: report.ended, output, blocked: report.blocked })
+        Ok(ValidatorResult { ended: report.ended, output, sandbox_cause })
+    }
+
+    fn sandbox_cause(
+        &mut self,
+        command: &Command,
+        view: PrivateCopy,
+        failed: &ProcessReport,
+    ) -> Option<String> {
+        if !failed.blocked.is_empty() {
+            return Some(format!(
+                "the program cannot connect to {} during a validation",
+                failed.blocked.join(", ")
+            ));
+        }
+        checks::weakness(failed).or_else(|| {
+            let view = PrivateCopy { named_paths: Some(checks::named_paths(command)), ..view };
+            checks::blind_spot(&self.query_program(command, view).ok()?, command)
+        })
     }
 }

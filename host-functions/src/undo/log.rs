@@ -42,6 +42,11 @@ pub(super) enum UndoEntry {
         resource: String,
         is_open: bool,
     },
+    /// A service subscribes to the resource, which is about to change.
+    Subscriber {
+        resource: String,
+        service: ObjectName,
+    },
     /// An undo has made the action with this index.
     Done(usize),
 }
@@ -109,6 +114,8 @@ pub struct Log {
     pub(super) objects: Vec<ChangedObject>,
     /// Actions that no undo has made yet, each with its index and resource.
     pub(super) actions: Vec<(usize, String, UndoAction)>,
+    /// Services that read what a resource has changed.
+    subscribers: BTreeSet<(String, ObjectName)>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
@@ -130,6 +137,7 @@ impl Log {
     pub fn read(directory: &Path) -> io::Result<Self> {
         let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut subscribers = BTreeSet::new();
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
                 Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
@@ -160,6 +168,9 @@ impl Log {
                 Ok(UndoEntry::Transaction { resource, is_open: false }) => {
                     open.remove(&resource);
                 }
+                Ok(UndoEntry::Subscriber { resource, service }) => {
+                    subscribers.insert((resource, service));
+                }
                 Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
             }
@@ -171,7 +182,7 @@ impl Log {
             )
         };
         actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
-        Ok(Self { directory: directory.to_owned(), objects, actions })
+        Ok(Self { directory: directory.to_owned(), objects, actions, subscribers })
     }
 
     /// Returns true if the run has not begun any change.
@@ -182,13 +193,58 @@ impl Log {
     /// Returns true if the run has changed an object, or has done anything else that an undo can
     /// answer.
     pub fn has_changes(&self) -> bool {
-        self.objects
-            .iter()
-            .any(|object| !object.after.as_ref().is_some_and(|after| after.matches(&object.before)))
+        self.objects.iter().any(ChangedObject::may_differ)
             || self
                 .actions
                 .iter()
                 .any(|(.., action)| !matches!(action, UndoAction::Irreversible(_)))
+    }
+
+    /// Returns true if the run has certainly changed nothing.
+    pub fn is_without_effect(&self) -> bool {
+        self.actions.is_empty() && !self.has_changes()
+    }
+
+    /// Adds the refreshes that this run still owed at its end. A `later` run, a person or a reboot has made the service read the
+    /// new files by now, so the undo must make it read the restored files.
+    pub fn add_owed_refreshes(&mut self, later: &[Self]) {
+        let changed = BTreeSet::from_iter(
+            self.objects.iter().filter(|object| object.may_differ()).map(|object| &object.resource),
+        );
+        let later = || later.iter().flat_map(|log| &log.actions);
+        for (resource, service) in
+            self.subscribers.iter().filter(|(resource, _)| changed.contains(resource))
+        {
+            let is_refresh = |(.., action): &&(usize, String, UndoAction)| matches!(action, UndoAction::Refresh { service: other, .. } if other == service);
+            if !self.actions.iter().any(|entry| is_refresh(&entry)) {
+                let restart = (
+                    usize::MAX,
+                    resource.clone(),
+                    UndoAction::Refresh { service: service.clone(), is_reload: false },
+                );
+                self.actions.push(later().find(is_refresh).cloned().unwrap_or(restart));
+            }
+        }
+        for entry @ (_, resource, action) in later() {
+            if matches!(action, UndoAction::Repeat(command) if command.causes.iter().any(|cause| changed.contains(cause)))
+                && self.actions.iter().all(|(_, other, _)| other != resource)
+            {
+                self.actions.push(entry.clone());
+            }
+        }
+    }
+
+    /// Returns the copy of a file's content. `None` if there is no copy, or it has over `max_bytes`.
+    pub(super) fn old_content(
+        &self,
+        file: &super::PathState,
+        max_bytes: u64,
+    ) -> Option<Zeroizing<Vec<u8>>> {
+        let path = file.copy_in(&self.directory)?;
+        if path.metadata().ok()?.len() > max_bytes {
+            return None;
+        }
+        std::fs::read(path).ok().map(Zeroizing::new)
     }
 
     /// Notes durably that the action with this index is made.
@@ -200,6 +256,10 @@ impl Log {
 }
 
 impl ChangedObject {
+    fn may_differ(&self) -> bool {
+        !self.after.as_ref().is_some_and(|after| after.matches(&self.before))
+    }
+
     fn set_after(&mut self, after: ObjectState) {
         // An overlay copies an object at its first change. The copy keeps the inode number, but not the time.
         if let (ObjectState::Path(before), ObjectState::Path(after)) = (&mut self.before, &after)
@@ -236,7 +296,9 @@ pub(super) fn open_to_append(directory: &Path, header: &serde_json::Value) -> io
 
 /// Appends an entry with one write, so that those of several threads do not mix.
 pub(super) fn append(mut file: &File, entry: &UndoEntry) -> io::Result<()> {
-    let mut line = Zeroizing::new(serde_json::to_vec(entry)?);
+    // The first line end closes an entry that a full disk has cut.
+    let mut line = Zeroizing::new(vec![b'\n']);
+    serde_json::to_writer(&mut *line, entry)?;
     line.push(b'\n');
     file.write_all(&line)
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use host_access::{ObjectGrant, SecretLimit, join};
 
+use super::access;
 use super::log::{ChangedObject, Log, RecordedCommand, UndoAction};
 use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
@@ -110,7 +111,9 @@ impl Undo {
         keep_occupied_directories(&context, &log, &mut steps);
         for (index, (_, resource, action)) in log.actions.iter().enumerate() {
             let (subject, effect) = match action {
-                UndoAction::Refresh { service, .. } if !was_active(&log, service) => continue,
+                UndoAction::Refresh { service, .. } if !was_active(&context, &log, service) => {
+                    continue;
+                }
                 UndoAction::Refresh { service, is_reload } => (
                     format!("{} of {service}", if *is_reload { "reload" } else { "restart" }),
                     match policy::is_denied(&denied, service) {
@@ -143,6 +146,13 @@ impl Undo {
         };
         let interrupted_paths = half_restored.into_iter().filter_map(path).collect();
         Self { context, log, denied, interrupted_paths, steps }
+    }
+
+    /// Returns the objects through which the run of `log` has revoked somebody's access, such as `user bob`.
+    pub fn revoked_access(node: &Arc<Node>, log: &Log) -> Vec<String> {
+        let context = HostContext::of_host(node, &[], Instant::now() + STEP_TIMEOUT);
+        let revoked = log.objects.iter().filter(|object| access::is_revoked(&context, log, object));
+        revoked.map(|object| object.name.to_string()).collect()
     }
 
     /// Returns true if only refreshes have failed, or nothing. Another undo of the run could do no more.
@@ -185,9 +195,14 @@ fn needs_deleted_file(command: &RecordedCommand, steps: &[UndoStep]) -> bool {
     deleted.any(|step| command.line.iter().flatten().any(|word| *word == step.subject))
 }
 
-fn was_active(log: &Log, service: &ObjectName) -> bool {
-    let before =
-        log.objects.iter().find(|object| object.name == *service).map(|object| &object.before);
+fn was_active(context: &HostContext, log: &Log, service: &ObjectName) -> bool {
+    let before = log
+        .objects
+        .iter()
+        .find(|object| object.name == *service)
+        .map(|object| object.before.clone());
+    let before = before
+        .or_else(|| context.state_of(service, super::Extent::Whole, ContentCopy::Nothing).ok());
     matches!(before, Some(ObjectState::Service(state)) if state.is_active)
 }
 
@@ -272,6 +287,10 @@ impl Planner<'_> {
         };
         let (diff, warning) =
             (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
+        let warning = warning.or_else(|| {
+            access::is_revoked(self.context, self.log, object)
+                .then_some("the access that the run has revoked returns")
+        });
         Some(UndoStep {
             claim: name.claim(),
             present: present.summary(),

@@ -158,6 +158,21 @@ impl HostContext {
             .append(&UndoEntry::Action { resource: self.permissions().resource.clone(), action })
     }
 
+    /// Records that the service of this unit subscribes to the resource. Call it before the change.
+    pub fn record_subscriber(&self, unit: &str) {
+        let service = match unit.strip_suffix(".service") {
+            Some(name) if !self.node().systemd().is_init() => {
+                ObjectName::OpenrcService(name.to_owned())
+            }
+            _ => ObjectName::Unit(unit.to_owned()),
+        };
+        // If the log takes no entry, the change fails at its own entry.
+        let _ = self.node().recorder().append(&UndoEntry::Subscriber {
+            resource: self.permissions().resource.clone(),
+            service,
+        });
+    }
+
     /// Records that a package manager begins its work for this resource, or has succeeded.
     pub(crate) fn record_transaction(&self, is_open: bool) -> Result<(), HostCallError> {
         self.node().recorder().append(&UndoEntry::Transaction {

@@ -50,6 +50,26 @@ pub(super) struct OpenLog {
     directory: PathBuf,
     remaining_bytes: AtomicU64,
     copies: AtomicU64,
+    /// Number of calls of [`Self::sync`].
+    sync_requests: AtomicU64,
+    /// Number of those calls whose entries are on disk. `None` after an error.
+    synced: Mutex<Option<u64>>,
+}
+
+impl OpenLog {
+    /// Makes the entries so far durable. The kernel reports a failed write to only one caller, and tells the other callers
+    /// that all is well. So one thread asks at a time, and an error holds for the rest of the run.
+    fn sync(&self) -> io::Result<()> {
+        let own = self.sync_requests.fetch_add(1, Ordering::SeqCst) + 1;
+        let mut synced = self.synced.lock().unwrap_or_else(PoisonError::into_inner);
+        if synced.ok_or(rustix::io::Errno::IO)? < own {
+            let requests = self.sync_requests.load(Ordering::SeqCst);
+            *synced = None;
+            self.file.sync_data()?;
+            *synced = Some(requests);
+        }
+        Ok(())
+    }
 }
 
 impl std::fmt::Debug for Recorder {
@@ -72,7 +92,7 @@ impl Recorder {
 
     /// Ends the record, and makes it durable.
     pub fn finish(&self) -> io::Result<()> {
-        std::mem::take(&mut *self.lock()).log.map_or(Ok(()), |log| log.file.sync_data())
+        std::mem::take(&mut *self.lock()).log.map_or(Ok(()), |log| log.sync())
     }
 
     /// Sets the key for the digests of contents.
@@ -98,6 +118,8 @@ impl Recorder {
                 directory,
                 remaining_bytes: max_content_bytes.into(),
                 copies: 0.into(),
+                sync_requests: 0.into(),
+                synced: Mutex::new(Some(0)),
             }));
             recording.key = key;
         }
@@ -114,16 +136,30 @@ impl Recorder {
             log.remaining_bytes
                 .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
         };
-        let mut copy =
-            log.filter(|log| take_room(log).is_ok()).and_then(|log| ContentCopy::new(&log).ok());
-        // A full disk must not stop the change that would free it.
-        let write = |chunk: &[u8]| drop(copy.take_if(|copy| copy.file.write_all(chunk).is_err()));
+        let mut copy = log.filter(|log| take_room(log).is_ok()).map(|log| ContentCopy::new(&log));
+        let write = |chunk: &[u8]| {
+            if let Some(Ok(open)) = &mut copy
+                && let Err(error) = open.file.write_all(chunk)
+            {
+                copy = Some(Err(error));
+            }
+        };
         let digest =
             hex::encode(hash(file.take(size), Sha256::new_with_prefix(self.key()), write)?);
-        if let Some(copy) = copy {
-            let _ = copy.keep_as(&digest);
+        match copy.map(|copy| copy?.keep_as(&digest)) {
+            // A full disk must not stop the change that would free it.
+            Some(Err(error))
+                if !matches!(
+                    error.kind(),
+                    io::ErrorKind::StorageFull
+                        | io::ErrorKind::QuotaExceeded
+                        | io::ErrorKind::FileTooLarge
+                ) =>
+            {
+                Err(error)
+            }
+            _ => Ok(digest),
         }
-        Ok(digest)
     }
 
     /// Returns true if the log of this run has all that restoring `state` needs.
@@ -143,8 +179,8 @@ impl Recorder {
         // An entry is on disk before its change, so an undo also finds what a power failure has left.
         // Without the later state, an undo takes the object for unchanged since.
         match entry {
-            UndoEntry::After { .. } => Ok(()),
-            _ => log.file.sync_data().map_err(recording_error),
+            UndoEntry::After { .. } | UndoEntry::Subscriber { .. } => Ok(()),
+            _ => log.sync().map_err(recording_error),
         }
     }
 }

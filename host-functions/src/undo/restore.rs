@@ -320,15 +320,32 @@ impl Undo {
             own_spec(node.root(), &[], STEP_TIMEOUT, ProcessIsolation::Free).and_then(|own| {
                 node.runner().run(&ProcessSpec { root: own.root, ..*command.spec.clone() })
             });
-        let report =
-            ran.map_err(|error| HostCallError::Other(format!("cannot run the command: {error}")))?;
+        let report = ran.map_err(|error| {
+            HostCallError::Other(format!(
+                "cannot run the command: {}",
+                host_access::text::error_chain(&error)
+            ))
+        })?;
         node.packages().invalidate();
         match report.ended {
             ProcessStatus::Exited(0) => Ok(()),
-            _ if command.has_secret || node.known_secrets().occur_in(&report.stderr) => {
-                Err(HostCallError::Other("the command failed; its output is sensitive".to_owned()))
+            _ if command.has_secret
+                || [&report.stdout, &report.stderr]
+                    .iter()
+                    .any(|output| node.known_secrets().occur_in(output)) =>
+            {
+                let program =
+                    host_access::NodePath::parse(command.spec.program.clone().into_bytes())?;
+                self.context.reveal(&crate::processes::Command::new(program, Vec::new()), &report);
+                Err(HostCallError::Other("the command failed; its output may be sensitive: `runtime undo --reveal` tries again, and shows it".to_owned()))
             }
-            _ => Err(HostCallError::Other(with_output("the command failed", &report.stderr))),
+            ProcessStatus::TimedOut => {
+                Err(HostCallError::Other("the command timed out".to_owned()))
+            }
+            _ => {
+                let output = if report.stderr.is_empty() { &report.stdout } else { &report.stderr };
+                Err(HostCallError::Other(with_output("the command failed", output)))
+            }
         }
     }
 }

@@ -215,7 +215,12 @@ impl DeclaredStep {
         match (&self.program, &self.request, self.verb == "get") {
             (Some(program), _, true) => {
                 let reads = program.reads.iter().map(|path| Need::read(path));
-                reads.chain([program.tool().only_queries().need()]).collect()
+                let tool = if program.unconfined {
+                    program.tool().only_checks()
+                } else {
+                    program.tool().only_queries()
+                };
+                reads.chain([tool.need()]).collect()
             }
             (Some(program), _, false) => {
                 let directory = program.writes.as_ref().filter(|_| self.verb == "create");
@@ -246,14 +251,21 @@ impl DeclaredStep {
         let unexpected = |code| Error::new(format!("`accept` of the type lacks the answer {code}"));
         if let Some(program) = &self.program {
             let call = program.call(declared, variables)?;
-            let finished = call.try_query()?;
+            let (mut finished, is_on_node) =
+                if program.unconfined { call.check()? } else { (call.try_query()?, false) };
             return match finished.status {
                 Status::Exited(code) if accepts(code.into(), &[0]) => {
                     let [stdout, stderr] =
                         [&finished.stdout, &finished.stderr].map(|it| answer_text(it));
                     Ok(json!({ "stdout": stdout?, "stderr": stderr?, "exit_code": code }))
                 }
-                _ => call.require_success(finished).and(Err(unexpected(0))),
+                _ => {
+                    if is_on_node {
+                        (finished.stdout, finished.stderr, finished.withheld) =
+                            (Vec::new(), Vec::new(), true);
+                    }
+                    call.require_success(finished).and(Err(unexpected(0)))
+                }
             };
         }
         let request = self.request.as_ref().expect("a step has a program or a request");

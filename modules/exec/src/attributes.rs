@@ -25,11 +25,11 @@ pub struct Attributes {
     #[attribute(identity, exported)]
     pub creates: Option<AbsolutePath>,
     /// Guard: a program and its arguments. The command runs only if this program exits with code 0.
-    /// The guard runs on a private copy of the node and changes nothing.
+    /// The guard must only read: an apply runs it on the node itself.
     pub only_if: Option<Vec<Word>>,
     /// Guard: a program and its arguments. The command runs only if this program does not exit with
-    /// code 0. After the command it must exit with code 0, or the resource fails. The guard runs on
-    /// a private copy of the node and changes nothing.
+    /// code 0. After the command it must exit with code 0, or the resource fails. The guard must only
+    /// read: an apply runs it on the node itself.
     pub unless: Option<Vec<Word>>,
     /// Program and arguments that roll the command back, in the same environment. `runtime undo`
     /// runs it, and so does `removed = "delete"` once the resource is no longer declared. Without
@@ -41,7 +41,7 @@ pub struct Attributes {
     #[attribute(ensure)]
     pub ensure: Presence,
     /// Absolute paths of local sockets, or of directories with sockets, that `only_if` and `unless`
-    /// may connect to: `["/run/postgresql"]` for `psql`, `["/run/dbus/system_bus_socket"]` for
+    /// may connect to in a plan: `["/run/postgresql"]` for `psql`, `["/run/dbus/system_bus_socket"]` for
     /// `systemctl`. A TCP server is written `"tcp:HOST:PORT"`. Guards also run in a plan, so list a socket only for guards that read and
     /// change nothing.
     #[attribute(identity)]
@@ -108,7 +108,8 @@ pub struct Attributes {
 pub fn capabilities() -> Vec<Capability> {
     vec![
         Capability::new("processes", "run", "*", "to run the declared command"),
-        Capability::new("processes", "query", "*", "to run guards, which cannot change the node"),
+        Capability::new("processes", "query", "*", "to run guards in the sandbox, as a plan does"),
+        Capability::new("processes", "check", "*", "to run guards on the node itself, in an apply"),
         Capability::new(
             "processes",
             "connect",

@@ -141,7 +141,11 @@ pub fn footprint(creates: Option<&str>, sockets: &[String], parallel: bool) -> F
         footprint.effect(Effect::program(socket, &["connect"]))
     });
     match creates {
-        Some(path) => footprint.effect(Effect::read_path(path)).affects(path),
-        None => footprint,
+        Some(path) if !is_device(path) => footprint.effect(Effect::read_path(path)).affects(path),
+        _ => footprint,
     }
+}
+
+pub fn is_device(path: &str) -> bool {
+    path.starts_with("/dev/")
 }

@@ -2,9 +2,11 @@
 
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::processes::{self, Finished, Status};
+use runtime_sdk::processes::{Finished, Status};
+use runtime_sdk::unstable::checks::{self, Answer};
 use runtime_sdk::{Diagnostic, HostCall as _, HostError, NodeResult, log};
 
+use crate::desired::is_device;
 use crate::desired::{Desired, ShowOutput};
 use crate::program::{self, Ids};
 use crate::word::Word;
@@ -16,6 +18,8 @@ pub enum RunDecision {
     NotNeeded,
     /// The guards cannot be evaluated, for this reason.
     Unknown(String),
+    /// Only the apply can evaluate the guards.
+    Undecided,
     /// The command is needed.
     Run {
         /// Reason that the plan shows.
@@ -34,6 +38,8 @@ enum GuardResult {
     Failed(String),
     /// The program or its working directory does not exist. The text names it.
     Missing(String),
+    /// Only the apply can evaluate the guard. The host tells the plan why.
+    Undecided,
     /// The guard cannot be evaluated on this node, for this reason.
     Indeterminate(String),
 }
@@ -66,7 +72,9 @@ fn decide_by_unless(unless: Option<&GuardResult>) -> Option<RunDecision> {
     match unless {
         Some(GuardResult::Succeeded) => Some(RunDecision::NotNeeded),
         Some(GuardResult::Indeterminate(why)) => Some(RunDecision::Unknown(why.clone())),
-        Some(GuardResult::Failed(_) | GuardResult::Missing(_)) | None => None,
+        Some(GuardResult::Failed(_) | GuardResult::Missing(_) | GuardResult::Undecided) | None => {
+            None
+        }
     }
 }
 
@@ -75,6 +83,7 @@ fn decide(
     unless: Option<GuardResult>,
     only_if: Option<GuardResult>,
 ) -> RunDecision {
+    let is_undecided = [&unless, &only_if].contains(&&Some(GuardResult::Undecided));
     let mut reasons = Vec::new();
     if let Some(path) = &desired.creates {
         reasons.push(format!("`{path}` does not exist"));
@@ -86,7 +95,8 @@ fn decide(
             reasons.push(format!("`unless` is false: {what}"));
             incomplete = Some(format!("`unless` cannot be evaluated yet: {what}"));
         }
-        Some(GuardResult::Succeeded | GuardResult::Indeterminate(_)) | None => {}
+        Some(GuardResult::Succeeded | GuardResult::Undecided | GuardResult::Indeterminate(_))
+        | None => {}
     }
     match only_if {
         Some(GuardResult::Failed(_)) => return RunDecision::NotNeeded,
@@ -95,7 +105,10 @@ fn decide(
         }
         Some(GuardResult::Indeterminate(why)) => return RunDecision::Unknown(why),
         Some(GuardResult::Succeeded) => reasons.push("`only_if` is true".to_owned()),
-        None => {}
+        Some(GuardResult::Undecided) | None => {}
+    }
+    if is_undecided {
+        return RunDecision::Undecided;
     }
     if reasons.is_empty() {
         reasons.push("`always` is true".to_owned());
@@ -105,6 +118,9 @@ fn decide(
 
 /// Returns true if anything exists at `path`.
 pub fn path_exists(path: &str) -> NodeResult<bool> {
+    if is_device(path) {
+        return checks::device_exists(path).before_change("inspect the path in `creates`");
+    }
     let handle = Object::open(path.as_bytes()).before_change("inspect the path in `creates`")?;
     Ok(handle.observe(Detail::empty()).before_change("inspect the path in `creates`")?.is_some())
 }
@@ -120,8 +136,10 @@ fn run_guard(
     desired: &Desired,
     ids: Ids,
 ) -> NodeResult<GuardResult> {
-    match processes::query(&program::guard(words, desired, ids)) {
-        Ok(finished) => {
+    match checks::check(&program::guard(words, desired, ids)) {
+        Ok(Answer::Undecided) => Ok(GuardResult::Undecided),
+        Ok(Answer::OnNode(finished)) => interpret_exit(attribute, &finished),
+        Ok(Answer::InSandbox(finished)) => {
             // A guard that says "no" on standard error may rather be broken.
             let logs_output = desired.show_output == ShowOutput::Always
                 || (desired.show_output == ShowOutput::OnFailure
@@ -148,15 +166,7 @@ fn run_guard(
 
 fn interpret_exit(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
     match finished.status {
-        Status::Exited(_) if finished.has_listed_processes() => {
-            Ok(GuardResult::Indeterminate(format!(
-                "the guard `{attribute}` cannot see the processes of the node: ask `systemctl`, or test a file"
-            )))
-        }
         Status::Exited(0) => Ok(GuardResult::Succeeded),
-        Status::Exited(_) if !finished.blocked.is_empty() => Ok(GuardResult::Indeterminate(
-            format!("the guard `{attribute}` {}", finished.describe_blocked()),
-        )),
         Status::Exited(_) => Ok(GuardResult::Failed(finished.status.words())),
         Status::Killed(_) | Status::TimedOut => Err(unchanged(Diagnostic::at(
             attribute,

@@ -1,8 +1,8 @@
 //! Resource type `exec`: runs a command only when it is needed.
 //!
 //! Each declaration says when its command runs: by a guard (`creates`, `unless`, `only_if`), by
-//! `refresh_only` or by `always`. Guards run as queries, which cannot change the node, so a plan
-//! evaluates them too. Unsupported on purpose: a search path for the program, and an implicit
+//! `refresh_only` or by `always`. An apply runs the guards on the node, and a plan runs them in the
+//! sandbox. Unsupported on purpose: a search path for the program, and an implicit
 //! shell.
 
 mod attributes;

@@ -89,7 +89,7 @@ pub fn check(desired: &Desired, prior: Option<&Prior>) -> NodeResult<CheckResult
         Some(RunDecision::Unknown(why) | RunDecision::Run { incomplete: Some(why), .. }) => {
             return Ok(CheckResult::CannotPlan(why));
         }
-        Some(need) => need == RunDecision::NotNeeded,
+        Some(need) => matches!(need, RunDecision::NotNeeded | RunDecision::Undecided),
     };
     if !is_in_effect {
         return Ok(CheckResult::InSync(Reading::default()));

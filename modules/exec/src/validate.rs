@@ -24,7 +24,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     )
     .capability("processes.run");
     if desired.only_if.is_some() || desired.unless.is_some() {
-        semantics = semantics.capability("processes.query");
+        semantics = semantics.capability("processes.query").capability("processes.check");
     }
     let is_present = desired.ensure == Presence::Present;
     if desired.undo.is_some() && is_present {
@@ -72,14 +72,11 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
     if desired
         .creates
         .as_ref()
-        .is_some_and(|path| matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys")))
+        .is_some_and(|path| matches!(path.split('/').nth(1), Some("proc" | "sys")))
     {
-        return Err(Diagnostic::at(
-            "creates",
-            "`creates` cannot be a path in `/dev`, `/proc` or `/sys`",
-        )
-        .hint("write `unless = [\"/usr/bin/test\", \"-e\", PATH]`")
-        .into());
+        return Err(Diagnostic::at("creates", "`creates` cannot be a path in `/proc` or `/sys`")
+            .hint("write `unless = [\"/usr/bin/test\", \"-e\", PATH]`")
+            .into());
     }
     check_sockets(desired)?;
     check_trigger(desired)?;

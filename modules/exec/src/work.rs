@@ -56,6 +56,13 @@ pub fn check(desired: &Desired, follows_failure: bool) -> NodeResult<CheckResult
             CheckResult::InSync(Reading { observed: observed_state(desired), ..Reading::default() })
         }
         RunDecision::Unknown(why) => CheckResult::CannotPlan(why),
+        RunDecision::Undecided => {
+            let change = change(desired, "if its guards agree".to_owned())?;
+            CheckResult::NeedsApply(Needed {
+                handles_refresh: true,
+                ..Needed::new(Action::Update, vec![change], Work { ids: Some(ids) })
+            })
+        }
         RunDecision::Run { reason, incomplete } => CheckResult::NeedsApply(Needed {
             incomplete_preview: incomplete,
             handles_refresh: true,
@@ -111,6 +118,7 @@ pub fn refresh(desired: &Desired) -> NodeResult<Outcome> {
     match guard::evaluate(desired, ids)? {
         RunDecision::Run { .. } => outcome(desired, &run(desired, ids)?),
         RunDecision::NotNeeded => Ok(Outcome { executed: false, ..Outcome::changed() }),
+        RunDecision::Undecided => unreachable!("a plan refreshes nothing"),
         RunDecision::Unknown(why) => Err(unchanged(Diagnostic::new(format!(
             "cannot determine if the command is needed: {why}"
         )))),

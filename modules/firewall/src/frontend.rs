@@ -128,6 +128,9 @@ impl Frontend {
     }
 
     fn apply_ufw(&self, desired: &Desired) -> Result<()> {
+        if desired.is_present() && !self.is_on {
+            ufw::add_first_rules()?;
+        }
         UFW.with(if self.is_on { &["--force", "enable"][..] } else { &["disable"] }).on_undo()?;
         if !desired.is_present() {
             return UFW.with(["disable"]).run();

@@ -135,22 +135,13 @@ pub struct State {
     rival: Option<Provider>,
 }
 
-/// Returns the table as it must be in force, with the rules of each `firewall_rule`.
-fn wanted_table(desired: &Desired) -> NodeResult<Option<String>> {
-    let chain = if desired.name.0 == TABLE { nftables::stored_rules()? } else { String::new() };
-    Ok(desired.table(&chain))
-}
-
-/// Returns a table without the rules of each `firewall_rule`, which report their own changes.
-fn without_declared_rules(table: &str) -> String {
+/// Returns a table without the rules in `chain`, since each `firewall_rule` reports its own changes.
+fn without_declared_rules(table: &str, chain: &str) -> String {
     let Some((before, rules, after)) = nftables::split_at_chain(table) else {
         return table.to_owned();
     };
-    let is_foreign = |line: &&str| {
-        !["allow", "deny", "reject"]
-            .iter()
-            .any(|action| line.contains(&format!(" comment \"{action}-")))
-    };
+    let is_foreign =
+        |line: &&str| line.rfind(" comment \"").is_none_or(|start| !chain.contains(&line[start..]));
     format!("{before}{}{after}", Vec::from_iter(rules.split('\n').filter(is_foreign)).join("\n"))
 }
 
@@ -162,6 +153,9 @@ pub struct LiveTable {
     /// Declared rules, as the kernel lists them.
     #[serde(skip)]
     declared: Option<String>,
+    /// Rules of each `firewall_rule`.
+    #[serde(skip)]
+    chain: String,
     /// True if the table is loaded at boot. `None` without systemd.
     is_enabled: Option<bool>,
 }
@@ -188,7 +182,17 @@ impl LiveTable {
                     == Some(FileState::Enabled),
             ),
         };
-        Ok(Self { rules: rules.as_deref().map(without_declared_rules), declared, is_enabled })
+        let chain = if name == TABLE {
+            nftables::chain(rules.as_deref().unwrap_or_default())?
+        } else {
+            String::new()
+        };
+        Ok(Self {
+            rules: rules.map(|rules| without_declared_rules(&rules, &chain)),
+            chain,
+            declared,
+            is_enabled,
+        })
     }
 
     /// Returns the first line that only one of the two has: the one in force, and the declared one.
@@ -331,17 +335,32 @@ impl StateType for Firewall {
             progress.stepwise("disable the table", systemd::disable(&desired::unit(name)))?;
         }
         owned_files::make_directory(DIRECTORY, UNCHANGED, &mut progress)?;
-        owned_files::apply(&desired.files(), &state.files, &mut progress)?;
-        if live.is_some_and(|live| live.rules != live.declared) {
+        let has_unit = desired.is_present() && is_enabled.is_some();
+        let start_unit = |progress: &mut Progress| {
+            progress.stepwise("load the table at boot", systemd::enable(&desired::unit(name)))?;
+            progress.stepwise("start the unit of the table", systemd::start(&desired::unit(name)))
+        };
+        let mut found = state.files.clone();
+        if has_unit && owned_files::action(desired.ensure, &found) == Action::Create {
+            // The start of the unit would load the table without the rules that have no file yet. So it gets an empty file.
+            let ([unit, _], [table, _]) = (desired.files(), desired::paths(name));
+            owned_files::apply(
+                &[unit, runtime_sdk::OwnedFile::text(table, "rules", Some("\n".to_owned()))],
+                &found,
+                &mut progress,
+            )?;
+            start_unit(&mut progress)?;
+            found = owned_files::read(&desired.files())?;
+        }
+        owned_files::apply(&desired.files(), &found, &mut progress)?;
+        if let Some(live) = live.filter(|live| live.rules != live.declared) {
             progress.whole(
                 "replace the table",
-                kernel::set_firewall(&name.0, wanted_table(desired)?.as_deref()),
+                kernel::set_firewall(&name.0, desired.table(&live.chain).as_deref()),
             )?;
         }
-        if desired.is_present() && is_enabled.is_some() {
-            progress.stepwise("load the table at boot", systemd::enable(&desired::unit(name)))?;
-            progress
-                .stepwise("start the unit of the table", systemd::start(&desired::unit(name)))?;
+        if has_unit {
+            start_unit(&mut progress)?;
         }
         Ok(Outcome::changed())
     }
@@ -391,6 +410,7 @@ mod tests {
     fn differing_rules_are_shown() {
         let rules = |text: &str| Some(text.to_owned());
         let live = LiveTable {
+            chain: String::new(),
             rules: rules("chain a {\n\tdrop\n}\n"),
             declared: rules("chain a {\n\taccept\n}\n"),
             is_enabled: None,

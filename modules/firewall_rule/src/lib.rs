@@ -61,7 +61,7 @@ impl Action {
         ["allow", "deny", "reject"][self as usize]
     }
 
-    /// Returns its name for nftables and firewalld.
+    /// Returns its name for firewalld.
     fn verdict(self) -> &'static str {
         ["accept", "drop", "reject"][self as usize]
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use firewalls::Provider;
+use firewalls::declared::{DeclaredRule, SOURCE_PREFIX};
 use firewalls::nftables::{self, CHAIN, INCLUDE, RULES, TABLE};
 use runtime_sdk::simple::*;
 use runtime_sdk::text_file::UNCHANGED;
@@ -12,37 +13,18 @@ use runtime_sdk::{Progress, log, owned_files};
 use crate::entry::{ANY, range};
 use crate::{Action, Rule};
 
-const SOURCE_PREFIX: &str = "# from ";
-
-fn name(rule: &Rule) -> String {
-    let ports =
-        rule.ports().map_or("all".to_owned(), |ports| format!("{ports}-{}", rule.protocol_name()));
-    let interface = rule.interface.as_ref().map(|name| format!("-on-{name}")).unwrap_or_default();
-    format!("{}-{ports}{interface}", rule.action.word())
+fn declared(rule: &Rule, sources: &BTreeSet<String>) -> DeclaredRule {
+    DeclaredRule {
+        action: rule.action.word().to_owned(),
+        ports: rule.ports(),
+        protocol: rule.protocol_name().to_owned(),
+        interface: rule.interface.clone(),
+        sources: sources.clone(),
+    }
 }
 
-/// The files that deny sort before those that allow.
 pub fn path(rule: &Rule) -> String {
-    format!("{RULES}/{}-{}.rule", if rule.action == Action::Allow { 2 } else { 1 }, name(rule))
-}
-
-fn text(rule: &Rule, sources: &BTreeSet<String>) -> String {
-    let line = |source: &String| {
-        let parts = [
-            rule.interface.as_ref().map(|name| format!("iifname \"{name}\" ")),
-            (source != ANY).then(|| {
-                format!("{} saddr {source} ", if source.contains(':') { "ip6" } else { "ip" })
-            }),
-            rule.ports().map(|ports| format!("{} dport {ports} ", rule.protocol_name())),
-        ];
-        let matches = String::from_iter(parts.into_iter().flatten());
-        format!(
-            "{SOURCE_PREFIX}{source}\n{matches}{} comment \"{}\"\n",
-            rule.action.verdict(),
-            name(rule)
-        )
-    };
-    sources.iter().map(line).collect()
+    format!("{RULES}/{}", declared(rule, &rule.from).file_name())
 }
 
 pub fn is_stored(rule: &Rule) -> Result<bool> {
@@ -70,11 +52,15 @@ pub fn sources(rule: &Rule) -> Result<Vec<BTreeSet<String>>> {
         stored.lines().filter_map(|line| Some(line.strip_prefix(SOURCE_PREFIX)?.to_owned())),
     );
     warn_of_own_chains(rule, &table);
-    let comment = format!("comment \"{}\"", name(rule));
+    // A new firewall has put the rule in force, but the rule exists only with its file.
+    if stored.is_empty() && !rule.from.is_empty() {
+        return Ok(vec![sources]);
+    }
+    let comment = declared(rule, &sources).comment();
     let own_lines = |rules: &str| {
         Vec::from_iter(rules.lines().filter(|line| line.ends_with(&comment)).map(str::to_owned))
     };
-    let is_in_force = stored == text(rule, &sources)
+    let is_in_force = stored == declared(rule, &sources).text()
         && own_lines(&table)
             == own_lines(&kernel::try_firewall(TABLE, &format!("chain {CHAIN} {{\n{stored}}}"))?);
     let other = if is_in_force { sources.clone() } else { BTreeSet::from([String::new()]) };
@@ -88,13 +74,13 @@ pub fn set(rule: &Rule, sources: &BTreeSet<String>) -> Result<()> {
     } else {
         owned_files::make_directory(RULES, UNCHANGED, &mut Progress::new())
             .map_err(|_| Error::new(format!("cannot create `{RULES}`")))?;
-        write_file(&path(rule), text(rule, sources))?;
+        write_file(&path(rule), declared(rule, sources).text())?;
     }
     let (before, _, after) = nftables::split_at_chain(&table)
         .ok_or_else(|| Error::new("the table has lost its chain for rules"))?;
     Ok(kernel::set_firewall(
         TABLE,
-        Some(&format!("{before}\n{}{after}", nftables::stored_rules()?)),
+        Some(&format!("{before}\n{}{after}", nftables::chain(&table)?)),
     )?)
 }
 

@@ -45,6 +45,10 @@ fn parse(tuple: &str) -> Option<Entry> {
     let (tuple, comment) = tuple
         .split_once(" comment=")
         .map_or((tuple, String::new()), |(tuple, hex)| (tuple, from_hex(hex)));
+    // Its `firewall_rule` has yet to add it, which only changes the comment.
+    if comment == firewalls::ufw::EARLY_MARK {
+        return None;
+    }
     let fields = Vec::from_iter(tuple.split(' '));
     let [word, protocol, ports, destination, source_ports, source, ref app @ .., direction] =
         fields[..]

@@ -1,5 +1,6 @@
 //! What the types `firewall` and `firewall_rule` share: which firewall is active, and how its rules get into the kernel.
 
+pub mod declared;
 pub mod nftables;
 pub mod ufw;
 

@@ -3,9 +3,13 @@
 //! Each `firewall_rule` is a file `*.rule` in [`RULES`]. The chain [`CHAIN`] of the table [`TABLE`] has the rules
 //! of all these files.
 
+use std::collections::BTreeMap;
+
 use runtime_sdk::HostError;
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::kernel;
+
+use crate::declared::DeclaredRule;
 
 /// The table of the family `inet` that takes rules.
 pub const TABLE: &str = "filter";
@@ -40,15 +44,20 @@ pub fn drops_incoming(rules: &str) -> bool {
     rules.split("chain ").any(|chain| chain.contains("hook input") && chain.lines().any(ends_all))
 }
 
-/// Returns the content of [`CHAIN`]: all files of rules, in the order in which `nft` includes them.
-pub fn stored_rules() -> Result<String> {
-    let mut names = list_directory(RULES)?.unwrap_or_default();
-    names.retain(|name| name.ends_with(".rule") && !name.starts_with('.'));
-    names.sort();
-    names
-        .iter()
-        .map(|name| Ok(read_file(&format!("{RULES}/{name}"))?.unwrap_or_default()))
-        .collect()
+/// Returns the content of [`CHAIN`]: all files of rules, in the order in which `nft` includes them. A declared rule that has
+/// no file yet is included too, if the table `in_force` has that rule already, or is about to take its first rules.
+pub fn chain(in_force: &str) -> Result<String> {
+    let early = DeclaredRule::all()?
+        .into_iter()
+        .filter(|rule| !takes_rules(in_force) || in_force.contains(&rule.comment()));
+    let mut files = BTreeMap::from_iter(early.map(|rule| (rule.file_name(), rule.text())));
+    for name in list_directory(RULES)?.unwrap_or_default() {
+        if name.ends_with(".rule") && !name.starts_with('.') {
+            let text = read_file(&format!("{RULES}/{name}"))?.unwrap_or_default();
+            files.insert(name, text);
+        }
+    }
+    Ok(files.into_values().collect())
 }
 
 /// Splits a listed table into the text before the rules of [`CHAIN`], these rules, and the rest.

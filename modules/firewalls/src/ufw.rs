@@ -5,6 +5,9 @@ use runtime_sdk::unstable::kernel;
 
 const PATH: &[&str] = &["PATH=/usr/sbin:/usr/bin:/sbin:/bin"];
 
+/// Comment of a rule that a new firewall has added before its `firewall_rule`.
+pub const EARLY_MARK: &str = "runtime-early";
+
 /// The command.
 pub const UFW: Tool =
     Tool::new(&["/usr/sbin/ufw", "**"]).environment(PATH).unconfined().only_runs();
@@ -76,4 +79,24 @@ pub fn is_loaded() -> Result<bool> {
             && essence(&loaded, family) == essence(&stored_rules(family)?, family);
     }
     Ok(is_same)
+}
+
+/// Adds the declared rules that allow something, if ufw has no rules yet. Among other rules, only `firewall_rule` finds the
+/// right place.
+pub fn add_first_rules() -> Result<()> {
+    if stored_rules("")?.contains("### tuple ###") || stored_rules("6")?.contains("### tuple ###") {
+        return Ok(());
+    }
+    for rule in crate::declared::DeclaredRule::all()?.iter().filter(|rule| rule.action == "allow") {
+        let ports = rule.ports.as_ref().map(|ports| ports.replace('-', ":"));
+        for source in &rule.sources {
+            let mut words = vec!["allow", "in"];
+            words.extend(rule.interface.iter().flat_map(|name| ["on", name]));
+            words.extend(["from", source, "to", "any"]);
+            words.extend(ports.iter().flat_map(|ports| ["port", ports, "proto", &rule.protocol]));
+            UFW.with([&["delete"], &words[..]].concat()).on_undo()?;
+            UFW.with([&words[..], &["comment", EARLY_MARK]].concat()).run()?;
+        }
+    }
+    Ok(())
 }

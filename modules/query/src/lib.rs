@@ -8,6 +8,7 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::text_file::observe;
+use runtime_sdk::unstable::checks;
 use runtime_sdk::{
     AccountName, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, NodeResult, Outcome, Output,
@@ -208,29 +209,24 @@ impl Desired {
             };
             command.user = Some(user.id.to_string());
         }
-        let finished = match processes::query(&command) {
+        let finished = match checks::query(&command) {
+            Err(HostError::Unsupported(why)) => {
+                return Err(unchanged(Diagnostic::at("command", why)));
+            }
             Err(HostError::NotFound) => {
                 return Ok(Err(format!("`{}` does not exist", command.program)));
             }
             finished => finished.before_change("run the command")?,
         };
-        if finished.has_listed_processes() {
-            return Err(unchanged(Diagnostic::at(
-                "command",
-                "the command cannot see the processes of the node",
-            )));
-        }
         if finished.status != Status::Exited(0) {
             let words = finished
                 .last_words(500)
                 .filter(|_| !self.sensitive)
                 .map(|words| format!(": {}", words.replace('\n', "; ")));
-            let blocked = (!finished.blocked.is_empty())
-                .then(|| format!("; it {}", finished.describe_blocked()));
             return Ok(Err(format!(
                 "the command {}{}",
                 finished.status.words(),
-                blocked.or(words).unwrap_or_default()
+                words.unwrap_or_default()
             )));
         }
         if finished.withheld {

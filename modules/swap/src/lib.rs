@@ -347,6 +347,10 @@ impl StateType for Swap {
         let write_table = |progress: &mut Progress| {
             fstab_file().write(&state.table, desired.edit(&state.table), UNCHANGED, progress)
         };
+        // The undo leaves this out if it has deleted the file.
+        if state.is_live && bytes.is_some() && !is_right && (state.is_on || state.size.is_none()) {
+            progress.harmless("prepare the undo", processes::after_undo(&commands.on))?;
+        }
         if state.is_on && !is_right {
             progress.run("turn the swap file off", &commands.off)?;
         }
@@ -370,6 +374,8 @@ impl StateType for Swap {
         }
         if state.is_live && !(state.is_on && is_right) {
             progress.run("turn the swap file on", &commands.on)?;
+            // The kernel lets nobody delete a swap file in use. `swapoff` fails for any other file, so this comes after `swapon`.
+            progress.harmless("prepare the undo", processes::on_undo(&commands.off))?;
         }
         write_table(&mut progress).map(|()| Outcome::changed())
     }

@@ -66,7 +66,7 @@ variable "keep" {
     monthly = optional(integer, 12)
   })
   default     = {}
-  description = "Numbers of snapshots to keep."
+  description = "Numbers of snapshots to keep. All snapshots of the last two days are kept too."
 }
 
 variable "environment" {
@@ -142,7 +142,7 @@ resource "file" "job" {
     ${local.job} backup --tag ${local.job} --exclude-caches ${join(" ", [for option in var.extra_config : shellquote(option)])} "$PWD" ${local.paths}
     # restic only warns about a missing path.
     ls -d ${local.paths} > /dev/null
-    ${local.job} forget --prune --tag ${local.job} --host "$HOSTNAME" ${join(" ", [for period, count in var.keep : "--keep-${period} ${count}"])}
+    ${local.job} forget --prune --tag ${local.job} --host "$HOSTNAME" --keep-within 2d ${join(" ", [for period, count in var.keep : "--keep-${period} ${count}"])}
     ${local.job} check --read-data-subset 5%
   EOT
 }

@@ -164,6 +164,8 @@ const OFFERED_13: &[&str] = &[
     "python3-certbot-nginx",
     "python3-systemd",
     "restic",
+    "samba",
+    "smbclient",
     "systemd-timesyncd",
     "ufw",
     "uidmap",

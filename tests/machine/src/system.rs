@@ -38,8 +38,8 @@ impl System {
     pub(crate) fn name(self) -> &'static str {
         match self {
             System::Debian => "debian-12-12",
-            System::Debian13 => "debian-13-5",
-            System::Debian12Server => "debian-12-server-2",
+            System::Debian13 => "debian-13-6",
+            System::Debian12Server => "debian-12-server-3",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",
         }

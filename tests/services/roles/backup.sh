@@ -15,6 +15,9 @@ RESTIC_PASSWORD="it's \$ecret" restic -r /var/backups/restic restore latest --ta
 test "$(cat '/root/restored/srv/my data/file' /root/restored/var/lib/restic-backup/dump)" = "first
 dumped"
 
+for time in 2 3; do systemctl start restic-backup; done
+test "$(restic-backup snapshots | grep -c '/srv/my data')" = 3
+
 change '"/srv/my data"' '"/srv/my data", "/missing"'
 not systemctl start restic-backup; exits 1 apply; grep 'last backup has failed' output; not grep blocked output
 mkdir /missing; systemctl start restic-backup; exits 0 apply

@@ -26,8 +26,9 @@ for first in range(1, 10001, 1000):
 #[test]
 fn production_server_takes_25_lines_and_one_apply() {
     assert!(SERVER.lines().count() <= 25);
-    let start =
-        |setup: Setup| setup.on(System::Debian13).with_packages("pebble docker-registry").boot();
+    let start = |setup: Setup| {
+        setup.on(System::Debian13).with_packages("pebble docker-registry").without_overlay().boot()
+    };
     let mut hosts = Hosts::with(&["web1"], start);
     let node = ServiceTestMachine::with_neighbour(hosts.machines.remove(0).1);
     let shell = |script: &str| node.machine.shell(script);
@@ -80,6 +81,13 @@ fn production_server_takes_25_lines_and_one_apply() {
         RESTIC_PASSWORD=correct-horse restic -q -r /var/backups/restic restore latest --target / --include /srv > /dev/null; cat /srv/shop/index.html",
     );
     assert_eq!(restored, "welcome\n");
+
+    node.machine.mount_controllers();
+    let (code, output) = hosts.typed("rehearse --on web1 --var-file secrets.hcl");
+    assert!(
+        code == Some(3) && output.contains("not rehearsed") && !output.contains("problem"),
+        "{output}"
+    );
 }
 
 fn read(name: &str) -> String {

@@ -271,6 +271,8 @@ impl InProcessNode {
             save_plan: None,
             approved: None,
             keeps_undo_logs: false,
+            passes_stdout: false,
+            builds_image: false,
             manifests_of_agent: Default::default(),
             again: false,
             undo_on_failure: false,

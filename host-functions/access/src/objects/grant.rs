@@ -22,12 +22,14 @@ pub struct ObjectGrant {
     pub rules: Vec<ObjectRule>,
     /// Granted shared actions.
     pub maintenance: BTreeSet<(HostInterface, &'static str)>,
-    /// Granted command lines for `query` and `run`, and sockets for `connect`.
+    /// Granted command lines for `query`, `check` and `run`, and sockets for `connect`.
     pub commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
     /// Granted HTTP requests for `read` and `change`.
     pub requests: BTreeMap<&'static str, Vec<RequestPattern>>,
     /// Allows queries to run unconfined where the node cannot confine them.
     pub unconfined_queries: bool,
+    /// Grants `check` for each command line. `everything` lacks that verb, because a policy never allows more than it did.
+    pub all_checks: bool,
     /// Names without any access. They override every grant.
     pub deny: BTreeMap<Domain, Vec<NamePattern>>,
 }
@@ -53,7 +55,11 @@ pub fn files_run(
         commands.iter().flat_map(|(verb, lines)| lines.iter().map(move |line| (verb, line)));
     lines.flat_map(|(verb, line)| {
         let fills_directory = !line.inputs().writes.is_empty() && !line.inputs().unconfined;
-        line.files().take(if *verb == "run" && !fills_directory { usize::MAX } else { 1 })
+        line.files().take(if *verb == super::CHECK || (*verb == "run" && !fills_directory) {
+            usize::MAX
+        } else {
+            1
+        })
     })
 }
 
@@ -117,7 +123,7 @@ impl ObjectGrant {
             || self.commands.get(super::CONNECT).is_some_and(|all| all.iter().any(is_match))
     }
 
-    /// Returns true if policy grants `verb` (`query`, `run` or `connect`) for this command line,
+    /// Returns true if policy grants `verb` (`query`, `check`, `run` or `connect`) for this command line,
     /// without other inputs.
     pub fn grants_command(&self, verb: &str, arguments: &[Option<&str>]) -> bool {
         self.check_command(verb, arguments, &ProgramInputs::default()).is_ok()
@@ -138,7 +144,9 @@ impl ObjectGrant {
         if self.denies(Domain::Process, program).is_some() {
             return Err(None);
         }
-        if self.everything.contains(&HostInterface::Processes) {
+        if self.everything.contains(&HostInterface::Processes)
+            && (verb != super::CHECK || self.all_checks)
+        {
             return Ok(());
         }
         let mut missing = None;

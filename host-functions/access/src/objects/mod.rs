@@ -88,7 +88,7 @@ impl HostInterface {
                 "unmask",
             ],
             HostInterface::Accounts => &["read", "create", "modify", "delete", JOIN],
-            HostInterface::Processes => &["query", "run", CONNECT],
+            HostInterface::Processes => &["query", "run", CONNECT, CHECK],
             HostInterface::Kernel => &["read", "write"],
             HostInterface::Http => &["read", "change"],
         }
@@ -237,6 +237,9 @@ pub const JOIN: &str = "join";
 /// Verb that lets queries and confined programs connect to a server. The path of its socket, or
 /// `tcp:HOST:PORT`, replaces that of a program.
 pub const CONNECT: &str = "connect";
+
+/// Verb that lets an apply run a query on the node itself, outside the sandbox.
+pub const CHECK: &str = "check";
 
 /// Start of the name of a TCP server.
 pub const TCP: &str = "tcp:";

@@ -57,7 +57,12 @@ pub(crate) fn permit_command(
     inputs: &ProgramInputs,
 ) -> Result<(), DenialRule> {
     let program = arguments.first().copied().flatten().unwrap_or_default();
-    check_effects(context, Domain::Process, verb, program)?;
+    check_effects(
+        context,
+        Domain::Process,
+        if verb == super::CHECK { "query" } else { verb },
+        program,
+    )?;
     check_requested(context, HostInterface::Processes, verb, program)?;
     let objects = &context.permissions.grant.objects;
     if let Some(pattern) = objects.denies(Domain::Process, program) {
@@ -72,7 +77,7 @@ pub(crate) fn permit_command(
         .flat_map(|argument| words(argument))
         .chain(inputs.directory.as_deref());
     let script = script
-        .filter(|_| verb == "run" && inputs.writes.is_empty())
+        .filter(|_| matches!(verb, "run" | super::CHECK) && inputs.writes.is_empty())
         .find(|word| names_written_file(files, inputs, word));
     let checked = match script.filter(|_| !context.permissions.grant.builtin) {
         Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),

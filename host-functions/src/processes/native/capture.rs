@@ -12,8 +12,8 @@ use zeroize::Zeroizing;
 use super::confine::Sandbox;
 use super::launch::{LaunchedProcess, to_process_status};
 use super::spec::{
-    ConfinedStatus, HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus,
-    SensitiveBytes,
+    BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES, ConfinedStatus, HelperError, Leftovers,
+    ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes,
 };
 use super::tree;
 use crate::system_tool::set_nonblocking;
@@ -79,11 +79,21 @@ pub(super) fn watch(
     };
     let missing =
         || HelperError::other("watching the program", "the program ended without an exit status");
-    let ConfinedStatus { ended, blocked, opened_moved_secret } = ended.ok_or_else(missing)?;
+    let ConfinedStatus { ended, mut blocked, mut blind_spot, sandbox_lacks, opened_moved_secret } =
+        ended.ok_or_else(missing)?;
     let cut = stdout.cut || stderr.cut;
-    // The program chooses the names of sockets, so they are output too.
-    let blocked =
-        if touched_watched || opened_moved_secret == Some(true) { Vec::new() } else { blocked };
+    // The program chooses the names of sockets and paths, so they are output too.
+    if touched_watched || opened_moved_secret == Some(true) {
+        let is_chosen = |name: &&mut String| {
+            ![BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES].contains(&name.as_str())
+        };
+        blocked.iter_mut().filter(is_chosen).for_each(|name| *name = "a server".to_owned());
+        blocked.sort();
+        blocked.dedup();
+        if let Some(spot) = &mut blind_spot {
+            spot.what = "something that the program has looked for".to_owned();
+        }
+    }
     Ok(ProcessReport {
         ended,
         stdout: SensitiveBytes::new(stdout.captured),
@@ -91,6 +101,8 @@ pub(super) fn watch(
         cut,
         left_processes,
         blocked,
+        blind_spot,
+        sandbox_lacks,
         touched_watched,
         opened_moved_secret,
     })

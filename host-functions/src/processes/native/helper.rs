@@ -8,7 +8,7 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd as _, BorrowedFd};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -24,6 +24,9 @@ use super::{capture, launch};
 /// like it.
 pub const HELPER_ARGUMENT: &str = "\u{1}process";
 
+/// Second argument with which the helper's standard error becomes the standard output of the program.
+pub(super) const PASS_STDOUT: &str = "pass-stdout";
+
 /// Serves one spec if `arguments` make this process a helper, and returns `None` otherwise.
 /// `arguments` start with the program's name.
 ///
@@ -34,18 +37,27 @@ pub fn helper(arguments: &[OsString]) -> Option<ExitCode> {
         return None;
     }
     // There is no way to report an error here. The host notices the missing report.
-    Some(if serve().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Some(if serve(arguments.get(2).is_some_and(|second| second == PASS_STDOUT)).is_ok() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
 }
 
-fn serve() -> io::Result<()> {
+fn serve(passes_stdout: bool) -> io::Result<()> {
     let stdin = io::stdin();
     // Without a buffer, so that bytes after the spec stay in the pipe.
     let spec = receive(&mut File::from(stdin.as_fd().try_clone_to_owned()?))?;
-    let report = run(&spec, stdin.as_fd());
+    let stdout = passes_stdout.then(|| io::stderr().as_fd().try_clone_to_owned()).transpose()?;
+    let report = run(&spec, stdin.as_fd(), stdout);
     send(&mut io::stdout().lock(), &report)
 }
 
-fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, HelperError> {
+fn run(
+    spec: &ProcessSpec,
+    host: BorrowedFd<'_>,
+    stdout: Option<OwnedFd>,
+) -> Result<ProcessReport, HelperError> {
     let deadline = Instant::now() + spec.timeout;
     runtime_machine::close_on_exec()
         .map_err(|error| HelperError::other("closing inherited files", error))?;
@@ -54,10 +66,12 @@ fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, Helper
     set_child_subreaper(Some(getpid()))
         .map_err(|errno| HelperError::other("becoming the subreaper of the program", errno))?;
     let sandbox = match &spec.isolation {
-        ProcessIsolation::Confined(view) => Some(Sandbox::new(view)?),
+        ProcessIsolation::Confined(view) => {
+            Some(Sandbox::new(view, spec.root.as_deref().unwrap_or("/".as_ref()))?)
+        }
         ProcessIsolation::Free | ProcessIsolation::NoNewRights => None,
     };
-    let launched = launch::launch(spec, sandbox.as_ref())?;
+    let launched = launch::launch(spec, sandbox.as_ref(), stdout)?;
     // A core dump of this process could contain secrets. The program has its own setting.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
     capture::watch(spec, launched, sandbox.as_ref(), host, deadline)

@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
 use std::process::Command;
 
 use nix::unistd::ForkResult;
@@ -51,6 +50,7 @@ struct ChildPipes {
 pub(super) fn launch(
     spec: &ProcessSpec,
     sandbox: Option<&Sandbox<'_>>,
+    passed_stdout: Option<OwnedFd>,
 ) -> Result<LaunchedProcess, HelperError> {
     let pipe = || {
         pipe_with(PipeFlags::CLOEXEC).map_err(|errno| HelperError::other("creating a pipe", errno))
@@ -63,7 +63,7 @@ pub(super) fn launch(
         .map_err(|error| HelperError::other("storing the program's input", error))?;
     let ends = ChildPipes {
         stdin,
-        stdout: stdout_end,
+        stdout: passed_stdout.unwrap_or(stdout_end),
         stderr: stderr_end,
         failures: failures_end,
         status: status_end,
@@ -117,7 +117,7 @@ fn fork_and_run(child: impl FnOnce()) -> Result<Pid, HelperError> {
 }
 
 /// Returns an in-memory file with these bytes, positioned at its start.
-fn in_memory_file(bytes: &[u8]) -> io::Result<File> {
+pub(super) fn in_memory_file(bytes: &[u8]) -> io::Result<File> {
     let mut file = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
     file.write_all(bytes)?;
     file.rewind()?;
@@ -149,7 +149,7 @@ enum StartLocation<'a> {
 /// namespace.
 fn run_init(spec: &ProcessSpec, ends: ChildPipes, sandbox: Option<&Sandbox<'_>>) {
     let entered = die_with_parent(ends.failures.as_fd()).and_then(|()| match sandbox {
-        Some(sandbox) => sandbox.enter(spec.root.as_deref().unwrap_or(Path::new("/"))).map(Some),
+        Some(sandbox) => sandbox.enter().map(Some),
         None => join_group(spec).and_then(|()| enter_root(spec)).map(|()| None),
     });
     let mut sandbox = match entered {

@@ -25,7 +25,7 @@ pub use helper::{HELPER_ARGUMENT, helper};
 pub use runner::{RunError, Runner};
 pub(crate) use spec::starting;
 pub use spec::{
-    Leftovers, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus,
-    SensitiveBytes,
+    BlindSpot, Leftovers, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec,
+    ProcessStatus, SensitiveBytes,
 };
 pub use view::{PlannedContent, PlannedKind, PlannedObject, PrivateCopy, RelayedServer};

@@ -22,6 +22,7 @@ const REPORT_GRACE: Duration = Duration::from_secs(15);
 pub struct Runner {
     helper: PathBuf,
     interrupt: Arc<Interrupt>,
+    passes_stdout: bool,
 }
 
 /// Error for a program that did not run to its end.
@@ -69,7 +70,7 @@ impl Runner {
 
     /// Returns a runner that uses another executable as the helper.
     pub fn with_helper(helper: PathBuf) -> Self {
-        Self { helper, interrupt: Arc::default() }
+        Self { helper, interrupt: Arc::default(), passes_stdout: false }
     }
 
     /// Ends programs when `interrupt` requests it.
@@ -78,14 +79,33 @@ impl Runner {
         Self { interrupt, ..self }
     }
 
+    /// Sets whether the commands of resources write to the standard output of this process, past their reports.
+    #[must_use]
+    pub fn passing_stdout(self, passes_stdout: bool) -> Self {
+        Self { passes_stdout, ..self }
+    }
+
     pub(crate) fn interrupt(&self) -> &Interrupt {
         &self.interrupt
     }
 
     /// Runs the program to its end. Blocks until none of its processes is alive, except those that
     /// the spec allows to stay.
-    #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
     pub fn run(&self, spec: &ProcessSpec) -> Result<ProcessReport, RunError> {
+        self.run_helper(spec, false)
+    }
+
+    /// Like [`run`](Self::run), for the command of a resource.
+    pub(crate) fn run_command(&self, spec: &ProcessSpec) -> Result<ProcessReport, RunError> {
+        self.run_helper(spec, self.passes_stdout)
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
+    fn run_helper(
+        &self,
+        spec: &ProcessSpec,
+        passes_stdout: bool,
+    ) -> Result<ProcessReport, RunError> {
         let failed = |doing: &str, error: io::Error| RunError::Helper {
             doing: doing.into(),
             why: error.to_string(),
@@ -93,6 +113,9 @@ impl Runner {
         let mut command = Command::new(&self.helper);
         command.arg(HELPER_ARGUMENT).env_clear().current_dir("/");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        if passes_stdout {
+            command.arg(super::helper::PASS_STDOUT).stderr(io::stdout());
+        }
         let child =
             command.spawn().map_err(|error| failed("starting the helper process", error))?;
         let mut helper = OwnedChild(child);

@@ -21,6 +21,9 @@ pub(crate) const BLOCKED_NETWORK: &str = "the network";
 /// Name in the record for new namespaces and mounts.
 pub(crate) const BLOCKED_NAMESPACES: &str = "namespaces";
 
+/// Name in the record for the list of processes.
+pub(crate) const BLOCKED_PROCESSES: &str = "/proc";
+
 /// Maximum size of a spec or report, in bytes.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
@@ -162,12 +165,25 @@ pub struct ProcessReport {
     pub left_processes: bool,
     /// What a confined program could not reach, as in `finished.blocked` of the WIT.
     pub blocked: Vec<String>,
+    /// What a confined program has looked for in vain, with [`PrivateCopy::named_paths`].
+    pub blind_spot: Option<BlindSpot>,
+    /// Feature of the kernel without which the sandbox has been made. A correct program may fail there.
+    pub sandbox_lacks: Option<String>,
     /// True if a confined program may have read a file of [`PrivateCopy::watched`].
     pub touched_watched: bool,
     /// True if a confined program has opened a secret that is not in
     /// [`PrivateCopy::known_secret_files`]. `None` if the kernel does not say, as in a container
     /// with its own users.
     pub opened_moved_secret: Option<bool>,
+}
+
+/// Something that the node has, and that its copy does not show.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlindSpot {
+    /// Completes the sentence "the sandbox cannot show …". Escaped.
+    pub what: String,
+    /// False if it may be an optional file, which the program has tried by itself.
+    pub is_decisive: bool,
 }
 
 /// Error of the helper.
@@ -211,6 +227,8 @@ pub(super) struct ConfinedStatus {
     pub(super) ended: ProcessStatus,
     /// See [`ProcessReport::blocked`].
     pub(super) blocked: Vec<String>,
+    pub(super) blind_spot: Option<BlindSpot>,
+    pub(super) sandbox_lacks: Option<String>,
     /// See [`ProcessReport::opened_moved_secret`].
     pub(super) opened_moved_secret: Option<bool>,
 }
@@ -218,7 +236,13 @@ pub(super) struct ConfinedStatus {
 impl ConfinedStatus {
     /// Returns the status of a program of which only the end is known.
     pub(super) fn of(ended: ProcessStatus) -> Self {
-        Self { ended, blocked: Vec::new(), opened_moved_secret: None }
+        Self {
+            ended,
+            blocked: Vec::new(),
+            blind_spot: None,
+            sandbox_lacks: None,
+            opened_moved_secret: None,
+        }
     }
 }
 

@@ -39,6 +39,8 @@ pub struct PrivateCopy {
     pub known_secret_files: Option<Vec<PathBuf>>,
     /// True if the program must not start where the kernel cannot watch its openings.
     pub requires_open_watch: bool,
+    /// Paths in the program's command. If given, the report says what the program has looked for in vain.
+    pub named_paths: Option<Vec<PathBuf>>,
 }
 
 /// TCP server outside the network of a confined program.

@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use super::need::NeedKind;
 use super::{Error, Need, Result, Secret, host};
 use crate::processes::{Command, Finished, Status, Unreachable};
+use crate::unstable::checks::{self, Answer};
 use crate::{Capability, Effect, HostError, Text};
 
 /// Number of bytes that the host keeps of each output stream.
@@ -116,6 +117,13 @@ impl Tool {
         Self { actions: &["query"], ..self }
     }
 
+    /// Requests it only for [`Call::check`].
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn only_checks(self) -> Self {
+        Self { actions: &["query", "check"], ..self }
+    }
+
     /// Requests it only for [`Call::run`].
     #[must_use]
     pub const fn only_runs(self) -> Self {
@@ -200,7 +208,9 @@ impl Tool {
         let server = self.server.map(|server| if server.contains('*') { "*" } else { server });
         let server = server.map(|server| Effect::program(server, &["connect"]));
         let qualifier = self.is_exclusive.then_some(crate::Qualifier::Exclusive);
-        let program = Effect { qualifier, ..Effect::program(self.line[0], self.actions) };
+        // The effect of a query covers its check.
+        let actions = self.actions.strip_suffix(&["check"]).unwrap_or(self.actions);
+        let program = Effect { qualifier, ..Effect::program(self.line[0], actions) };
         server.into_iter().chain([program]).collect()
     }
 }
@@ -294,7 +304,22 @@ impl Call {
     /// [`Error::NotReady`] if the program or its user does not exist. Also fails if the result may be
     /// wrong: the output is cut or withheld, or the program failed and could not reach a server.
     pub fn try_query(&self) -> Result<Finished> {
-        let (finished, program) = (self.start(host::processes::query)?, &self.command.program);
+        self.require_answer(self.start(host::processes::query)?)
+    }
+
+    /// Like [`try_query`](Self::try_query), but through `runtime:unstable/checks`. Also returns true if the program has run on
+    /// the node itself.
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<(Finished, bool)> {
+        match self.start(checks::check)? {
+            Answer::OnNode(finished) => Ok((self.require_answer(finished)?, true)),
+            Answer::InSandbox(finished) => Ok((self.require_answer(finished)?, false)),
+            Answer::Undecided => Err(Error::NotReady("the apply decides".to_owned())),
+        }
+    }
+
+    fn require_answer(&self, finished: Finished) -> Result<Finished> {
+        let program = &self.command.program;
         let stderr = String::from_utf8_lossy(&finished.stderr);
         if finished.status != Status::Exited(0)
             && !self.command.sockets.is_empty()

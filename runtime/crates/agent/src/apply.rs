@@ -14,6 +14,7 @@ use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::author::{Commit, RunAuthor};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::error_kind::ErrorKind;
+use runtime_model::ids::RunId;
 use runtime_model::report::{LEFT_IN_PLACE, NoteKind, Outcome, Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
 use runtime_state::journal::random_run_id;
@@ -27,6 +28,11 @@ const SOURCE_TRIES: u64 = 3;
 
 impl AgentRun<'_> {
     pub(crate) fn apply_manifest(&mut self, index: usize) {
+        // A killed run of a new revision may have revoked access, which a repair towards the older revision would restore.
+        if self.state.manifests[index].unfinished.iter().any(|run| self.has_revoked_access(run)) {
+            self.state.manifests[index].current = None;
+        }
+
         let manifest = &mut self.state.manifests[index];
         if self.args.again {
             (manifest.is_held, manifest.is_current_undone) = (false, false);
@@ -45,7 +51,9 @@ impl AgentRun<'_> {
             true
         } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
             for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
-                self.undo(run.as_str());
+                if !self.has_revoked_access(run) {
+                    self.undo(run.as_str());
+                }
             }
             // A repair would hide that the release does not last.
             let is_on_trial = !had_failed && self.state.is_soaking();
@@ -84,7 +92,12 @@ impl AgentRun<'_> {
             self.abandon_release(false);
             return true;
         }
-        let may_undo = !self.settings.no_undo && self.policy.undo_limits().runs > 0;
+        // An object may move between the manifests of a release, so their runs are kept together.
+        let of_other_manifests = self.state.unsettled.iter().flat_map(|unsettled| &unsettled.run);
+        let has_revoked = of_other_manifests
+            .chain(&self.state.manifests[index].unfinished)
+            .any(|run| self.has_revoked_access(run));
+        let may_undo = !has_revoked && !self.settings.no_undo && self.policy.undo_limits().runs > 0;
         let is_first = self.state.manifests[index].current.is_none();
         let undo_on_failure =
             (self.is_worth_keeping(index) || (is_first && self.had_revision)) && may_undo;
@@ -103,8 +116,14 @@ impl AgentRun<'_> {
             request.allow_older |= allow_older;
             request.allow_removals |= allow_removals;
         });
-        let is_abandoned =
-            is_cut_off || report.as_ref().is_none_or(|it| undo_on_failure && has_failed(it));
+        if report.is_none() && self.has_revoked_access(&run) {
+            self.state.manifests[index].current = None;
+            return false;
+        }
+        let is_rejected = |report: &Report| {
+            undo_on_failure && has_failed(report) && !report.has_note(&NoteKind::NotUndone)
+        };
+        let is_abandoned = is_cut_off || report.as_ref().is_none_or(is_rejected);
         if self.request.interrupt.is_requested() && !is_abandoned {
             return false;
         }
@@ -128,7 +147,9 @@ impl AgentRun<'_> {
             (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
             let (manifest, run) = (
                 manifest.name.clone(),
-                report.run.clone().filter(|_| report.summary().changed > 0),
+                report.run.clone().filter(|_| {
+                    report.summary().changed > 0 || report.has_note(&NoteKind::NotUndone)
+                }),
             );
             self.state.unsettled.extend(undo_on_failure.then_some(UnsettledRun {
                 manifest,
@@ -149,6 +170,10 @@ impl AgentRun<'_> {
             let Some(index) = self.state.manifests.iter().position(|it| it.name == manifest) else {
                 continue;
             };
+            if run.as_ref().is_some_and(|run| self.has_revoked_access(run)) {
+                self.log.not_converged(format!("`{manifest}` keeps the new release, because a rollback would give back revoked access"));
+                continue;
+            }
             has_changed |= run.is_some();
             if let Some(run) = run.filter(|it| !self.undo(it.as_str())) {
                 self.log.not_converged(format!(
@@ -239,13 +264,22 @@ impl AgentRun<'_> {
         !has_failed(self)
     }
 
+    /// Also returns true if the log of the run cannot be read.
+    fn has_revoked_access(&self, run: &RunId) -> bool {
+        !runtime_node::revoked_access(&self.request, run).is_ok_and(|objects| objects.is_empty())
+    }
+
     /// Rolls a run back. Returns false if it has changed nothing.
     fn undo(&mut self, run: &str) -> bool {
         self.state.runs.retain(|it| it.run.as_str() != run);
         match self.undo_with_report(run) {
             Err(NodeError::NoLog { .. }) => return false,
             Err(error) => self.log.error(&error.into()),
-            Ok(_) => {}
+            Ok(report) => {
+                if let Some(taken) = &mut self.state.taken {
+                    taken.notes.extend(crate::rollback::restored_access(&report));
+                }
+            }
         }
         true
     }
@@ -330,7 +364,12 @@ impl AgentRun<'_> {
         });
         let report = report.map_err(|error| self.on_error(index, revision, error)).ok()?;
         self.show(&report);
-        let exit = Exit::of_report(&report, self.settings.report_only);
+        // A check that only an apply can make is no drift.
+        let differs = report
+            .resources
+            .iter()
+            .any(|resource| resource.outcome == Outcome::WouldChange && !resource.is_undecided);
+        let exit = Exit::of_report(&report, self.settings.report_only && differs);
         self.log.exits.push(exit);
         self.log.runs.push(runtime_report::conclusion(&report));
         let changed = report.resources.iter().filter(|it| it.outcome == Outcome::Changed);
@@ -420,7 +459,9 @@ impl AgentRun<'_> {
                 return self.log.error(&error);
             }
             NodeError::OlderSerial { .. } | NodeError::OlderModule { .. } => "--allow-older",
-            NodeError::TooManyRemovals { .. } | NodeError::LastWayIn { .. } => "--allow-removals",
+            NodeError::TooManyRemovals { .. }
+            | NodeError::OtherProject { .. }
+            | NodeError::LastWayIn { .. } => "--allow-removals",
             _ => return self.log.error(&error),
         };
         let command = if matches!(revision, Revision::Bundle { .. }) {
@@ -458,7 +499,7 @@ impl AgentRun<'_> {
             again,
             allow_older,
             allow_removals,
-            confirm: ConfirmMode::Auto,
+            confirm: ConfirmMode::IfPossible,
             ..self.request.clone()
         };
         let mut author = RunAuthor { user: "agent".to_owned(), commit: None };
@@ -497,7 +538,7 @@ impl AgentRun<'_> {
 }
 
 pub(crate) fn is_undone(report: &Report) -> bool {
-    report.notes.iter().any(|note| note.kind == Some(NoteKind::Undone))
+    report.has_note(&NoteKind::Undone)
 }
 
 fn has_failed(report: &Report) -> bool {

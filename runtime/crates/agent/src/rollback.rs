@@ -80,7 +80,7 @@ impl AgentRun<'_> {
     }
 }
 
-fn restored_access(undo: &Report) -> Vec<String> {
+pub(crate) fn restored_access(undo: &Report) -> Vec<String> {
     let lines = undo.resources.iter().flat_map(|it| &it.log);
     lines.filter_map(|line| line.strip_prefix("warning: ")).map(str::to_owned).collect()
 }

@@ -1,6 +1,6 @@
 //! Runs a program of the operator outside any sandbox: for `runtime run`, and for a step.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, IsTerminal, Read as _, Write};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -16,78 +16,147 @@ const OUTPUT_GRACE: Duration = Duration::from_millis(500);
 pub struct ProgramEnd {
     /// Standard output and standard error.
     pub output: String,
+    /// True if `output` lacks the end.
+    pub is_cut: bool,
     /// Reason why it has failed, if it has.
     pub failure: Option<String>,
 }
 
-/// Runs the command. A signal or the timeout kills its process group.
+/// An output of this process. A file or a pipe gets the exact bytes, and a terminal gets no control characters.
+pub struct EscapedOnTerminal<W>(pub W);
+
+impl<W: Write + IsTerminal> Write for EscapedOnTerminal<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if !self.0.is_terminal() {
+            return self.0.write(bytes);
+        }
+        let text = String::from_utf8_lossy(bytes).replace('\t', "    ");
+        let lines = Vec::from_iter(text.split('\n').map(host_access::text::escape));
+        self.0.write_all(lines.join("\n").as_bytes()).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
+/// Runs the command, and collects its output. A signal or the timeout kills its process group.
 pub fn run(
     command: Command,
     stdin: Option<String>,
     timeout: Duration,
     interrupts: &Interrupts,
 ) -> ProgramEnd {
-    let program = command.get_program().to_string_lossy().into_owned();
-    try_run(command, stdin, timeout, interrupts).unwrap_or_else(|error| ProgramEnd {
-        output: String::new(),
-        failure: Some(format!("cannot run `{program}`: {error}")),
-    })
+    let mut output = Vec::new();
+    let collect = |_, piece: &[u8]| {
+        if output.len() <= MAX_OUTPUT_BYTES {
+            output.extend(piece);
+        }
+        Ok(())
+    };
+    let failure = watch(command, stdin, timeout, interrupts, false, collect).err();
+    let is_cut = output.len() > MAX_OUTPUT_BYTES;
+    ProgramEnd { output: String::from_utf8_lossy(&output).into_owned(), is_cut, failure }
 }
 
-fn try_run(
-    mut command: Command,
+/// Like [`run`], but passes all output on to the outputs of this process.
+pub fn stream(
+    command: Command,
     stdin: Option<String>,
     timeout: Duration,
     interrupts: &Interrupts,
-) -> io::Result<ProgramEnd> {
-    let (mut reader, writer) = io::pipe()?;
+) -> ProgramEnd {
+    let pass_on = |is_stderr, piece: &[u8]| match is_stderr {
+        true => EscapedOnTerminal(io::stderr()).write_all(piece),
+        false => {
+            EscapedOnTerminal(io::stdout()).write_all(piece).and_then(|()| io::stdout().flush())
+        }
+    };
+    let failure = watch(command, stdin, timeout, interrupts, true, pass_on).err();
+    ProgramEnd { output: String::new(), is_cut: false, failure }
+}
+
+/// A piece of the output, after true if it is from a separate standard error.
+type Piece = (bool, Vec<u8>);
+
+fn start(
+    mut command: Command,
+    stdin: Option<String>,
+    separates_stderr: bool,
+) -> io::Result<(Child, mpsc::Receiver<Piece>)> {
+    let (sender, pieces) = mpsc::sync_channel(1);
+    let pipe = |is_stderr: bool| {
+        let ((mut reader, writer), sender) = (io::pipe()?, sender.clone());
+        std::thread::spawn(move || {
+            let mut buffer = vec![0; 64 << 10];
+            while let Ok(count @ 1..) = reader.read(&mut buffer)
+                && sender.send((is_stderr, buffer[..count].to_vec())).is_ok()
+            {}
+        });
+        io::Result::Ok(writer)
+    };
+    let stdout = pipe(false)?;
+    let stderr = if separates_stderr { pipe(true)? } else { stdout.try_clone()? };
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer).spawn()?;
-    // The command has this process's ends of the pipe.
-    drop(command);
+    let mut child = command.stdin(Stdio::piped()).stdout(stdout).stderr(stderr).spawn()?;
     let input = child.stdin.take().zip(stdin);
     std::thread::spawn(move || input.map(|(mut pipe, text)| pipe.write_all(text.as_bytes())));
-    let (sender, chunks) = mpsc::channel();
-    std::thread::spawn(move || {
-        let (mut buffer, mut total) = ([0; 8192], 0);
-        while let Ok(count @ 1..) = reader.read(&mut buffer) {
-            if total <= MAX_OUTPUT_BYTES {
-                total += count;
-                let _ = sender.send(buffer[..count].to_vec());
-            }
-        }
-    });
+    Ok((child, pieces))
+}
+
+/// Runs the command to its end, and gives its output to `write`. The error says why the command has failed.
+fn watch(
+    command: Command,
+    stdin: Option<String>,
+    timeout: Duration,
+    interrupts: &Interrupts,
+    separates_stderr: bool,
+    mut write: impl FnMut(bool, &[u8]) -> io::Result<()>,
+) -> Result<(), String> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let failed = |error| format!("cannot run `{program}`: {error}");
+    let mut write = |(is_stderr, piece): Piece| {
+        write(is_stderr, &piece).map_err(|error| format!("cannot write the output: {error}"))
+    };
+    let (mut child, pieces) = start(command, stdin, separates_stderr).map_err(failed)?;
     let (deadline, seen) = (Instant::now() + timeout, interrupts.count());
-    let failure = loop {
-        let reason = match child.try_wait()? {
-            Some(status) if status.success() => break None,
+    let result = loop {
+        let goes_on = match child.try_wait().map_err(failed)? {
+            Some(status) if status.success() => break Ok(()),
             Some(status) => {
-                break Some(match status.code() {
+                break Err(match status.code() {
                     Some(code) => format!("the command exited with code {code}"),
                     None => format!("the command ended with {status}"),
                 });
             }
-            None if interrupts.count() > seen => "the command was interrupted".to_owned(),
+            None if interrupts.count() > seen => Err("the command was interrupted".to_owned()),
             None if Instant::now() > deadline => {
-                format!("the command was killed after {}", runtime_report::duration(timeout))
+                Err(format!("the command was killed after {}", runtime_report::duration(timeout)))
             }
-            None => {
-                std::thread::sleep(POLL_INTERVAL);
-                continue;
-            }
+            None => match pieces.recv_timeout(POLL_INTERVAL) {
+                Ok(piece) => write(piece),
+                Err(_) => {
+                    std::thread::sleep(Duration::from_millis(5));
+                    Ok(())
+                }
+            },
         };
-        kill(&mut child)?;
-        break Some(reason);
+        if goes_on.is_err() {
+            kill(&mut child).map_err(failed)?;
+            break goes_on;
+        }
     };
-    let end = Instant::now() + OUTPUT_GRACE;
-    let next = || chunks.recv_timeout(end.saturating_duration_since(Instant::now())).ok();
-    let mut output = Vec::from_iter(std::iter::from_fn(next).flatten());
-    if output.len() > MAX_OUTPUT_BYTES {
-        output.extend(b"\n(the rest of the output is left out)");
+    // Only the wait for the program counts. A slow reader must still get the end of the output.
+    let mut left = OUTPUT_GRACE;
+    loop {
+        let began = Instant::now();
+        let Ok(piece) = pieces.recv_timeout(left) else { return result };
+        let waited = began.elapsed().max(Duration::from_millis(1));
+        write(piece)?;
+        let Some(rest) = left.checked_sub(waited) else { return result };
+        left = rest;
     }
-    Ok(ProgramEnd { output: String::from_utf8_lossy(&output).into_owned(), failure })
 }
 
 fn kill(child: &mut Child) -> io::Result<()> {

@@ -849,6 +849,9 @@ impl Catalog {
     }
 }
 
+/// Start of [`SourcePosition::file`] for a declaration in a built-in role.
+pub const BUILTIN_ROLE_PREFIX: &str = "built-in:";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,6 +11,10 @@ pub enum ConfirmMode {
     Auto,
     /// After any change, within this time from the end of the run.
     Within(Duration),
+    /// Like `Auto`, but a node that cannot await a confirmation warns and goes on. The agent has nobody to ask.
+    IfPossible,
+    /// The node has no systemd. It only keeps the log, with which the controller undoes the run over its open connection.
+    ByController,
 }
 
 impl ConfirmMode {
@@ -22,7 +26,8 @@ impl fmt::Display for ConfirmMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Off => f.write_str("off"),
-            Self::Auto => f.write_str("auto"),
+            Self::Auto | Self::IfPossible => f.write_str("auto"),
+            Self::ByController => f.write_str("controller"),
             Self::Within(time) => write!(f, "{}ms", time.as_millis()),
         }
     }

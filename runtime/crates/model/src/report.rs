@@ -45,6 +45,9 @@ pub struct Report {
     /// True if the node rolls the run back unless it is confirmed. The last note says how.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_confirmation: bool,
+    /// True for a plan with a change that can lock the operator out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_end_login: bool,
     /// True if the node needs a reboot, or would need one after this plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_reboot: bool,
@@ -105,6 +108,10 @@ impl Report {
         });
     }
 
+    pub fn has_note(&self, kind: &NoteKind) -> bool {
+        self.notes.iter().any(|note| note.kind.as_ref() == Some(kind))
+    }
+
     /// Takes [`Self::await_confirmation`] back.
     pub fn mark_confirmed(&mut self) {
         self.awaits_confirmation = false;
@@ -158,6 +165,8 @@ pub enum NoteKind {
     Reboot,
     /// `--undo-on-failure` has rolled this apply back.
     Undone,
+    /// This apply has failed, and is kept in spite of `--undo-on-failure`.
+    NotUndone,
     /// An undo has rolled this release back, so an apply would be refused.
     HeldBack,
     /// This undo rolls back the run that began at this time.
@@ -204,6 +213,9 @@ pub struct ResourceReport {
     pub reason: Option<String>,
     /// Reason why `changes` may be incomplete.
     pub incomplete_preview: Option<String>,
+    /// True if only the apply can find out whether the resource needs a change. `incomplete_preview` says why.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undecided: bool,
     /// Reason why an undo could not roll this change back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub irreversible: Option<String>,
@@ -303,6 +315,7 @@ impl ResourceReport {
             is_unselected: false,
             reason: None,
             incomplete_preview: None,
+            is_undecided: false,
             irreversible: None,
             may_replace: BTreeSet::new(),
             pending: BTreeSet::new(),

@@ -88,6 +88,11 @@ pub fn difference(
     let is_open = is_incomplete
         && planned.action == Action::Skip
         && (needed.action == Action::Create || (needed.action == Action::Update && loses_nothing));
+    // The plan of a check without an answer says only whether the object is to be deleted.
+    let is_open = is_open
+        || (planned.is_undecided
+            && planned.changes.is_empty()
+            && (needed.action == Action::Delete) == (planned.action == Action::Delete));
     let is_pending = |change: &Change| {
         let mut pending = planned.pending.iter().chain(&planned.may_replace);
         // A pending list of files does not announce the deletion of one.

@@ -91,7 +91,9 @@ impl RunContext {
             DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
         let protected: Vec<&Path> =
             own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
-        let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
+        let runner = Runner::this_program()
+            .with_interrupt(Arc::clone(&request.interrupt))
+            .passing_stdout(request.passes_stdout);
         let without_sandbox = match (request.mode, &request.policy) {
             (RunMode::Noop, _) => WithoutSandbox::Never,
             (RunMode::Apply, Some(_)) => WithoutSandbox::IfGranted,

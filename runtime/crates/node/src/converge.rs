@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use host_access::objects::Domain;
 use host_functions::Node;
 use host_functions::assets::AssetSource;
 use runtime_bundle::Bundle;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::confirm::ConfirmMode;
+use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::parallel::join;
 use runtime_model::report::{
@@ -63,6 +65,10 @@ pub(crate) struct Convergence<'r> {
     /// True once a module has said that a change needs a reboot.
     plans_reboot: Arc<AtomicBool>,
     has_changes: bool,
+    /// Health checks that have failed before the first change of this run.
+    already_unhealthy: Vec<Health>,
+    /// True if a validator has rejected a file that is already written.
+    has_invalid_file: AtomicBool,
 }
 
 /// Everything that the walk over the resources needs.
@@ -251,6 +257,10 @@ impl Work for Convergence<'_> {
             saved_plans::write(request, state.view(), &report, take(&mut self.release), premises)?;
             return Ok(report);
         };
+        if request.undo_on_failure {
+            self.already_unhealthy =
+                known_health::failing(request, context, store.view(), &self.admitted.catalog)?;
+        }
         let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
         let began = Instant::now();
         context.node.systemd().hide_logs_of(units::followers_of_secrets(&self.admitted.catalog));
@@ -260,7 +270,6 @@ impl Work for Convergence<'_> {
         let ((mut resources, _), mut store) = (walked?, finished?);
         let leftovers = removals::forget(&mut store, &self.admitted, context, &resources)?;
         units::reload(&context.node, &mut resources);
-        known_health::store(request, &self.admitted.catalog, &resources)?;
         self.admitted.notes.extend(units::failure_notes(
             &context.node,
             &self.admitted.catalog,
@@ -282,15 +291,15 @@ impl Work for Convergence<'_> {
     ) -> Result<(), NodeError> {
         let Some(id) = report.run.clone() else { return Ok(()) };
         let has_failed = matches!(run_ending(report), RunEnding::Failed | RunEnding::Unresolved);
-        let is_undone = self.has_changes && has_failed && self.request.undo_on_failure;
-        if is_undone {
-            let (_, undo) = undo::undo_in_session(
-                session,
-                &undo::UndoRequest { run: Some(id.to_string()), packages: false },
-            )?;
-            let note = undo_note("the run has failed, so its changes are rolled back", &undo);
-            report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
+        // The next run would find an invalid file unchanged, and accept it.
+        let must_undo =
+            self.request.undo_on_failure || self.has_invalid_file.load(Ordering::Relaxed);
+        let undo =
+            if has_failed && must_undo { self.undo_failure(session, &id, report)? } else { None };
+        if undo.is_none() {
+            known_health::store(self.request, &self.admitted.catalog, &report.resources)?;
         }
+        let is_undone = undo.is_some_and(|ending| ending != RunEnding::Failed);
         // After a version that has failed, the earlier one must still be allowed.
         if !has_failed {
             self.admitted.signed.record_versions(self.request)?;
@@ -330,6 +339,53 @@ impl<'r> Convergence<'r> {
         self.request.manifests_of_agent.contains(self.owner())
     }
 
+    /// Rolls this failed run back, unless that would do harm. Returns how the undo has ended.
+    fn undo_failure(
+        &self,
+        session: &mut Session<'_>,
+        id: &RunId,
+        report: &mut Report,
+    ) -> Result<Option<RunEnding>, NodeError> {
+        let revoked = undo::revoked_access(self.request, id)?;
+        let (reason, hint) = if !revoked.is_empty() {
+            (
+                format!(
+                    "that would give back the access that it has revoked: {}",
+                    revoked.join(", ")
+                ),
+                "correct the failure, and apply again. `runtime undo` rolls the run back, and restores that access",
+            )
+        } else if known_health::explains_all_failures(
+            &self.already_unhealthy,
+            &session.context,
+            &self.admitted.catalog,
+            report,
+        ) {
+            (
+                "the same health checks have already failed before it".to_owned(),
+                "correct the cause of these failures, or run `runtime undo`",
+            )
+        } else if self.has_changes {
+            let own = undo::UndoRequest { run: Some(id.to_string()), packages: false };
+            let (_, undo) = undo::undo_in_session(session, &own, true)?;
+            let note = undo_note("the run has failed, so its changes are rolled back", &undo);
+            report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
+            return Ok(Some(run_ending(&undo)));
+        } else {
+            return Ok(None);
+        };
+        if self.has_changes {
+            let message = format!("the run is not rolled back, because {reason}");
+            report.notes.push(Note {
+                kind: Some(NoteKind::NotUndone),
+                severity: Severity::Warning,
+                message,
+                hint: Some(hint.to_owned()),
+            });
+        }
+        Ok(None)
+    }
+
     /// Checks the bundle against the policy and its modules.
     pub(crate) fn admit(
         session: &Session<'r>,
@@ -350,6 +406,8 @@ impl<'r> Convergence<'r> {
             confirmation: Arc::default(),
             plans_reboot: Arc::default(),
             has_changes: false,
+            already_unhealthy: Vec::new(),
+            has_invalid_file: AtomicBool::new(false),
             admitted,
         })
     }
@@ -576,11 +634,13 @@ impl<'r> Convergence<'r> {
         let (request, catalog, runtime) =
             (self.request, &self.admitted.catalog, context.runtime.handle());
         leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
+        context.node.set_firewall_declarations(firewall_declarations(&resolved));
         let traces = CacheFile::Traces.read(&request.location(), self.owner());
         let traces = Traces::new(traces, fingerprints.key.as_ref());
         let mut run = WalkState {
             mode: request.mode,
             health_only: request.health_only,
+            builds_image: request.builds_image,
             owner: catalog.owner.clone(),
             node: Arc::clone(&context.node),
             assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,
@@ -606,6 +666,7 @@ impl<'r> Convergence<'r> {
             outputs: resolved.outputs.clone(),
             preview: PlannedFiles::default(),
             subscriptions: Subscriptions::new(&catalog.edges, &earlier.obligations),
+            subscribed_units: units::subscribed_units(catalog),
             requirements: requirements(catalog, self.is_hotfix()),
             is_hotfix: self.is_hotfix(),
             rebooting: catalog
@@ -641,7 +702,8 @@ impl<'r> Convergence<'r> {
             WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
-        runtime.block_on(crate::apply::validate_postponed(&run, &mut resources));
+        let are_valid = runtime.block_on(crate::apply::validate_postponed(&run, &mut resources));
+        self.has_invalid_file.store(!are_valid, Ordering::Relaxed);
         if request.mode == RunMode::Apply
             && let Some(file) = run.traces.updated_file(&resources)
         {
@@ -671,6 +733,7 @@ impl<'r> Convergence<'r> {
             is_undo: false,
             rehearsal: None,
             awaits_confirmation: false,
+            may_end_login: self.confirmation.is_planned(),
             needs_reboot: self.request.is_for_system()
                 && (self.plans_reboot.load(Ordering::Relaxed)
                     || catalog.resources.iter().zip(&resources).any(|(resource, report)| {
@@ -745,4 +808,18 @@ fn requirements(catalog: &Catalog, is_hotfix: bool) -> BTreeMap<ResourceId, BTre
         }
     }
     requirements
+}
+
+/// Returns the desired state of each resource that the run processes, and that has an effect on a table of the firewall.
+fn firewall_declarations(resolved: &ResolvedCatalog) -> Vec<String> {
+    let declaration = |resource: &NodeResource| {
+        let NodeResource::Resolved(resource) = resource else { return None };
+        let has_table = resource
+            .resource()
+            .effects
+            .iter()
+            .any(|effect| effect.domain == Domain::Firewall.as_str());
+        (has_table && resource.admitted().grant.builtin).then(|| resource.desired.text().to_owned())
+    };
+    resolved.resources.iter().filter_map(declaration).collect()
 }

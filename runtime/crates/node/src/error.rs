@@ -96,6 +96,10 @@ pub enum NodeError {
     )]
     TooManyRemovals { owner: OwnerName, removals: usize, objects: usize },
     #[error(
+        "this manifest has no object in common with the last manifest named `{owner}`, and would delete {removals} of its objects"
+    )]
+    OtherProject { owner: OwnerName, removals: usize },
+    #[error(
         "deleting `{resource}` would take the last {way} from `{login}`, the login of this run"
     )]
     LastWayIn { resource: ResourceId, way: &'static str, login: String },
@@ -272,6 +276,7 @@ impl NodeError {
             Self::PolicyMissing
             | Self::StalePlan { .. }
             | Self::TooManyRemovals { .. }
+            | Self::OtherProject { .. }
             | Self::LastWayIn { .. }
             | Self::PartlyDeclared { .. }
             | Self::RecordOfOtherModule { .. }
@@ -329,7 +334,9 @@ impl NodeError {
             Self::UnknownSelector { hint, .. } => hint.clone(),
             Self::UndoInterrupted { .. } => Some("run `runtime undo` to complete it".into()),
             Self::UndoUnfinished { .. } => Some("remove the cause, and run `runtime undo`; an `apply` also completes this undo first".into()),
-            Self::UndoDisabled => Some("raise `runs` in the rule `undo` of the policy".into()),
+            Self::UndoDisabled => Some("raise `runs` in the rule `undo` of the policy, or apply with `--confirm off` and without `--undo-on-failure`".into()),
+            Self::CannotAwaitConfirmation(_) => Some("remove that cause, or pass `--confirm off` to apply without the protection from a lock-out".into()),
+            Self::OtherProject { .. } => Some("give each project its own `name` in the `manifest` block; if this is the same project, pass `--allow-removals`".into()),
             Self::HeldBack { notes, .. } => {
                 let advice = "change the manifest, its files or its variables, or pass `--again`";
                 Some(notes.iter().map(String::as_str).chain([advice]).collect::<Vec<_>>().join("\n"))

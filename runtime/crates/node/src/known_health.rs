@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use runtime_model::catalog::Catalog;
+use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ResourceId};
-use runtime_model::report::{Outcome, ResourceReport};
+use runtime_model::report::{Outcome, Report, ResourceReport};
 use runtime_state::undo_logs::{read_json, write_json};
 use runtime_state::{StateView, StoreError};
 
@@ -76,4 +76,54 @@ pub(crate) fn failures_of_others(
         }
     }
     Ok(failures)
+}
+
+/// Runs the checks of `catalog` that the last run already had, and returns those that fail.
+pub(crate) fn failing(
+    request: &NodeRequest,
+    context: &RunContext,
+    view: &StateView,
+    catalog: &Catalog,
+) -> Result<Vec<Health>, StoreError> {
+    let mut all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
+    let left_out = request.selection.left_out(catalog);
+    let selected = catalog.resources.iter().filter(|resource| !left_out.contains_key(&resource.id));
+    let declared = Vec::from_iter(selected.flat_map(|resource| &resource.health));
+    let mut failing = Vec::new();
+    for (id, checks) in all.remove(&catalog.owner).unwrap_or_default() {
+        // An undo may have removed the resource since.
+        if view.recorded(&catalog.owner, &id)?.is_some() {
+            failing.extend(
+                checks
+                    .into_iter()
+                    .filter(|check| declared.contains(&check) && !passes(context, check)),
+            );
+        }
+    }
+    Ok(failing)
+}
+
+/// Returns true if nothing has failed in `report` but checks that are `already_failing`.
+pub(crate) fn explains_all_failures(
+    already_failing: &[Health],
+    context: &RunContext,
+    catalog: &Catalog,
+    report: &Report,
+) -> bool {
+    let is_explained = |(resource, report): (&Resource, &ResourceReport)| {
+        let (old, others): (Vec<_>, Vec<_>) =
+            resource.health.iter().partition(|check| already_failing.contains(check));
+        report.failure.is_none()
+            && report.health.as_ref().is_some_and(|health| !health.status.is_healthy())
+            && !old.is_empty()
+            && others.into_iter().all(|check| passes(context, check))
+    };
+    let (counts, results) = (report.summary(), catalog.resources.iter().zip(&report.resources));
+    counts.unresolved == 0
+        && results.filter(|result| is_explained(*result)).count() == counts.failed
+}
+
+fn passes(context: &RunContext, check: &Health) -> bool {
+    check_all(&context.node, std::slice::from_ref(check))
+        .is_some_and(|health| health.status.is_healthy())
 }

@@ -91,6 +91,10 @@ pub struct NodeRequest {
     pub again: bool,
     /// True to keep all undo logs, beyond the limits of the policy. The caller may roll several runs back.
     pub keeps_undo_logs: bool,
+    /// True if the commands of resources write to the standard output of this process.
+    pub passes_stdout: bool,
+    /// True if the running container becomes an image.
+    pub builds_image: bool,
     /// Manifests that an agent applies. What this run adds to one of them is deleted by the first run that lacks it.
     pub manifests_of_agent: std::collections::BTreeSet<OwnerName>,
     /// True to roll the run back if a resource or a health check fails.
@@ -138,7 +142,7 @@ impl NodeRequest {
 
     /// Returns true if the run manages the running system, and not an image.
     pub(crate) fn is_for_system(&self) -> bool {
-        self.root == Path::new("/") && !host_functions::container::builds_image()
+        self.root == Path::new("/") && !self.builds_image
     }
 
     /// Fails if the policy file of earlier runs is missing.

@@ -37,7 +37,8 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     // This step makes the run's own changes. From here on, a failure is an outcome in the report.
     let mut report = work.execute(session, id.as_ref(), prepared)?;
     note_reboot(session.request, &mut report);
-    note_container(&mut report);
+    note_container(session.request, &mut report);
+    note_weak_sandbox(session, &mut report);
     note_conversion(session.state.view(), &mut report);
 
     // The run ends on disk before an undo may roll it back.
@@ -91,17 +92,15 @@ pub(crate) trait Work {
 }
 
 /// Says what differs in a container without a sandbox.
-fn note_container(report: &mut Report) {
-    use host_functions::container::{builds_image, lacks_namespaces};
+fn note_container(request: &NodeRequest, report: &mut Report) {
+    use host_functions::container::{is_bare, lacks_namespaces};
     let notes = [
         (
             lacks_namespaces(),
             "this container cannot make a sandbox, so guards, validators and queries of built-in types run without one",
         ),
-        (
-            builds_image(),
-            "no init system runs here: services are enabled, but not started, and health checks are skipped",
-        ),
+        (is_bare(), "no init system runs here: services are enabled, but not started"),
+        (request.builds_image, "this run builds an image, so health checks are skipped"),
     ];
     let is_apply = report.mode == runtime_model::report::RunMode::Apply;
     let notes = notes.into_iter().filter(|(holds, _)| *holds && is_apply);
@@ -111,6 +110,11 @@ fn note_container(report: &mut Report) {
         message: message.to_owned(),
         hint: None,
     }));
+}
+
+fn note_weak_sandbox(session: &Session<'_>, report: &mut Report) {
+    report.notes.extend(session.context.node.sandbox_lacks().map(|feature| Note { kind: None, severity: Severity::Info,
+ message: format!("the sandbox on this node lacks {feature}, so a program that fails there gives no answer"), hint: None }));
 }
 
 /// Warns that older programs cannot use the state after this run, or after the apply of this plan.

@@ -1,13 +1,13 @@
 //! Reloads systemd at the end of an apply, and reports the units that have failed during the run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use host_access::Domain;
 use host_functions::Node;
 use host_functions::systemd::is_read_at_reload;
-use runtime_model::catalog::{Catalog, CatalogState};
-use runtime_model::ids::{OwnerName, SecretSlot};
+use runtime_model::catalog::{Catalog, CatalogState, Effect};
+use runtime_model::ids::{OwnerName, ResourceId, SecretSlot};
 use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
 use runtime_state::{RunEnding, RunKind, StateView};
 
@@ -98,4 +98,24 @@ pub(crate) fn failure_notes(
         hint: Some(format!("run `journalctl -u {unit}` to read its log")),
     };
     others.map(note).collect()
+}
+
+/// Returns the units of the services that subscribe to each resource.
+pub(crate) fn subscribed_units(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeSet<String>> {
+    let is_refreshed = |effect: &&Effect| {
+        effect.domain == Domain::Unit.as_str()
+            && effect.actions.iter().any(|action| action == "restart")
+    };
+    let services =
+        catalog.resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
+    let units = BTreeMap::from_iter(services.filter_map(|resource| {
+        Some((&resource.id, &resource.all_effects().find(is_refreshed)?.key))
+    }));
+    let mut subscribed = BTreeMap::<_, BTreeSet<_>>::new();
+    for edge in catalog.edges.iter().filter(|edge| edge.reason.is_subscription()) {
+        if let Some(unit) = units.get(&edge.dependent) {
+            subscribed.entry(edge.prerequisite.clone()).or_default().insert(unit.to_string());
+        }
+    }
+    subscribed
 }

@@ -3,9 +3,9 @@ use std::collections::BTreeSet;
 
 use host_access::text::{escape, truncate};
 use host_access::{
-    Access, CONNECT, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant, GrantedLimits,
-    HostInterface, JOIN, KERNEL_DIRECTORIES, MAKE_DIRECTORY, ObjectGrant, PATH, PathPattern,
-    ProgramInputs, is_read_only, needs_code,
+    Access, CHECK, CONNECT, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant,
+    GrantedLimits, HostInterface, JOIN, KERNEL_DIRECTORIES, MAKE_DIRECTORY, ObjectGrant, PATH,
+    PathPattern, ProgramInputs, is_read_only, needs_code,
 };
 use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
@@ -45,7 +45,7 @@ pub enum RequiredAccess {
     Hold { domain: Domain, name: String },
     /// A program with these arguments and inputs.
     Program {
-        /// `run` or `query`.
+        /// `run`, `query` or `check`.
         verb: &'static str,
         /// Path, then the arguments. `None` is a sensitive argument.
         line: Vec<Option<String>>,
@@ -115,10 +115,19 @@ impl RequiredAccess {
         let actions = actions
             .filter(move |(_, verb)| is_requested(verb))
             .map(|(interface, verb)| Self::Maintenance { interface, verb });
-        semantics.programs.iter().map(Self::of_program).chain(flags).chain(actions)
+        let has_checks = semantics.capabilities.iter().any(|name| name == "processes.check");
+        let programs = semantics.programs.iter().flat_map(move |program| {
+            let verbs: &[&str] = match (program.changes, has_checks) {
+                (true, _) => &["run"],
+                (false, true) => &["query", CHECK],
+                (false, false) => &["query"],
+            };
+            verbs.iter().map(|verb| Self::of_program(program, verb))
+        });
+        programs.chain(flags).chain(actions)
     }
 
-    fn of_program(program: &DeclaredProgram) -> Self {
+    fn of_program(program: &DeclaredProgram, verb: &'static str) -> Self {
         let DeclaredProgram {
             changes,
             line,
@@ -147,17 +156,19 @@ impl RequiredAccess {
             writes: writes.clone(),
             unconfined: *changes && !confined,
         };
-        Self::Program {
-            verb: if *changes { "run" } else { "query" },
-            line: line.clone(),
-            inputs: Box::new(inputs),
-        }
+        Self::Program { verb, line: line.clone(), inputs: Box::new(inputs) }
     }
 
     /// Returns false if only the state of the node shows whether the access is needed. Its absence
     /// then refuses the host call, and not the bundle.
     fn is_certain(&self) -> bool {
-        !matches!(self, Self::Flag(_) | Self::Maintenance { .. } | Self::OwnGroup(_))
+        !matches!(
+            self,
+            Self::Program { verb: CHECK, .. }
+                | Self::Flag(_)
+                | Self::Maintenance { .. }
+                | Self::OwnGroup(_)
+        )
     }
 
     /// Describes the access for people: "to read `/etc/motd`".
@@ -395,6 +406,7 @@ impl Policy {
             let is_unmentioned = |interface: &HostInterface| {
                 !rules.iter().any(|rule| rule.objects.mentioned_interfaces.contains(interface))
             };
+            grant.all_checks = !self.is_from_file;
             grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
         }
         for rule in rules.iter().map(|rule| &rule.objects) {
@@ -468,6 +480,14 @@ impl Policy {
 }
 
 impl ModuleRule {
+    /// Returns true for a rule that only adds `check` to a module that may do everything else.
+    pub(super) fn limits_nothing(&self) -> bool {
+        self.objects.mentioned_interfaces.is_empty()
+            && self.files == Default::default()
+            && self.limits == Default::default()
+            && self.accounts.or(self.facts).is_none()
+    }
+
     fn is_for(
         &self,
         name: &TypeName,

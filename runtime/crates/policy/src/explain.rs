@@ -167,6 +167,7 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
     for (verb, commands) in &objects.commands {
         let verb = match *verb {
             "query" => "may run in a private copy of the node, also in a plan:",
+            "check" => "may run on the node itself, in each apply:",
             "connect" => {
                 "may make the server do whatever it accepts from those programs, also in a plan, through"
             }

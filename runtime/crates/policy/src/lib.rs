@@ -65,6 +65,7 @@ pub use suggest::{ModuleNeeds, suggest};
 pub struct Policy {
     /// Components of this program.
     builtins: Builtins,
+    is_from_file: bool,
     modules: Vec<ModuleRule>,
     /// `builtins { digests }`: other versions of built-in modules that may run.
     other_versions: BTreeMap<ComponentDigest, Line>,
@@ -115,7 +116,7 @@ impl Policy {
             DenyRule { signers: BTreeMap::new(), ..self.deny.clone() } == DenyRule::default();
         if self.unrestricted_builtins.is_none()
             && denies_only_keys
-            && self.modules.iter().all(|rule| self.is_foreign(rule))
+            && self.modules.iter().all(|rule| self.is_foreign(rule) || rule.limits_nothing())
         {
             self.released_builtins.clone_from(digests);
         }

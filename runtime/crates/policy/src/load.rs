@@ -99,6 +99,7 @@ mod tests {
             Policy {
                 health: Some(Vec::new()),
                 queries: Some(Vec::new()),
+                is_from_file: true,
                 unrestricted_builtins: Some([].into()),
                 ..Policy::default()
             }

@@ -78,6 +78,7 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
     let body = runtime_language::parse::body(source).map_err(|error| vec![to_problem(*error)])?;
     let mut parser = PolicyParser { reader: BlockReader { source, errors: Vec::new() }, reserved };
     let mut policy = Policy {
+        is_from_file: true,
         health: Some(Vec::new()),
         queries: Some(Vec::new()),
         unrestricted_builtins: Some(BTreeSet::new()),

@@ -58,7 +58,8 @@ impl Reach {
         let has_socket = commands(CONNECT).any(is_local);
         let runs = commands("run").filter(|command| has_socket || command.inputs().unconfined);
         let mut users = BTreeSet::new();
-        for command in runs.chain(commands("query").filter(|_| has_socket)) {
+        for command in runs.chain(commands("check")).chain(commands("query").filter(|_| has_socket))
+        {
             let patterns = &command.inputs().users;
             users.extend(patterns.iter().map(ToString::to_string));
             // A group such as `docker` or `disk` is as good as root.

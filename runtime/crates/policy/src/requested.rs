@@ -111,7 +111,9 @@ fn block(group: &[&Capability]) -> Option<String> {
         | ("facts" | "accounts", "read")
         | ("http", "read" | "change")
         | ("processes", CONNECT) => one_line,
-        ("processes", "query" | "run") => program_block(action, &scopes, group[0].program.as_ref()),
+        ("processes", "query" | "check" | "run") => {
+            program_block(action, &scopes, group[0].program.as_ref())
+        }
         _ => match HostInterface::parse(interface).filter(|known| known.verb(action).is_some())? {
             known if known.is_public() && action == "read" => return None,
             known if known.maintenance().contains(&action) => with_verb(&[]),

@@ -96,6 +96,11 @@ pub fn prepare(
         };
         let end = copy.script(start, &[&unit], "")?;
         if !end.status.success() {
+            if is_active(copy, &unit) {
+                copy.configure(|settings| {
+                    settings.unstartable_units.insert(unit.clone());
+                })?;
+            }
             let message = format!(
                 "`{unit}` does not start in the copy, before any change: {}",
                 end.failure()

@@ -14,6 +14,7 @@ pub fn conclusion(report: &Report) -> Json {
     let rest = Report {
         is_undo: report.is_undo,
         awaits_confirmation: report.awaits_confirmation,
+        may_end_login: report.may_end_login,
         needs_reboot: report.needs_reboot,
         rehearsal: report.rehearsal.clone(),
         selection: report.selection.clone(),

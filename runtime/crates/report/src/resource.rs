@@ -37,7 +37,8 @@ pub(super) fn render(
     if let Some(reason) = &resource.incomplete_preview
         && (mode == RunMode::Noop || view.details)
     {
-        lines.push(labelled(palette.strong, "may change more:", reason));
+        let label = if resource.is_undecided { "the apply decides:" } else { "may change more:" };
+        lines.push(labelled(palette.strong, label, reason));
     }
     lines
         .extend(resource.irreversible.iter().map(|why| labelled(palette.warning, "no undo:", why)));
@@ -183,6 +184,9 @@ pub(super) fn verb(resource: &ResourceReport) -> ChangeVerb {
 pub(super) fn words(resource: &ResourceReport) -> String {
     let fixed = match resource.outcome.class() {
         OutcomeClass::Changed => return verb(resource).1.to_owned(),
+        OutcomeClass::WouldChange if resource.is_undecided => {
+            return format!("may be {}", verb(resource).1);
+        }
         OutcomeClass::WouldChange => return format!("will be {}", verb(resource).1),
         OutcomeClass::Unchanged => "is unchanged",
         OutcomeClass::Skipped => "is skipped",

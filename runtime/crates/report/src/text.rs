@@ -180,6 +180,7 @@ pub fn summary(report: &Report) -> String {
     let rollback = match report.notes.iter().find(|note| note.kind == Some(NoteKind::Undone)) {
         Some(note) if note.severity == Severity::Warning => "; rolled back in part",
         Some(_) => "; rolled back",
+        None if report.has_note(&NoteKind::NotUndone) => "; not rolled back",
         None => "",
     };
     format!("{}: {}{problems}{rollback}", command(report), counts(changes, &report.summary()))

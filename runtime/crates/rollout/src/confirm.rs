@@ -10,7 +10,7 @@ use runtime_model::catalog::{AccessKind, Resource};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::report::{Note, NoteKind, Outcome, Report};
 
-use crate::estate::{QUERY_TIMEOUT, invocation};
+use crate::estate::{APPLY_TIMEOUT, QUERY_TIMEOUT, invocation};
 use crate::host::{HostRun, LOGIN_INTERVAL};
 use crate::overview::{HostResult, message};
 
@@ -21,6 +21,25 @@ const UNDO_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_OTHER_USERS: usize = 2;
 
 impl HostRun<'_> {
+    /// Returns the value of `--confirm` for the host. With a time, the host arms its rollback before its first change.
+    pub(crate) fn mode_on_host(
+        &self,
+        mode: ConfirmMode,
+        before: Option<&HostStatus>,
+    ) -> ConfirmMode {
+        let mode = if mode == ConfirmMode::Auto && self.may_end_login {
+            ConfirmMode::Within(ConfirmMode::AUTO_TIME)
+        } else {
+            mode
+        };
+        let lacks_systemd = before.is_some_and(|status| !status.has_systemd);
+        if matches!(mode, ConfirmMode::Within(_)) && lacks_systemd {
+            ConfirmMode::ByController
+        } else {
+            mode
+        }
+    }
+
     /// Logs in again to confirm an apply that awaits that. `before` is the status from before the apply.
     pub(crate) fn confirm(
         &mut self,
@@ -32,15 +51,20 @@ impl HostRun<'_> {
             |resource: &Resource| resource.state.semantics().is_some_and(|it| it.may_end_login);
         let (within, may_await) = match mode {
             ConfirmMode::Off => return Ok(()),
-            ConfirmMode::Auto => (
+            ConfirmMode::Auto | ConfirmMode::IfPossible | ConfirmMode::ByController => (
                 ConfirmMode::AUTO_TIME,
                 before.is_some() && self.bundle.catalog.resources.iter().any(may_end_login),
             ),
             ConfirmMode::Within(time) => (time, true),
         };
         let deadline = Instant::now() + within;
+        let is_own_task = self.mode_on_host(mode, before) == ConfirmMode::ByController;
+        let has_changed = |report: &Report| {
+            report.summary().changed + report.summary().failed > 0
+                && !report.has_note(&NoteKind::Undone)
+        };
         let cause = match &mut result.report {
-            Some(report) if report.awaits_confirmation => {
+            Some(report) if report.awaits_confirmation || (is_own_task && has_changed(report)) => {
                 match self.confirm_by_login(report, before, deadline) {
                     Ok(note) => {
                         report.mark_confirmed();
@@ -50,12 +74,17 @@ impl HostRun<'_> {
                     Err(error) => error,
                 }
             }
-            None if may_await && self.session.is_none() => {
+            None if may_await && !is_own_task && self.session.is_none() => {
                 RemoteError::Failed(result.error.clone().unwrap_or_default())
             }
             _ => return Ok(()),
         };
-        let Some(undo) = self.await_undo(deadline + UNDO_TIMEOUT) else {
+        let undo = if is_own_task {
+            Some(self.undo_over_open_connection()?)
+        } else {
+            self.await_undo(deadline + UNDO_TIMEOUT)
+        };
+        let Some(undo) = undo else {
             let is_pending = result.report.is_some() || mode != ConfirmMode::Auto;
             return if is_pending {
                 Err(RemoteError::Unconfirmed(Box::new(cause)))
@@ -157,6 +186,27 @@ impl HostRun<'_> {
         });
         accounts.dedup();
         accounts.into_iter().map(|(_, name)| name).take(MAX_OTHER_USERS).collect()
+    }
+
+    /// Rolls this run back on a host that cannot do that by itself, and waits until a new login works.
+    fn undo_over_open_connection(&mut self) -> Result<Report, RemoteError> {
+        self.show("rolls back");
+        let (mut records, run) = (RunRecords::default(), &self.settings.run_id);
+        let failed = |cause: String| {
+            RemoteError::Failed(format!(
+                "no new login works, and the rollback has failed: {cause}; run `runtime undo {run}` on the console of the host"
+            ))
+        };
+        let session =
+            self.session.as_mut().ok_or_else(|| failed("the connection has ended".to_owned()))?;
+        let end = session
+            .run(invocation(["--json", "undo", run]), APPLY_TIMEOUT, |line| records.add(line));
+        let end = end.map_err(|error| failed(message(&error)))?;
+        let undo = records.result.ok_or_else(|| failed(last_error(&end.stderr).to_owned()))?;
+        let undo = undo.map_err(|error| failed(error.to_string()))?;
+        self.log_in_again(Instant::now() + UNDO_TIMEOUT, |_| Ok(Some(())))
+            .map_err(|error| failed(message(&error)))?;
+        Ok(undo)
     }
 
     /// Returns the report of the undo with which the host has rolled this run back.

@@ -80,6 +80,8 @@ pub(crate) struct HostRun<'a> {
     /// True if its health checks have failed before the rollout.
     pub(crate) is_unhealthy: bool,
     pub(crate) has_drift: bool,
+    /// True if the plan has a change that can lock the operator out.
+    pub(crate) may_end_login: bool,
 }
 
 impl HostRun<'_> {
@@ -272,6 +274,7 @@ impl HostRun<'_> {
         let is_grave = self.deletes_or_gives_access(plan);
         self.is_settled = self.change.is_empty();
         self.has_drift = plan.summary().drifted > 0;
+        self.may_end_login = plan.may_end_login;
         let reboots = self.settings.options.may_reboot && plan.needs_reboot;
         let checked = self.check_commits(is_grave).and_then(|()| Ok(self.read_open_steps()?));
         let checked = checked.and_then(|()| if reboots { self.check_safeguards() } else { Ok(()) });
@@ -488,7 +491,12 @@ impl HostRun<'_> {
         };
         match &result.report {
             _ if result.has_succeeded() => false,
-            Some(report) => is_untouched(report) || (is_undone && result.error.is_none()),
+            Some(report) => {
+                is_untouched(report)
+                    || (is_undone
+                        && result.error.is_none()
+                        && !report.has_note(&NoteKind::NotUndone))
+            }
             None => matches!(result.exit, None | Some(Exit::Refused | Exit::Locked)),
         }
     }
@@ -507,7 +515,8 @@ impl HostRun<'_> {
             ("--set=fail_fast=true", apply.fail_fast),
             ("--undo-on-failure", apply.undo_on_failure),
         ]);
-        let options = flags.chain([format!("--confirm={}", apply.confirm)]);
+        let options =
+            flags.chain([format!("--confirm={}", self.mode_on_host(apply.confirm, before))]);
         // A host that an earlier apply of the saved plan has finished may change nothing more.
         let approved_plan =
             self.approved.and_then(|it| it.plan.as_ref()).map(|plan| json!(plan).to_string());

@@ -428,6 +428,7 @@ impl<'a> EstateRun<'a> {
             is_settled: false,
             is_unhealthy: false,
             has_drift: false,
+            may_end_login: false,
         };
         if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
             return ended(HostResult::unreachable(&host.name, &error.into()));

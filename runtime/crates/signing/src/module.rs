@@ -70,7 +70,8 @@ pub fn request_lines(capabilities: &[Capability]) -> BTreeSet<String> {
         }
         line
     };
-    capabilities.iter().map(line).collect()
+    // This program adds `check` to declared types that were signed without it. Only a rule that names `check` grants it.
+    capabilities.iter().filter(|capability| capability.action != "check").map(line).collect()
 }
 
 /// The parts of a signed module.

@@ -20,7 +20,7 @@ use super::error::StoreError;
 /// File in the directory of a log that says that its undo has ended: `true` if no step failed.
 const UNDO_ENDED_FILE: &str = "ended";
 
-/// Exists in the log of a run that has only repaired drift.
+/// Exists in the log of a run that has only repaired drift, or has only run commands that failed.
 const REPAIR_FILE: &str = "repair";
 
 /// Names of the file while a run awaits its confirmation, and once the time is over.
@@ -151,7 +151,7 @@ impl UndoLogs {
         write_json(&directory.join(UNDO_ENDED_FILE), &has_succeeded)
     }
 
-    /// Notes that the run with the log in `directory` has only repaired drift.
+    /// Notes that the run with the log in `directory` has only repaired drift, or has only run commands that failed.
     pub fn mark_repair(directory: &Path) -> Result<(), StoreError> {
         write_json(&directory.join(REPAIR_FILE), &true)
     }

@@ -260,6 +260,7 @@ impl NodeCommand {
                 let flags = [
                     ("--dry-run", args.noop),
                     ("--packages", args.packages),
+                    ("--reveal", args.reveal),
                     ("--forget", args.forget),
                 ];
                 (

@@ -84,7 +84,8 @@ pub struct ApplyArgs {
     ///
     /// WHEN is `auto`, `off`, or a time such as `60s`. With `--on`, this program confirms the run by logging in again, and the default is `auto`: only a run that
     /// changes the firewall, sshd, keys or sudo needs a confirmation, within 30 seconds. With a time, every run with
-    /// a change needs one. Without `--on`, log in again yourself, and run `runtime confirm`. Needs systemd.
+    /// a change needs one. Without `--on`, log in again yourself, and run `runtime confirm`; that needs systemd. A run that cannot arm the
+    /// rollback changes nothing.
     #[arg(long, value_name = "WHEN", value_parser = parse::confirm_mode, help_heading = "Run", conflicts_with_all = ["health_only"])]
     pub confirm: Option<runtime_model::confirm::ConfirmMode>,
     /// Do not ask before deleting something
@@ -98,6 +99,14 @@ pub struct ApplyArgs {
     /// rehearse before the first one applies.
     #[arg(long, help_heading = "Run", conflicts_with_all = ["health_only", "root"])]
     pub rehearse: bool,
+    /// Change this computer, although the project has an inventory
+    #[arg(long, help_heading = "Run", conflicts_with = "on")]
+    pub local: bool,
+    /// Build a container image, as in `docker build`
+    ///
+    /// The run leaves no state, no cache and no undo records in the image, and skips the health checks.
+    #[arg(long, help_heading = "Run", conflicts_with_all = ["on", "root", "rehearse"])]
+    pub build_image: bool,
 }
 
 /// Try the changes on a temporary copy of the machine
@@ -221,6 +230,9 @@ pub struct UndoArgs {
     /// Their data may have been migrated since.
     #[arg(long)]
     pub packages: bool,
+    /// Show the output of a failed command, even if it may have secrets
+    #[arg(long)]
+    pub reveal: bool,
     /// Erase all old contents instead, with the secrets in them. No earlier run can be undone
     /// afterwards
     #[arg(long, conflicts_with_all = ["run", "noop", "packages"])]
@@ -365,6 +377,9 @@ pub struct CommandArgs {
     /// Show nothing of the output, and record nothing of the input
     #[arg(long)]
     pub sensitive: bool,
+    /// Print both outputs as one text at the end, as for one of several hosts
+    #[arg(long, hide = true)]
+    pub collect: bool,
     #[command(flatten)]
     pub node: NodeOptions,
     #[command(flatten)]

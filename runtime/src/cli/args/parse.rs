@@ -157,6 +157,7 @@ pub(super) fn selectors(list: &str) -> Vec<String> {
 pub fn confirm_mode(text: &str) -> Result<ConfirmMode, String> {
     match (text, units::milliseconds(text)) {
         ("auto", _) => Ok(ConfirmMode::Auto),
+        ("controller", _) => Ok(ConfirmMode::ByController),
         ("off", _) => Ok(ConfirmMode::Off),
         (_, Some(time @ 5_000..=3_600_000)) => Ok(ConfirmMode::Within(Duration::from_millis(time))),
         _ => Err("expected `auto`, `off`, or a time from `5s` to `1h`, such as `60s`".to_owned()),

@@ -23,7 +23,7 @@ macro_rules! pages {
 }
 
 const GUIDES: &[(&str, &str)] = pages!("docs":
-    "tutorial" "guide" "web-application" "people" "updates" "rolling-deploy" "secrets" "ci" "images" "bad-change"
+    "tutorial" "guide" "web-application" "people" "updates" "rolling-deploy" "secrets" "ci" "images" "guards" "bad-change"
     "troubleshooting" "from-ansible" "rehearsal" "undo" "agent" "fleet" "install" "upgrades" "editors" "security"
     "declared-types" "module-authoring" "publishing" "glossary");
 const REFERENCE: &[(&str, &str)] = pages!("docs/reference":

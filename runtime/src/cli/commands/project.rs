@@ -1,5 +1,6 @@
 //! `runtime init` and `runtime role`.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::{Path, PathBuf};
 
 use host_access::terminal::line;
@@ -26,13 +27,29 @@ pub(super) fn init(args: &InitArgs) -> Result<CommandResult, CommandError> {
     // A new repository often has this file already.
     let keeps_ignore_file = exists(&args.directory.join(IGNORE_FILE));
     let files = PROJECT.iter().filter(|(name, _)| !(keeps_ignore_file && *name == IGNORE_FILE));
-    let paths = write_new(&args.directory, &Vec::from_iter(files.copied()))?;
+    let mut files = Vec::from_iter(files.copied());
+    let manifest =
+        files[0].1.replace("\"site\"", &format!("\"{}\"", project_name(&args.directory)));
+    files[0].1 = &manifest;
+    let paths = write_new(&args.directory, &files)?;
     let mut text = String::from_iter(paths.iter().map(|path| format!("wrote {path}\n")));
     if keeps_ignore_file {
         text += "kept .gitignore; add `.runtime/` and `*.wasm.tar` to it\n";
     }
     text += "next: put the address of your server into hosts.hcl, and run `runtime plan --on all` in that directory\n";
     Ok(CommandResult::remark(text, json!({ "files": paths })))
+}
+
+/// Returns a name that no other project has. Many directories are called `deploy`, so the name ends with random digits.
+#[allow(clippy::disallowed_methods, reason = "names the user's project, never a node")]
+fn project_name(directory: &Path) -> String {
+    let directory = std::path::absolute(directory).unwrap_or_default();
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
+    let words = name
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .filter(|word| (1..=30).contains(&word.len()));
+    let digits = format!("{:06x}", RandomState::new().hash_one(()) >> 40);
+    Vec::from_iter(words.take(3).chain([digits.as_str()])).join("-")
 }
 
 pub(super) fn list_roles() -> CommandResult {

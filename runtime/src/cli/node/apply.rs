@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use host_functions::container;
 use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
@@ -12,6 +13,8 @@ use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::progress::RunProgress;
 use runtime_command::signals::Interruptions;
 use runtime_command::{files, markdown, question};
+use runtime_controller::HostsFile;
+use runtime_model::confirm::ConfirmMode;
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::{Note, RunMode};
 use runtime_node::{NodeError, NodeRequest};
@@ -22,6 +25,9 @@ use crate::cli::args::{ApplyArgs, RehearsalOptions, RunArgs};
 use crate::cli::commands::module::build;
 use crate::cli::context::{is_manifest, unused_inputs};
 
+/// Directory of the manifest that `runtime-apply.timer` applies. That manifest is always for this computer.
+const TIMER_DIRECTORY: &str = "/etc/runtime";
+
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) fn run(
@@ -30,6 +36,7 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let mode = if args.health_only { RunMode::Noop } else { RunMode::Apply };
+    check_target(args, environment)?;
     let scratch = image_scratch(args, environment)?;
     let environment = &Environment {
         cache_dir: scratch
@@ -41,6 +48,7 @@ pub(super) fn run(
     let mut request = request(&args.run, mode, environment, output)?;
     request.state_dir = scratch.as_ref().map_or(request.state_dir, |it| it.path().join("state"));
     (request.health_only, request.checks_other_manifests) = (args.health_only, args.after_reboot);
+    request.builds_image = args.build_image;
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     if let Some(plan) = &request.approved {
         request.selection = plan.report.selection.clone();
@@ -63,21 +71,28 @@ pub(super) fn run(
             return Ok(answer);
         }
     }
-    if mode == RunMode::Apply
+    let asks = mode == RunMode::Apply
         && !args.yes
         && args.plan.is_none()
-        && question::can_ask(environment, output)
-    {
+        && question::can_ask(environment, output);
+    // The rollback must be armed before the first change, and only a plan knows if the run needs it. A controller has planned.
+    let may_need_rollback = request.confirm == ConfirmMode::Auto
+        && args.run.author.is_none()
+        && args.run.node.state.root.is_none();
+    if asks || may_need_rollback {
         // If the plan fails, the apply reports why, or recovers first.
         let plan = runtime_node::apply(
             &NodeRequest { mode: RunMode::Noop, ..request.clone() },
-            &RunProgress::new(output, "plan"),
+            &RunProgress::new(output, "plan").without_records(),
             None,
         );
         if let Err(error @ NodeError::Compile(_)) = plan {
             return Err(error.into());
         }
-        if let Some(plan) = plan.ok().filter(question::destroys) {
+        if may_need_rollback && plan.as_ref().is_ok_and(|plan| plan.may_end_login) {
+            request.confirm = ConfirmMode::Within(ConfirmMode::AUTO_TIME);
+        }
+        if asks && let Some(plan) = plan.ok().filter(question::destroys) {
             let view = ReportStyle { palette: output.palette(), details: false };
             question::ask(
                 &runtime_report::render(&plan, &view),
@@ -88,6 +103,44 @@ pub(super) fn run(
     report(&args.run, &request, "apply", false, environment, output)
 }
 
+/// Fails if the operator may not mean this computer, or has not said whether a container becomes an image.
+#[expect(clippy::disallowed_methods, reason = "looks for the program's own state")]
+fn check_target(args: &ApplyArgs, environment: &Environment) -> Result<(), CommandError> {
+    let RunArgs { subject, node, inputs, author, .. } = &args.run;
+    if args.build_image && container::has_init() {
+        return Err(usage(
+            "`--build-image` keeps no state, but an init system runs here",
+            "remove `--build-image`",
+        ));
+    }
+    // Only a controller passes an author.
+    if args.build_image || args.health_only || node.state.root.is_some() || author.is_some() {
+        return Ok(());
+    }
+    if is_manifest(subject) && !args.local && !subject.starts_with(TIMER_DIRECTORY) {
+        let inventory =
+            inputs.hosts.clone().or_else(|| HostsFile::find(None, Some(subject)).existing_path());
+        if let Some(inventory) = inventory {
+            return Err(usage(
+                format!(
+                    "this would change this computer, and not the servers in `{}`",
+                    inventory.display()
+                ),
+                "name the servers, as in `--on all`; to change this computer, pass `--local`",
+            ));
+        }
+    }
+    let has_state = node.state.state_dir.is_some()
+        || environment.state_dir().is_some_and(|directory| directory.exists());
+    if container::is_bare() && !has_state {
+        return Err(usage(
+            "this container has no init system, and no state of an earlier run",
+            "in a Dockerfile, pass `--build-image`; for a container that lives on, pass `--state-dir /var/lib/runtime` once",
+        ));
+    }
+    Ok(())
+}
+
 /// Returns a directory for state and cache while an image is built. They have old contents, secrets and a key, which must
 /// not stay in the image.
 #[expect(clippy::disallowed_methods, reason = "the program's own state and cache")]
@@ -95,11 +148,7 @@ fn image_scratch(
     args: &ApplyArgs,
     environment: &Environment,
 ) -> Result<Option<tempfile::TempDir>, CommandError> {
-    // Under `--on`, the container is a host like any other.
-    if !host_functions::container::builds_image()
-        || args.run.node.state.state_dir.is_some()
-        || args.run.author.is_some()
-    {
+    if !args.build_image || args.run.node.state.state_dir.is_some() {
         return Ok(None);
     }
     let directory = tempfile::tempdir_in(&environment.scratch).map_err(|error| {

@@ -42,7 +42,7 @@ pub(super) fn run(
         NodeCommand::Why(args) => why::run(args, environment, output),
         NodeCommand::Disown(args) => disown::run(args, environment),
         NodeCommand::Export(args) => export::run(args, environment),
-        NodeCommand::Run(args) => run::run(args, environment),
+        NodeCommand::Run(args) => run::run(args, environment, output),
         NodeCommand::Agent(command) => agent::run(command, environment, output),
         NodeCommand::Serve => serve::run(),
         NodeCommand::Facts(args) => facts::run(args),

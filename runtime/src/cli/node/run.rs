@@ -47,26 +47,38 @@ resource "exec" "command" {
 pub(super) fn run(
     args: &CommandArgs,
     environment: &Environment,
+    output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let input = args.stdin.then(stdin::text).transpose()?;
     let command = [&[find_program(&args.command[0])?], &args.command[1..]].concat();
     let has_policy = args.node.policy.is_some() || environment.policy.is_some();
-    let end = if has_policy || args.node.state.root.is_some() {
-        run_as_resource(args, &command, input, environment)?
+    let streams = !(args.collect || args.sensitive || output.options().json);
+    let mut end = if has_policy || args.node.state.root.is_some() {
+        run_as_resource(args, &command, input, streams, environment)?
     } else {
         // This needs no lock and no space on a disk.
         let mut program = Command::new(&command[0]);
         program.args(&command[1..]).env("PATH", SEARCH_PATH).current_dir("/");
         rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
-        program::run(program, input, args.timeout, &Interrupts::watch(""))
+        let run = if streams { program::stream } else { program::run };
+        run(program, input, args.timeout, &Interrupts::watch(""))
     };
+    if end.is_cut && !args.sensitive {
+        end.failure.get_or_insert_with(|| {
+            "the output is cut; to get all of it, run the command on one host, without `--json`"
+                .to_owned()
+        });
+    }
     let output = if args.sensitive { String::new() } else { end.output };
-    let lines = |lines: Vec<String>| lines.into_iter().map(|line| line + "\n").collect();
+    let lines = |lines: Vec<String>| String::from_iter(lines.into_iter().map(|line| line + "\n"));
     let remark = end.failure.iter().flat_map(|reason| paragraph("error:", reason, "  "));
+    let shown = lines(block(&output.replace('\t', "    ")));
+    // Standard output of a stream belongs to the command alone.
+    let (text, log) = if streams { (String::new(), shown) } else { (shown, String::new()) };
     Ok(CommandResult {
         exit: if end.failure.is_some() { Exit::Failed } else { Exit::Done },
-        text: lines(block(&output.replace('\t', "    "))),
-        remark: lines(remark.collect()),
+        text,
+        remark: log + &lines(remark.collect()),
         data: json!({ "output": output, "failure": end.failure }),
     })
 }
@@ -90,6 +102,7 @@ fn run_as_resource(
     args: &CommandArgs,
     command: &[String],
     input: Option<String>,
+    streams: bool,
     environment: &Environment,
 ) -> Result<ProgramEnd, CommandError> {
     let subject = PathBuf::from("/runtime-run.hcl");
@@ -106,7 +119,7 @@ fn run_as_resource(
     let mut manifest = context::compile_here_request(&run, environment)?;
     manifest.unsaved = Arc::new([(subject, MANIFEST.to_owned())].into());
     let mut request = context::run_request(&run, RunMode::Apply, environment)?;
-    request.bundle = None;
+    (request.bundle, request.passes_stdout) = (None, streams);
     request.manifest = Some(Arc::new(LocalManifest::new(manifest, OutputOptions::default())));
     let _signals = Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?;
     let silent = CommandOutput::of_process(OutputOptions::default());
@@ -116,5 +129,5 @@ fn run_as_resource(
         None => cause.message,
     });
     let log = report.resources.into_iter().flat_map(|resource| resource.log);
-    Ok(ProgramEnd { output: Vec::from_iter(log).join("\n"), failure })
+    Ok(ProgramEnd { output: Vec::from_iter(log).join("\n"), is_cut: false, failure })
 }

@@ -20,7 +20,7 @@ use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
 use runtime_controller::remote::protocol::{
     BootPhase, CommandInput, HostStatus, Invocation, PLAN_PREFIX, Reply, Request, STDOUT_PREFIX,
-    Safeguards,
+    STREAM_PREFIXES, Safeguards, stream_line,
 };
 use runtime_model::ids::OwnerName;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -89,10 +89,16 @@ fn answer<'s>(
             })?
         }
         Request::Run(invocation) => {
+            let streams = invocation.streams;
             let (child, saved_plan) = start(invocation, bundle.as_ref())?;
             *lock() = Some(Pid::from_child(&child));
             scope.spawn(move || {
-                let end = relay(child, saved_plan, || *lock() = None);
+                let forget = || *lock() = None;
+                let end = if streams {
+                    relay_streams(child, forget)
+                } else {
+                    relay(child, saved_plan, forget)
+                };
                 send(&end.unwrap_or_else(|error| Reply::Failed(error.to_string())));
             });
             return Ok(None);
@@ -177,6 +183,23 @@ fn relay(
     Ok(Reply::Exit { code, stderr: String::from_utf8_lossy(&stderr).into_owned() })
 }
 
+/// Sends the exact output of a command as it comes, and returns its end.
+fn relay_streams(mut child: Child, before_reaping: impl FnOnce()) -> io::Result<Reply> {
+    fn send_pieces(prefix: u8, mut stream: impl io::Read) -> io::Result<()> {
+        let mut buffer = vec![0; 64 << 10];
+        while let count @ 1.. = stream.read(&mut buffer)? {
+            write(&stream_line(prefix, &buffer[..count]));
+        }
+        Ok(())
+    }
+    let errors = child.stderr.take().expect("it is a pipe");
+    let stderr = thread::spawn(|| send_pieces(STREAM_PREFIXES[1], errors));
+    send_pieces(STREAM_PREFIXES[0], child.stdout.take().expect("it is a pipe"))?;
+    stderr.join().expect("reading does not panic")?;
+    before_reaping();
+    Ok(Reply::Exit { code: child.wait()?.code(), stderr: String::new() })
+}
+
 fn steps_marker(owner: &OwnerName) -> PathBuf {
     Path::new(OPEN_STEPS_DIRECTORY).join(owner.as_str())
 }
@@ -233,6 +256,7 @@ fn status() -> io::Result<HostStatus> {
         open_steps,
         safeguards: read_safeguards(),
         phase: boot_phase(),
+        has_systemd: has_systemd(),
         ssh_ports: ssh_ports(),
     })
 }
@@ -248,7 +272,7 @@ fn ssh_ports() -> std::collections::BTreeSet<u16> {
 
 /// Asks systemd. Any other system counts as running.
 fn boot_phase() -> BootPhase {
-    if !Path::new("/run/systemd/system").exists() {
+    if !has_systemd() {
         return BootPhase::Running;
     }
     let state = Command::new("systemctl").arg("is-system-running").output();
@@ -258,4 +282,8 @@ fn boot_phase() -> BootPhase {
         Ok(b"initializing" | b"starting") => BootPhase::Starting,
         _ => BootPhase::Running,
     }
+}
+
+fn has_systemd() -> bool {
+    Path::new("/run/systemd/system").exists()
 }

@@ -21,7 +21,8 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let mode = if args.noop { RunMode::Noop } else { RunMode::Apply };
-    let request = context::node_request(None, &args.node, mode, environment)?;
+    let mut request = context::node_request(None, &args.node, mode, environment)?;
+    request.revealed = args.reveal.then(Default::default);
     if args.forget {
         let runs = runtime_node::forget_old_contents(&request)?;
         return Ok(CommandResult::data(
@@ -31,6 +32,7 @@ pub(super) fn run(
     }
     let report_style = output.report_style();
     let answer = |report: &Report| {
+        request.revealed.iter().for_each(|revealed| output.remark(&revealed.take()));
         report.resources.iter().for_each(|resource| output.record_resource(resource));
         CommandResult {
             exit: Exit::of_report(report, false),

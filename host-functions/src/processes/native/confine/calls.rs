@@ -13,6 +13,7 @@ use runtime_machine::system_calls::{self, POINTER, install, rule_matching_all};
 use seccompiler::{SeccompCmpOp, SeccompRule};
 
 use super::super::view::PrivateCopy;
+use super::lookups::PATH_CALLS;
 
 type Rules = BTreeMap<c_long, Vec<SeccompRule>>;
 
@@ -45,7 +46,7 @@ fn namespace_rules() -> Rules {
 }
 
 /// Makes the calls that the [listener](super::connections) answers wait for it.
-pub(super) fn install_listener() -> io::Result<OwnedFd> {
+pub(super) fn install_listener(view: &PrivateCopy) -> io::Result<OwnedFd> {
     let mut rules = namespace_rules();
     rules.extend([
         (libc::SYS_socket, vec![]),
@@ -59,6 +60,21 @@ pub(super) fn install_listener() -> io::Result<OwnedFd> {
         // Questions about interfaces, as `ifconfig` asks them.
         (libc::SYS_ioctl, rule_matching_all(&[(1, SeccompCmpOp::MaskedEq(!0xff), 0x8900)])),
     ]);
+    if view.named_paths.is_some() {
+        let locking = [
+            libc::F_GETLK,
+            libc::F_SETLK,
+            libc::F_SETLKW,
+            libc::F_OFD_GETLK,
+            libc::F_OFD_SETLK,
+            libc::F_OFD_SETLKW,
+        ];
+        let locking = locking.map(|command| {
+            rule_matching_all(&[(1, SeccompCmpOp::Eq, command.unsigned_abs().into())])
+        });
+        rules.extend([(libc::SYS_flock, vec![]), (libc::SYS_fcntl, locking.concat())]);
+        rules.extend(PATH_CALLS.iter().map(|(call, ..)| (*call, vec![])));
+    }
     system_calls::install_listener(rules)
 }
 

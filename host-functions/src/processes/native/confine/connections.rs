@@ -20,6 +20,7 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with, socketpai
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
+use super::lookups::{LookupWatch, PATH_CALLS};
 use super::network::PrivateNetwork;
 use crate::processes::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK};
 
@@ -32,6 +33,10 @@ const MAX_ADDRESS_BYTES: usize = size_of::<libc::sockaddr_un>();
 /// Sockets of name services and logs. Programs work without them, so they are not reported.
 const UNREPORTED_SOCKETS: [&str; 5] =
     ["/run/nscd", "/var/run/nscd", "/run/systemd/userdb", "/run/systemd/journal", "/dev/log"];
+
+/// `SIOCGIFINDEX`, `SIOCGIFTXQLEN` and `SIOCETHTOOL`. `ip` and Samba add these details to the true list of interfaces, which
+/// they get through netlink.
+const UNREPORTED_REQUESTS: [u32; 3] = [0x8933, 0x8942, 0x8946];
 
 /// Pipes through which the program hands its seccomp listener to the first process of its namespaces.
 pub(super) struct ListenerChannel {
@@ -87,6 +92,7 @@ pub(super) struct Listener {
     pub(super) processes_of_node: Option<OwnedFd>,
     /// What the program could not reach.
     pub(super) blocked: Arc<Mutex<Vec<String>>>,
+    pub(super) lookups: Option<Arc<LookupWatch>>,
 }
 
 /// Answer to a call: its result, or `None` to let the kernel make it.
@@ -112,9 +118,23 @@ impl Listener {
             libc::SYS_socket => self.socket(calls, &call),
             libc::SYS_connect => self.connect(&address(&call, 1)),
             libc::SYS_sendto => self.note_unreachable(&address(&call, 4)),
+            libc::SYS_ioctl if UNREPORTED_REQUESTS.contains(&(call.data.args[1] as u32)) => {
+                Ok(None)
+            }
             libc::SYS_ioctl => self.note(BLOCKED_NETWORK),
             libc::SYS_socketpair => self.socket_pair(calls, &call),
             libc::SYS_kill => self.find_process(call.data.args[0] as c_int),
+            libc::SYS_flock | libc::SYS_fcntl => {
+                self.lookups.as_ref().and_then(|lookups| lookups.inspect_lock(&call));
+                Ok(None)
+            }
+            number if PATH_CALLS.iter().any(|(call, ..)| *call == number) => {
+                let substitute =
+                    self.lookups.as_ref().and_then(|lookups| lookups.inspect_path(&call));
+                substitute
+                    .map(|file| pass_descriptor(calls, &call, &file.into(), SocketFlags::empty()))
+                    .transpose()
+            }
             _ => self.note(BLOCKED_NAMESPACES).and(Err(Errno::PERM)),
         };
         let (val, error, flags) = match answer {
@@ -147,7 +167,7 @@ impl Listener {
         }
         let (domain, kind) =
             (AddressFamily::from_raw(domain as u16), SocketType::from_raw(kind as u32));
-        pass_socket(calls, call, &socket_with(domain, kind, flags, None)?, flags).map(Some)
+        pass_descriptor(calls, call, &socket_with(domain, kind, flags, None)?, flags).map(Some)
     }
 
     /// Gives the program a pair of sockets for datagrams, in the private network.
@@ -155,15 +175,17 @@ impl Listener {
         if !self.hides_sockets {
             return self.note(BLOCKED_NETWORK).and(Err(Errno::PERM));
         }
-        // The id of a process that has ended can be used again. `pass_socket` then fails, so it comes after this.
+        // The id of a process that has ended can be used again. `pass_descriptor` then fails, so it comes after this.
         let writable_proc = new_mount("proc", MountAttrFlags::empty()).or(Err(Errno::PERM))?;
         let flags = OFlags::WRONLY | OFlags::CLOEXEC;
         let memory =
             rustix::fs::openat(writable_proc, format!("{}/mem", call.pid), flags, Mode::empty())?;
         let flags = SocketFlags::from_bits_truncate(call.data.args[1] as u32);
         let (first, second) = socketpair(AddressFamily::UNIX, SocketType::DGRAM, flags, None)?;
-        let numbers =
-            [pass_socket(calls, call, &first, flags)?, pass_socket(calls, call, &second, flags)?];
+        let numbers = [
+            pass_descriptor(calls, call, &first, flags)?,
+            pass_descriptor(calls, call, &second, flags)?,
+        ];
         rustix::io::pwrite(
             memory,
             numbers.map(RawFd::to_ne_bytes).as_flattened(),
@@ -173,12 +195,9 @@ impl Listener {
     }
 
     /// Answers `kill -0` for a process of the node, as a guard with a pid file asks it.
-    #[expect(clippy::disallowed_methods, reason = "reads the kernel's counter of process ids")]
     fn find_process(&self, id: c_int) -> Answer {
-        let load = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-        let last_own_id = load.split_whitespace().last().and_then(|word| word.parse().ok());
         match &self.processes_of_node {
-            Some(processes) if last_own_id.is_some_and(|last: c_int| id > last) => {
+            Some(processes) if last_own_process().is_some_and(|last| id > last) => {
                 rustix::fs::statat(processes, id.to_string(), AtFlags::empty())
                     .map(|_| Some(0))
                     .or(Err(Errno::SRCH))
@@ -214,17 +233,23 @@ impl Listener {
     }
 }
 
-/// Adds `socket` to the descriptors of the calling process, and returns its number there.
-fn pass_socket(
+/// Returns the id of the newest process in the sandbox. A higher id means a process of the node.
+#[expect(clippy::disallowed_methods, reason = "reads the kernel's counter of process ids")]
+pub(super) fn last_own_process() -> Option<c_int> {
+    fs::read_to_string("/proc/loadavg").ok()?.split_whitespace().last()?.parse().ok()
+}
+
+/// Adds `file` to the descriptors of the calling process, and returns its number there.
+fn pass_descriptor(
     calls: &OwnedFd,
     call: &seccomp_notif,
-    socket: &OwnedFd,
+    file: &OwnedFd,
     flags: SocketFlags,
 ) -> Result<RawFd, Errno> {
     let mut addition = seccomp_notif_addfd {
         id: call.id,
         flags: 0,
-        srcfd: socket.as_raw_fd().cast_unsigned(),
+        srcfd: file.as_raw_fd().cast_unsigned(),
         newfd: 0,
         newfd_flags: (flags & SocketFlags::CLOEXEC).bits(),
     };
@@ -337,13 +362,15 @@ mod tests {
         #[test]
         #[ignore = "needs root"]
         fn listener_ends_with_program() {
-            let calls =
-                std::thread::spawn(crate::processes::native::confine::calls::install_listener)
-                    .join()
-                    .unwrap()
-                    .unwrap();
+            let calls = std::thread::spawn(|| {
+                crate::processes::native::confine::calls::install_listener(&Default::default())
+            })
+            .join()
+            .unwrap()
+            .unwrap();
             let (network, blocked) = (PrivateNetwork::new(&[]).unwrap().into(), Arc::default());
             let listener = Listener {
+                lookups: None,
                 sockets: Vec::new(),
                 hides_sockets: true,
                 network,

@@ -85,21 +85,21 @@ enum Layer {
     Direct(MountFlags),
 }
 
-/// Moves this process into a private copy of the node at `root`, whose `/etc/hosts` starts with `hosts`. Returns true
-/// if every mount that may contain sockets is under an overlay.
+/// Moves this process into a private copy of the node at `root`, whose `/etc/hosts` starts with `hosts`. Returns the
+/// mounts that may contain sockets, and that could get no overlay.
 pub(super) fn enter(
     root: &Path,
     view: &PrivateCopy,
     hosts: &str,
     watch: Option<&FileWatch>,
-) -> Result<bool, HelperError> {
+) -> Result<Vec<PathBuf>, HelperError> {
     unshare().confining("creating namespaces")?;
     // The modes of the directories that only the copy has must not depend on the caller.
     rustix::process::umask(Mode::from_raw_mode(0o022));
     let table = mount_list().confining("listing the mounts")?;
     // A policy may let a program run without a sandbox if the node cannot make one. Other users must not cause that,
     // so only these errors say so.
-    let hides_sockets = assemble(root, view, &table).map_err(|error| match error.kind() {
+    let without_overlay = assemble(root, view, &table).map_err(|error| match error.kind() {
         ErrorKind::PermissionDenied | ErrorKind::Unsupported | ErrorKind::InvalidInput => {
             HelperError::confine("copying the node's mounts", error)
         }
@@ -132,7 +132,7 @@ pub(super) fn enter(
         ErrorKind::StorageFull => HelperError::other("entering the copy", error),
         _ => HelperError::confine("entering the copy", error),
     })?;
-    Ok(hides_sockets)
+    Ok(without_overlay)
 }
 
 #[expect(clippy::disallowed_methods, reason = "reads the kernel's list of mounts")]
@@ -213,7 +213,7 @@ fn layers(root: &Path, view: &PrivateCopy, table: &[u8]) -> Vec<(PathBuf, Layer)
 }
 
 /// Mounts the stage, with the copy as `root0` and its devices as `devices0`. Returns what [`enter`] does.
-fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<bool> {
+fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<PathBuf>> {
     // The stage hides the node's `/dev`, so everything is cloned before.
     let devices = DEVICES.map(|name| clone_mount(open_path(Path::new("/dev").join(name))?));
     let (node, mut trees) = (Root::open(root).map_err(io::Error::other)?, Vec::new());
@@ -233,7 +233,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<bool> {
     }
     mounts::mount_tmpfs(Path::new(STAGE), HARMLESS, STAGE_OPTIONS)?;
     stage_devices(devices)?;
-    let (mut copy, mut hides_sockets) = (None, true);
+    let (mut copy, mut without_overlay) = (None, Vec::new());
     for (number, (path, layer, kind, tree)) in trees.into_iter().enumerate() {
         let (tree, flags) = match (layer, kind) {
             (Layer::Direct(flags), _) => (tree, flags),
@@ -242,7 +242,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<bool> {
                 match mounts::overlay(number, std::slice::from_ref(&tree), flags, "") {
                     Ok(merged) => (clone_mount(open_path(merged)?)?, flags),
                     Err(_) => {
-                        hides_sockets = false;
+                        without_overlay.push(path.clone());
                         (clone_mount(tree)?, READ_ONLY)
                     }
                 }
@@ -260,7 +260,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<bool> {
         }
         add_flags(&tree, flags)?;
     }
-    Ok(hides_sockets)
+    Ok(without_overlay)
 }
 
 /// Adds flags to an attached mount.

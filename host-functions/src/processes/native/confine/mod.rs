@@ -14,6 +14,7 @@
 mod calls;
 mod connections;
 mod copy;
+mod lookups;
 mod network;
 mod planned;
 mod rights;
@@ -32,9 +33,10 @@ use runtime_machine::mounts::open_path;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
 
 use self::connections::{Listener, ListenerChannel};
+use self::lookups::LookupWatch;
 use self::network::PrivateNetwork;
 use self::watch::{FileWatch, OpenWatch, ProcessListWatch};
-use super::spec::{ConfinedStatus, HelperError, ProcessStatus};
+use super::spec::{BLOCKED_PROCESSES, ConfinedStatus, HelperError, ProcessStatus};
 use super::view::PrivateCopy;
 
 /// Maximum number of processes and threads of a program.
@@ -46,6 +48,8 @@ const MIN_DEFAULT_MEMORY_BYTES: u64 = 256 << 20;
 /// The parts of a sandbox that the helper creates, outside of the program's namespaces.
 pub(super) struct Sandbox<'v> {
     view: &'v PrivateCopy,
+    root: &'v Path,
+    lookups: Option<Arc<LookupWatch>>,
     memory_bytes: u64,
     /// `None` if the node lacks the controllers. The program then gets resource limits.
     groups: Option<(ControlGroups, Vec<File>)>,
@@ -65,6 +69,8 @@ pub(super) struct EnteredSandbox<'s> {
     network: Arc<PrivateNetwork>,
     /// True if no socket of the node is within reach, except those that the view names.
     hides_sockets: bool,
+    /// False if the root of the copy is read-only, because the kernel has put no overlay on it.
+    has_overlay: bool,
     channel: ListenerChannel,
     opens: Option<OpenWatch<'s>>,
     processes: Option<ProcessListWatch>,
@@ -73,12 +79,20 @@ pub(super) struct EnteredSandbox<'s> {
 
 impl<'v> Sandbox<'v> {
     /// This process must have one thread.
-    pub(super) fn new(view: &'v PrivateCopy) -> Result<Self, HelperError> {
+    pub(super) fn new(view: &'v PrivateCopy, root: &'v Path) -> Result<Self, HelperError> {
         let spare = || runtime_machine::spare_memory().max(MIN_DEFAULT_MEMORY_BYTES);
         let memory_bytes = view.memory_bytes.unwrap_or_else(spare);
         let groups = ControlGroups::limiting(memory_bytes, MAX_PROCESSES).ok();
+        let lookups = view
+            .named_paths
+            .as_ref()
+            .map(|named| LookupWatch::new(root, named, view.visible.is_none()));
+        let lookups =
+            lookups.transpose().map_err(|error| HelperError::other("opening the root", error))?;
         Ok(Self {
             view,
+            root,
+            lookups: lookups.map(Arc::new),
             memory_bytes,
             groups: groups.and_then(|groups| groups.open().ok().map(|files| (groups, files))),
             users: runtime_machine::unshifted_user_namespace().ok(),
@@ -88,13 +102,13 @@ impl<'v> Sandbox<'v> {
         })
     }
 
-    /// Moves this process into a private copy of the node at `root`. It must be the first process of a process
+    /// Moves this process into a private copy of the node. It must be the first process of a process
     /// namespace.
-    pub(super) fn enter(&self, root: &Path) -> Result<EnteredSandbox<'_>, HelperError> {
+    pub(super) fn enter(&self) -> Result<EnteredSandbox<'_>, HelperError> {
         let view = self.view;
         let _ = runtime_machine::give_way();
         let network = PrivateNetwork::new(&view.servers).confining("creating a network")?;
-        let hides_sockets = copy::enter(root, view, &network.hosts, self.watch.as_ref())?;
+        let without_overlay = copy::enter(self.root, view, &network.hosts, self.watch.as_ref())?;
         // This process too, because `/proc/1/net` shows its network.
         if view.visible.is_some() {
             network.enter().confining("entering the network")?;
@@ -106,7 +120,8 @@ impl<'v> Sandbox<'v> {
         Ok(EnteredSandbox {
             sandbox: self,
             network: Arc::new(network),
-            hides_sockets,
+            hides_sockets: without_overlay.is_empty(),
+            has_overlay: without_overlay.iter().all(|path| path != "/"),
             channel: ListenerChannel::new().confining("creating a pipe")?,
             processes: ProcessListWatch::new(),
             // This comes last: from here on, each opening of a file may wait for an answer.
@@ -140,7 +155,7 @@ impl EnteredSandbox<'_> {
         become_user: impl FnOnce() -> Result<(), HelperError>,
     ) -> Result<(), HelperError> {
         let Sandbox { view, memory_bytes, groups, users, .. } = self.sandbox;
-        let has_listener = self.channel.offer(calls::install_listener().ok());
+        let has_listener = self.channel.offer(calls::install_listener(view).ok());
         if !has_listener && (view.needs_listener || !self.hides_sockets) {
             let why = "seccomp allows one listener, and the container has its own";
             return Err(HelperError::confine("watching connections", why));
@@ -175,6 +190,7 @@ impl EnteredSandbox<'_> {
                 .as_ref()
                 .and_then(|proc| proc.try_clone().ok()),
             blocked: Arc::clone(&self.blocked),
+            lookups: self.sandbox.lookups.clone(),
         };
         self.channel.serve(program, listener);
     }
@@ -184,10 +200,18 @@ impl EnteredSandbox<'_> {
         self.network.flush();
         let mut blocked = self.blocked.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if self.processes.as_ref().is_some_and(ProcessListWatch::was_listed) {
-            blocked.push(ProcessListWatch::PATH.to_owned());
+            blocked.push(BLOCKED_PROCESSES.to_owned());
         }
         let opened_moved_secret = self.opens.as_ref().and_then(OpenWatch::finish);
-        ConfinedStatus { ended, blocked, opened_moved_secret }
+        let blind_spot = self.sandbox.lookups.as_ref().and_then(|lookups| lookups.take());
+        let sandbox_lacks = match (&self.sandbox.users, self.has_overlay) {
+            (None, _) => {
+                Some("user namespaces (see the parameter `user.max_user_namespaces`)".to_owned())
+            }
+            (_, false) => Some("overlays (see the kernel module `overlay`)".to_owned()),
+            _ => None,
+        };
+        ConfinedStatus { ended, blocked, blind_spot, sandbox_lacks, opened_moved_secret }
     }
 }
 

@@ -178,11 +178,9 @@ impl<'a> OpenWatch<'a> {
 pub(super) struct ProcessListWatch(OwnedFd);
 
 impl ProcessListWatch {
-    pub(super) const PATH: &str = "/proc";
-
     pub(super) fn new() -> Option<Self> {
         let queue = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok()?;
-        inotify::add_watch(&queue, Self::PATH, WatchFlags::ACCESS).ok().map(|_| Self(queue))
+        inotify::add_watch(&queue, "/proc", WatchFlags::ACCESS).ok().map(|_| Self(queue))
     }
 
     pub(super) fn was_listed(&self) -> bool {

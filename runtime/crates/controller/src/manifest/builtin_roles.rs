@@ -1,7 +1,7 @@
 //! Roles that are part of the program. Each is one file of HCL in `runtime/roles`.
 
 /// Start of the directory under which messages and bundles name the file of a built-in role.
-const DIRECTORY_PREFIX: &str = "built-in:";
+const DIRECTORY_PREFIX: &str = runtime_model::catalog::BUILTIN_ROLE_PREFIX;
 
 /// A role that needs no download.
 #[derive(Debug, Clone, Copy)]

@@ -34,6 +34,13 @@ pub(super) struct AnswerLimits {
     seen_interrupts: usize,
 }
 
+impl AnswerLimits {
+    /// Stops counting the lines so far, which the caller has dropped.
+    pub(super) fn release_memory(&mut self) {
+        self.meter = MemoryMeter::default();
+    }
+}
+
 pub(super) struct Channel {
     child: OwnedChild,
     jobs: Option<Sender<WriteJob>>,

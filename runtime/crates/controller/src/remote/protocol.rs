@@ -5,12 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use runtime_bundle::PartDigest;
 use runtime_model::ids::OwnerName;
 use serde::{Deserialize, Serialize};
 
 /// Start of a line that holds a line of a command's standard output.
 pub const STDOUT_PREFIX: u8 = b'>';
+
+/// Starts of the lines that hold a piece of standard output and of standard error, in Base64.
+pub const STREAM_PREFIXES: [u8; 2] = *b"12";
 
 /// Start of a line that holds a line of a saved plan.
 pub const PLAN_PREFIX: u8 = b'+';
@@ -57,6 +61,8 @@ pub struct Invocation {
     pub approved_plan: Option<String>,
     /// True to add `--out`, and to return that file.
     pub saves_plan: bool,
+    /// True to send both outputs as they come, and as they are: see [`STREAM_PREFIXES`].
+    pub streams: bool,
 }
 
 #[derive(Default, Clone, Serialize, Deserialize)]
@@ -93,6 +99,7 @@ pub struct HostStatus {
     /// Safeguards of each manifest, as of its last apply.
     pub safeguards: BTreeMap<OwnerName, Safeguards>,
     pub phase: BootPhase,
+    pub has_systemd: bool,
     /// Ports in the configuration of its `sshd`.
     pub ssh_ports: BTreeSet<u16>,
 }
@@ -111,4 +118,9 @@ pub enum BootPhase {
     Running,
     /// It shuts down, or has scheduled that.
     Stopping,
+}
+
+/// Returns the line for a piece of a stream.
+pub fn stream_line(prefix: u8, piece: &[u8]) -> Vec<u8> {
+    [&[prefix], BASE64_STANDARD.encode(piece).as_bytes(), b"\n"].concat()
 }

@@ -1,16 +1,20 @@
 //! Requests to the program on a host.
 
 use std::collections::BTreeSet;
+use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use runtime_model::ids::OwnerName;
 
 use super::RemoteError;
 use super::channel::{AnswerLimits, Channel};
-use super::protocol::{HostStatus, Invocation, PLAN_PREFIX, Reply, Request, STDOUT_PREFIX};
+use super::protocol::{
+    HostStatus, Invocation, PLAN_PREFIX, Reply, Request, STDOUT_PREFIX, STREAM_PREFIXES,
+};
 use crate::HostBundle;
 
 /// Memory for the answer to one request, in bytes. A report of 100,000 resources fits.
@@ -121,17 +125,7 @@ impl Session {
     ) -> Result<CommandEnd, RemoteError> {
         let (mut limits, mut saved_plan) = (self.send(&Request::Run(invocation), time), Vec::new());
         loop {
-            let line = match self.channel.read_line(&mut limits) {
-                Ok(line) => line,
-                Err(error) => {
-                    self.send(&Request::Interrupt, time);
-                    if matches!(error, RemoteError::Interrupted) {
-                        continue;
-                    } else {
-                        return Err(error);
-                    }
-                }
-            };
+            let line = self.next_line(&mut limits)?;
             match line.split_first() {
                 Some((&STDOUT_PREFIX, rest)) => on_line(rest),
                 Some((&PLAN_PREFIX, rest)) => saved_plan.extend(rest),
@@ -141,6 +135,50 @@ impl Session {
                     };
                     return Ok(CommandEnd { code, stderr, saved_plan });
                 }
+            }
+        }
+    }
+
+    /// Returns the next line of a command. Passes Ctrl-C on, and interrupts the command after an error.
+    fn next_line(&mut self, limits: &mut AnswerLimits) -> Result<Vec<u8>, RemoteError> {
+        loop {
+            match self.channel.read_line(limits).inspect_err(|_| self.interrupt()) {
+                Err(RemoteError::Interrupted) => {}
+                line => return line,
+            }
+        }
+    }
+
+    fn interrupt(&self) {
+        self.send(&Request::Interrupt, self.reply_timeout);
+    }
+
+    /// Runs a command, and copies its standard output and its standard error to `outputs`, without a limit. Returns its exit code.
+    pub fn stream(
+        &mut self,
+        invocation: Invocation,
+        time: Duration,
+        mut outputs: [&mut dyn Write; 2],
+    ) -> Result<Option<i32>, RemoteError> {
+        let mut limits = self.send(&Request::Run(Invocation { streams: true, ..invocation }), time);
+        loop {
+            let line = self.next_line(&mut limits)?;
+            let Some(index) =
+                STREAM_PREFIXES.iter().position(|prefix| line.first() == Some(prefix))
+            else {
+                let Reply::Exit { code, .. } = parse_reply(&line)? else {
+                    return Err(RemoteError::Invalid);
+                };
+                return Ok(code);
+            };
+            limits.release_memory();
+            let (piece, output) = (
+                BASE64_STANDARD.decode(&line[1..]).or(Err(RemoteError::Invalid))?,
+                &mut outputs[index],
+            );
+            if let Err(error) = output.write_all(&piece).and_then(|()| output.flush()) {
+                self.interrupt();
+                return Err(RemoteError::Failed(format!("cannot write the output: {error}")));
             }
         }
     }

@@ -96,6 +96,8 @@ fn object_grant_json(grant: &ObjectGrant) -> Json {
         commands,
         requests,
         unconfined_queries,
+        // It follows from the absence of a policy file.
+        all_checks: _,
         deny,
     } = grant;
     let names = |names: &[NamePattern]| {

@@ -141,6 +141,8 @@ mod tests {
 
     fn report(ended: ProcessStatus, stdout: &str, stderr: &str) -> ProcessReport {
         ProcessReport {
+            blind_spot: None,
+            sandbox_lacks: None,
             touched_watched: false,
             opened_moved_secret: None,
             ended,

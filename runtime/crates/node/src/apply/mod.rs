@@ -55,11 +55,12 @@ fn journal_action(action: Action) -> runtime_state::journal::IntentAction {
     }
 }
 
-/// Runs the validators that have waited for the end of the run.
+/// Runs the validators that have waited for the end of the run. Returns true if all of them pass.
 pub(crate) async fn validate_postponed(
     run: &std::sync::Arc<WalkState>,
     reports: &mut [ResourceReport],
-) {
+) -> bool {
+    let mut are_valid = true;
     let postponed = std::mem::take(
         &mut *run.postponed_validations.lock().unwrap_or_else(std::sync::PoisonError::into_inner),
     );
@@ -69,6 +70,9 @@ pub(crate) async fn validate_postponed(
     {
         if let Some(validation) = postponed.get(&report.id) {
             resource::validate_afterwards(run, validation, report).await;
+            report.edit_texts(&mut |text| run.node.known_secrets().mask(text));
+            are_valid &= report.failure.is_none();
         }
     }
+    are_valid
 }

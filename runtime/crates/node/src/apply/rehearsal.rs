@@ -33,7 +33,13 @@ pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceR
         return;
     };
     let resource = resolved.resource();
-    let reason = if has_need(resolved, Facility::Kernel)
+    let is_unstartable = |effect: &Effect| {
+        effect.domain == Domain::Unit.as_str()
+            && settings.unstartable_units.contains(&effect.key.display())
+    };
+    let reason = if resource.all_effects().any(is_unstartable) {
+        "its service runs on the node, but does not start in the copy"
+    } else if has_need(resolved, Facility::Kernel)
         || resource.effects.iter().any(|effect| is_shared_parameter(effect, settings))
     {
         "it changes the kernel, which the copy shares with the node"

@@ -30,6 +30,7 @@ pub struct WalkState {
     pub mode: RunMode,
     /// True if the run only performs health checks.
     pub health_only: bool,
+    pub builds_image: bool,
     /// Owner of the bundle.
     pub owner: OwnerName,
     pub node: Arc<Node>,
@@ -71,6 +72,8 @@ pub struct WalkState {
     /// Planned files of the resources that have not ended yet.
     pub preview: PlannedFiles,
     pub subscriptions: Subscriptions,
+    /// Units of the services that subscribe to each resource.
+    pub subscribed_units: BTreeMap<ResourceId, BTreeSet<String>>,
     /// Resources that each resource requires, for those whose object is deleted once they are no
     /// longer declared.
     pub requirements: BTreeMap<ResourceId, BTreeSet<ResourceId>>,

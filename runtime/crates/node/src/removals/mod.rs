@@ -22,7 +22,7 @@ use std::sync::Arc;
 use host_access::{Domain, PATH};
 use host_functions::retire::Retirement;
 use runtime_engine::on_large_stack;
-use runtime_model::catalog::{Catalog, CatalogModule, Claim, Resource};
+use runtime_model::catalog::{BUILTIN_ROLE_PREFIX, Catalog, CatalogModule, Claim, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
 use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
@@ -328,7 +328,7 @@ impl Planner<'_> {
         Ok(true)
     }
 
-    /// Fails if more than half of the manifest's objects would go without a successor.
+    /// Fails if more than half of the manifest's objects would go without a successor, or if they belong to another project.
     fn limit_count(
         &self,
         inventory: &Inventory,
@@ -360,7 +360,27 @@ impl Planner<'_> {
                 objects,
             });
         }
+        if removals > 0 && !self.shares_object(inventory) {
+            return Err(NodeError::OtherProject {
+                owner: self.admitted.catalog.owner.clone(),
+                removals,
+            });
+        }
         Ok(())
+    }
+
+    /// Returns true if the manifest still declares an object that shows it to be the same project.
+    fn shares_object(&self, inventory: &Inventory) -> bool {
+        let held = BTreeSet::from_iter(inventory.own.values().flatten());
+        let is_shared = |resource: &Resource| match own_claim(&resource.id, &resource.claims) {
+            Some(claim) => held.contains(claim),
+            None => inventory.recorded.contains_key(&resource.id),
+        };
+        self.admitted
+            .catalog
+            .resources
+            .iter()
+            .any(|resource| !is_commonplace(resource) && is_shared(resource))
     }
 
     /// Returns the modules of a resource: those of the bundle, or else the built-in ones.
@@ -440,6 +460,16 @@ impl Planner<'_> {
         denial(module, &resource)
             .map_or(Ok(Deletion { module: module.clone(), providers, resource }), Err)
     }
+}
+
+/// Returns true for a resource that unrelated projects have in common: a package, a service, or a fixed part of a built-in
+/// role. What a user lists for a role has a key, but so do the role's own ports.
+fn is_commonplace(resource: &Resource) -> bool {
+    let has_domain =
+        |domain: Domain| resource.effects.iter().any(|effect| effect.domain == domain.as_str());
+    let is_fixed = resource.id.split_key().is_none() || has_domain(Domain::Firewall);
+    (resource.providers.is_some() && (has_domain(Domain::Package) || has_domain(Domain::Unit)))
+        || (resource.source.file.starts_with(BUILTIN_ROLE_PREFIX) && is_fixed)
 }
 
 /// Notes that the objects which `stuck` has required must stay too. Otherwise a run would delete a user,

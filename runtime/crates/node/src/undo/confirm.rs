@@ -5,8 +5,10 @@
 //! Whichever comes first decides.
 
 use std::fs;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -17,6 +19,7 @@ use runtime_state::StoreError;
 use runtime_state::undo_logs::{
     EXPIRED_FILE, PENDING_FILE, PendingConfirmation, UndoLogs, failed, read_json, write_json,
 };
+use rustix::fs::{AtFlags, CWD};
 
 use crate::error::NodeError;
 use crate::request::NodeRequest;
@@ -24,6 +27,11 @@ use crate::undo::{UndoRequest, undo_run};
 
 const CONFIRM_UNIT: &str = "runtime-confirm.service";
 const UNIT_PATH: &str = "/etc/systemd/system/runtime-confirm.service";
+
+/// Place of the program that the unit runs. Hardened servers mount `/var` with `noexec`, so the state is only the second choice.
+const PROGRAM_PATH: &str = "/usr/lib/runtime-confirm";
+
+const PROGRAM_IN_STATE: &str = "confirm-program";
 
 /// Name of the file after the undo.
 const UNDONE_FILE: &str = "undone";
@@ -41,6 +49,10 @@ pub(crate) struct Confirmation {
     run: Option<(NodeRequest, RunId)>,
     time_limit: Mutex<Option<Duration>>,
     is_auto: bool,
+    /// True to go on with a warning if the node cannot await a confirmation.
+    is_optional: bool,
+    /// True once a plan has a change that can lock the operator out.
+    is_planned: AtomicBool,
     /// Reason why the node cannot guard a login.
     obstacle: OnceLock<String>,
 }
@@ -49,7 +61,9 @@ impl Confirmation {
     pub(crate) fn of(request: &NodeRequest, run: &RunId, has_log: bool) -> Self {
         Self {
             run: has_log.then(|| (request.clone(), run.clone())),
-            is_auto: request.confirm == ConfirmMode::Auto && request.is_for_system(),
+            is_auto: matches!(request.confirm, ConfirmMode::Auto | ConfirmMode::IfPossible)
+                && request.is_for_system(),
+            is_optional: request.confirm == ConfirmMode::IfPossible,
             ..Self::default()
         }
     }
@@ -66,13 +80,26 @@ impl Confirmation {
         Ok(())
     }
 
-    /// Requests a confirmation before a change that can lock the operator out. A node that cannot await one goes on.
-    pub(crate) fn guard_login(&self) {
-        if self.is_auto
-            && let Err(error) = self.request(ConfirmMode::AUTO_TIME)
-        {
-            let _ = self.obstacle.set(error.to_string());
+    /// Requests a confirmation before a change that can lock the operator out. After an error, that change must not begin.
+    pub(crate) fn guard_login(&self) -> Result<(), NodeError> {
+        if !self.is_auto {
+            return Ok(());
         }
+        match self.request(ConfirmMode::AUTO_TIME) {
+            Err(error) if self.is_optional => {
+                self.obstacle.get_or_init(|| error.to_string());
+                Ok(())
+            }
+            armed => armed,
+        }
+    }
+
+    pub(crate) fn note_planned(&self) {
+        self.is_planned.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_planned(&self) -> bool {
+        self.is_planned.load(Ordering::Relaxed)
     }
 
     pub(crate) fn warning(&self) -> Option<Note> {
@@ -80,7 +107,7 @@ impl Confirmation {
             kind: None,
             severity: Severity::Warning,
             message: format!("this run can lock you out, and would not be rolled back: {obstacle}"),
-            hint: Some("test a new login before you close your session; `--confirm off` hides this warning".to_owned()),
+            hint: Some("test a new login to this node".to_owned()),
         })
     }
 
@@ -96,10 +123,9 @@ fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
         NodeError::CannotAwaitConfirmation(format!("cannot run `systemctl`: {error}"))
     })?;
     let message = || {
-        NodeError::CannotAwaitConfirmation(host_access::text::with_output(
-            "`systemctl` failed",
-            &output.stderr,
-        ))
+        NodeError::CannotAwaitConfirmation(
+            host_access::text::with_output("`systemctl` failed", &output.stderr).replace('\n', " "),
+        )
     };
     if output.status.success() { Ok(()) } else { Err(message()) }
 }
@@ -113,7 +139,14 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     }
     let logs = UndoLogs::of(&request.state_dir)?;
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
-    let (program, state) = (absolute(&logs.file("program")), absolute(&request.state_dir));
+    let state = absolute(&request.state_dir);
+    let program = store_program(PROGRAM_PATH.into())
+        .or_else(|error| store_program(state.join(PROGRAM_IN_STATE)).or(Err(error)));
+    let program = program.map_err(|error| {
+        NodeError::CannotAwaitConfirmation(format!(
+            "cannot store the program as `{PROGRAM_PATH}`: {error}"
+        ))
+    })?;
     let policy = request.policy.as_ref().map_or("--policy=none".to_owned(), |path| {
         format!("--policy={}", absolute(path).display())
     });
@@ -125,6 +158,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         policy,
     ];
     if words.iter().any(|word| word.contains(|c: char| c.is_control() || "\"\\$%".contains(c))) {
+        disarm(&logs);
         return Err(NodeError::CannotAwaitConfirmation(
             "the path of the state or the policy has a special character".to_owned(),
         ));
@@ -142,10 +176,6 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
             &logs.file(PENDING_FILE),
             &PendingConfirmation { run: run.clone(), within, process },
         )?;
-        let _ = fs::remove_file(&program);
-        fs::copy("/proc/self/exe", &program)
-            .and_then(|_| fs::File::open(&program)?.sync_all())
-            .map_err(failed("write", &program))?;
         fs::write(UNIT_PATH, unit).map_err(failed("write", Path::new(UNIT_PATH)))?;
         [&["enable", CONFIRM_UNIT][..], &["restart", CONFIRM_UNIT]]
             .into_iter()
@@ -157,7 +187,32 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
             .map_err(std::io::Error::from)
             .map_err(failed("sync", Path::new(UNIT_PATH)))?)
     };
-    armed().inspect_err(|_: &NodeError| disarm(&logs))
+    armed().inspect_err(|_| disarm(&logs)).map_err(|error| match error {
+        NodeError::CannotAwaitConfirmation(_) => error,
+        error => NodeError::CannotAwaitConfirmation(host_access::text::error_chain(&error)),
+    })
+}
+
+/// Puts this program at `path`, so that it outlasts an upgrade and a reboot. Returns that path.
+#[expect(clippy::disallowed_methods, reason = "stores this program")]
+fn store_program(path: PathBuf) -> std::io::Result<PathBuf> {
+    const OWN: &str = "/proc/self/exe";
+    let _ = fs::remove_file(&path);
+    let store = || {
+        let own = rustix::fs::stat(OWN)?;
+        // A hard link needs no space. But root must not run a file that another user can change.
+        let is_of_root = own.st_uid == 0 && own.st_mode & 0o022 == 0;
+        if !is_of_root || rustix::fs::linkat(CWD, OWN, CWD, &path, AtFlags::SYMLINK_FOLLOW).is_err()
+        {
+            let mut copy =
+                fs::File::options().write(true).create_new(true).mode(0o700).open(&path)?;
+            std::io::copy(&mut fs::File::open(OWN)?, &mut copy)?;
+        }
+        rustix::fs::access(&path, rustix::fs::Access::EXEC_OK)?;
+        path.ancestors().take(2).try_for_each(|object| fs::File::open(object)?.sync_all())
+    };
+    store().inspect_err(|_| drop(fs::remove_file(&path)))?;
+    Ok(path)
 }
 
 /// Removes all that awaits a confirmation.
@@ -169,7 +224,8 @@ fn disarm(logs: &UndoLogs) {
     let _ = (
         fs::remove_file(UNIT_PATH),
         fs::remove_file(SAME_BOOT_MARKER),
-        fs::remove_file(logs.file("program")),
+        fs::remove_file(PROGRAM_PATH),
+        fs::remove_file(logs.file("").with_file_name(PROGRAM_IN_STATE)),
         systemctl(&["daemon-reload"]),
     );
 }

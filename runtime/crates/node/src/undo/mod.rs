@@ -10,13 +10,15 @@ mod policy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use host_access::objects::Domain;
 use host_functions::undo::{Log, LogSettings, StepEffect, Undo, UndoStep};
 use runtime_model::author::RunAuthor;
+use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
-    Action, Change, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode,
-    Severity,
+    Action, Change, EffectClass, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport,
+    RunMode, Severity,
 };
 use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::undo_limits::UndoLimits;
@@ -57,17 +59,21 @@ pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Rep
             LockedState::Exclusive(Some(store))
         }
     };
-    undo_in_session(&mut Session::new(request, state)?, what)
+    undo_in_session(&mut Session::new(request, state)?, what, false)
 }
 
-/// Rolls a run back within a session, which may be that of an apply.
+/// Rolls a run back within a session, which may be that of an apply. `is_own_run` is true for the run of that apply.
 pub(crate) fn undo_in_session(
     session: &mut Session<'_>,
     what: &UndoRequest,
+    is_own_run: bool,
 ) -> Result<(RunId, Report), NodeError> {
     let directory = UndoLogs::of(&session.request.state_dir)?;
     let logs = directory.list();
-    let selection = Selection::new(&logs, what)?;
+    let mut selection = Selection::new(&logs, what)?;
+    if is_own_run {
+        selection.newer = None;
+    }
     let target = selection.target.header.run.clone();
     Ok((target, run(session, Undoing { directory, selection, started: now() })?))
 }
@@ -207,7 +213,7 @@ pub(crate) fn complete_interrupted(session: &mut Session<'_>) -> Result<Option<R
     {
         return Ok(None);
     }
-    undo_in_session(session, &UndoRequest::default()).map(|(_, report)| Some(report))
+    undo_in_session(session, &UndoRequest::default(), false).map(|(_, report)| Some(report))
 }
 
 /// Fails if an undo was killed. The node is then partly in its old state, and a plan cannot
@@ -311,7 +317,7 @@ pub(crate) fn start_log(
     );
     if limits.runs == 0 {
         let needs_log = request.undo_on_failure
-            || matches!(request.confirm, runtime_model::confirm::ConfirmMode::Within(_));
+            || matches!(request.confirm, ConfirmMode::Within(_) | ConfirmMode::ByController);
         return if needs_log { Err(NodeError::UndoDisabled) } else { Ok(()) };
     }
     store.record_inverse(&header.run)?;
@@ -341,6 +347,14 @@ pub(crate) fn end_log(
         report.resources.iter().filter(|it| it.outcome == Outcome::Changed).peekable();
     let is_repair = changed.peek().is_some() && changed.all(|resource| resource.drift);
     match own {
+        // A command that has failed may have changed something. An undo must say so, and not take the run before instead.
+        Some(log)
+            if !has_changes
+                && report.resources.iter().any(may_have_changed)
+                && !log.read()?.is_without_effect() =>
+        {
+            UndoLogs::mark_repair(&log.directory)?
+        }
         Some(log) if !has_changes => UndoLogs::remove(&log.directory)?,
         Some(log) if is_repair => UndoLogs::mark_repair(&log.directory)?,
         _ => {}
@@ -351,6 +365,22 @@ pub(crate) fn end_log(
     Ok(has_changes)
 }
 
+fn may_have_changed(resource: &ResourceReport) -> bool {
+    resource.failure.as_ref().is_some_and(|failure| failure.effect != EffectClass::BeforeChange)
+}
+
+/// Returns the objects through which a run has revoked somebody's access, such as `user bob`. Empty without a log.
+///
+/// # Errors
+/// If the node or the log cannot be read.
+pub fn revoked_access(request: &NodeRequest, run: &RunId) -> Result<Vec<String>, NodeError> {
+    let logs = UndoLogs::of(&request.state_dir)?.list();
+    let Some(log) = logs.iter().find(|log| log.header.run == *run && !is_undone(&logs, log)) else {
+        return Ok(Vec::new());
+    };
+    Ok(Undo::revoked_access(&host_functions::Node::open(&request.root, &[])?.into(), &log.read()?))
+}
+
 /// The run to roll back.
 struct Selection<'l> {
     target: &'l StoredLog,
@@ -359,6 +389,8 @@ struct Selection<'l> {
     interrupted: Option<&'l StoredLog>,
     /// A later apply that has changed something, and is not undone.
     later: Option<&'l StoredLog>,
+    /// All logs after that of the run. `None` if the run has just ended, so that no service can have read its files since.
+    newer: Option<&'l [StoredLog]>,
 }
 
 impl<'l> Selection<'l> {
@@ -373,7 +405,8 @@ impl<'l> Selection<'l> {
         let target = match unfinished.map(|undo| undo.of.as_str()).or(what.run.as_deref()) {
             None => logs
                 .iter()
-                .rfind(|log| log.header.undo.is_none() && !is_undone(logs, log))
+                .filter(|log| log.header.undo.is_none() && !is_undone(logs, log))
+                .rfind(|log| !log.read().is_ok_and(|log| log.is_without_effect()))
                 .ok_or(NodeError::NothingToUndo)?,
             Some(start) => match logs
                 .iter()
@@ -395,11 +428,13 @@ impl<'l> Selection<'l> {
                 }
             },
         };
-        let mut later = logs.iter().skip_while(|log| log.header.run != target.header.run).skip(1);
-        let later = later.find(|log| log.header.undo.is_none() && !is_undone(logs, log));
+        let newer =
+            logs.rsplit(|log| log.header.run == target.header.run).next().unwrap_or_default();
+        let later = newer.iter().find(|log| log.header.undo.is_none() && !is_undone(logs, log));
         Ok(Self {
             target,
             later,
+            newer: Some(newer),
             packages: what.packages || unfinished.is_some_and(|undo| undo.packages),
             interrupted,
         })
@@ -407,9 +442,14 @@ impl<'l> Selection<'l> {
 
     fn plan(&self, view: &StateView, context: &RunContext) -> Result<Undo, NodeError> {
         let interrupted = self.interrupted.map(StoredLog::read).transpose()?;
+        let mut log = self.target.read()?;
+        if let Some(newer) = self.newer {
+            let own = newer.iter().filter(|log| log.header.owner == self.target.header.owner);
+            log.add_owed_refreshes(&own.map(StoredLog::read).collect::<Result<Vec<_>, _>>()?);
+        }
         let mut undo = Undo::plan(
             &context.node,
-            self.target.read()?,
+            log,
             &TodaysPolicy(&context.policy),
             self.packages,
             interrupted.as_ref(),
@@ -438,6 +478,15 @@ impl<'l> Selection<'l> {
                     "the later run {} may need it; undo that run first",
                     later.header.run
                 ));
+            }
+            // Any manifest can add its rules to a table. The undo sees by itself if another manifest has changed that table.
+            if step.effect == StepEffect::Update
+                && step
+                    .claim
+                    .as_ref()
+                    .is_some_and(|(domain, _)| *domain == Domain::Firewall.as_str())
+            {
+                continue;
             }
             if let Some(owner) =
                 step.claim.as_ref().and_then(|(domain, key)| others.get(&(*domain, key.clone())))
@@ -485,6 +534,7 @@ impl<'l> Selection<'l> {
             is_undo: true,
             rehearsal: None,
             awaits_confirmation: false,
+            may_end_login: false,
             needs_reboot: false,
             selection: Default::default(),
             owner: owner.clone(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block};
 use host_access::{
-    ArgumentsPattern, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRule,
+    ArgumentsPattern, CHECK, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRule,
     PathPattern,
 };
 use runtime_language::blocks::AllowedNames;
@@ -15,9 +15,10 @@ use super::PolicyParser;
 use crate::ObjectRules;
 
 /// Attributes of `processes`.
-const PROCESSES_ATTRIBUTES: [&str; 12] = [
+const PROCESSES_ATTRIBUTES: [&str; 13] = [
     "run",
     "query",
+    CHECK,
     CONNECT,
     "environment",
     "directories",
@@ -155,7 +156,11 @@ impl PolicyParser<'_> {
     /// Parses `processes`. The inputs that a block allows apply to its own command lines only.
     pub(super) fn processes(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.reader.labels::<0>(block);
-        rules.mentioned_interfaces.insert(HostInterface::Processes);
+        // A type in `builtins { allow }` must be able to get `check` without the loss of its other programs.
+        let has = |name| block.body.has_attribute(name);
+        if !has(CHECK) || ["run", "query", CONNECT].into_iter().any(has) {
+            rules.mentioned_interfaces.insert(HostInterface::Processes);
+        }
         let (mut inputs, mut stdin, mut open_umask, mut commands) =
             (InputGrant::default(), None, None, Vec::new());
         let mut unconfined = None;
@@ -169,6 +174,8 @@ impl PolicyParser<'_> {
                     .extend(self.commands(attribute).into_iter().map(|command| ("run", command))),
                 "query" => commands
                     .extend(self.commands(attribute).into_iter().map(|command| ("query", command))),
+                CHECK => commands
+                    .extend(self.commands(attribute).into_iter().map(|command| (CHECK, command))),
                 "environment" => inputs.environment.extend(self.names::<NamePattern>(attribute)),
                 "directories" => inputs.directories.extend(self.names::<PathPattern>(attribute)),
                 "users" => inputs.users.extend(self.names::<NamePattern>(attribute)),

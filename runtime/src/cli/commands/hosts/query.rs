@@ -1,9 +1,12 @@
 //! Runs a command on hosts, and prints what it has printed there. Equal outputs are shown once.
 
+use std::io;
+
 use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_command::program::EscapedOnTerminal;
 use runtime_command::question;
 use runtime_controller::manifest::Host;
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
@@ -45,6 +48,21 @@ pub(in crate::cli::commands) fn run(
     };
     let estate =
         Estate::open(inventory, &options.connection.login(environment), environment, output)?;
+    if let (NodeCommand::Run(_), [host], false) = (command, &hosts[..], output.options().json) {
+        let call = Invocation {
+            stdin: input.map(CommandInput::Text).unwrap_or_default(),
+            ..invocation(arguments)
+        };
+        let (mut stdout, mut stderr) =
+            (EscapedOnTerminal(io::stdout()), EscapedOnTerminal(io::stderr()));
+        let code = estate.connect(host, Login::MayShare)?.stream(
+            call,
+            timeout,
+            [&mut stdout, &mut stderr],
+        )?;
+        let exit = if estate.is_interrupted() { Exit::Interrupted } else { Exit::of_code(code) };
+        return Ok(CommandResult { exit, ..CommandResult::data(String::new(), Json::Null) });
+    }
     let drain = match command {
         NodeCommand::Undo(args) if !args.noop && !args.forget => {
             Some(Drain::new(args, &estate, &file, environment))
@@ -85,6 +103,9 @@ pub(in crate::cli::commands) fn run(
             .show((command.name(), hosts.len()), output, || map_parallel(hosts, threads, answer))
     };
     let (mut arguments, mut batch) = (arguments.to_vec(), PARALLEL_HOSTS);
+    if matches!(command, NodeCommand::Run(_)) {
+        arguments.insert(1, "--collect".to_owned());
+    }
     if let NodeCommand::Undo(args) = command
         && !args.forget
     {

@@ -1,6 +1,7 @@
 # What your servers should have. `runtime plan --on all` shows the changes, and `runtime apply --on all` makes them.
 
 manifest {
+  # A server tells projects apart by their names. Keep this name.
   name    = "site"
   removed = "delete" # What you remove from this file is deleted on the servers.
 }

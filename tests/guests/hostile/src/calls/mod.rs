@@ -51,7 +51,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
     let answer = match interface {
         "files" | "backups" | "permissions" => files::call(function, &input),
         "archives" => archives::call(function, &input),
-        "processes" => processes::call(function, &input),
+        "processes" | "checks" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
         "accounts" => accounts::call(function, &input),
         "packages" | "upgrades" => packages::call(function, &input),

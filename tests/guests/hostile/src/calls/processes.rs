@@ -1,6 +1,7 @@
 //! Calls of `processes`.
 
 use runtime_sdk::bindings::runtime::host::processes::{self, Command, Text};
+use runtime_sdk::unstable::checks;
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -8,6 +9,9 @@ use super::{Answer, with_value, without_value};
 pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
         "processes#query" => with_value(processes::query(&command(input))),
+        "checks#check" => with_value(checks::check(&command(input))),
+        "checks#query" => with_value(checks::query(&command(input))),
+        "checks#device-exists" => with_value(checks::device_exists(&input.text("/dev/null"))),
         "processes#on-undo" => with_value(processes::on_undo(&command(input))),
         "processes#after-undo" => with_value(processes::after_undo(&command(input))),
         "processes#capture" => with_value(processes::capture(&command(input))),

@@ -34,6 +34,9 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         }
         "kernel#read-mount" => with_value(kernel::read_mount(&input.path(), "none")),
         "kernel#read-firewall" => with_value(kernel::read_firewall(&input.text("filter"))),
+        "kernel#firewall-declarations" => {
+            with_value(kernel::firewall_declarations(&input.text("filter")))
+        }
         "kernel#try-firewall" => with_value(kernel::try_firewall(&input.text("filter"), "")),
         "kernel#set-firewall" => with_value(kernel::set_firewall(&input.text("filter"), None)),
         "kernel#local-time" => without_value(kernel::local_time()),

@@ -41,9 +41,6 @@ impl ResourceTurn<'_> {
         if !self.may_change(attempt, &reason).await? || !self.prepare_deletion() {
             return Ok(());
         }
-        if self.resolved.semantics().may_end_login {
-            self.run.confirmation.guard_login();
-        }
         self.note_missing_parts().await;
         self.note_earlier_group();
         // Read before the change, which can only handle the refreshes that are owed by then.
@@ -55,6 +52,9 @@ impl ResourceTurn<'_> {
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted
         // change.
         open_gate(attempt.host(), &token);
+        for unit in self.run.subscribed_units.get(self.resolved.id()).into_iter().flatten() {
+            attempt.host().record_subscriber(unit);
+        }
         let result = self.apply_and_verify(attempt, &reason).await;
         self.created_paths.extend(attempt.host().end_change());
         let handled = matches!(result, ChangeResult::Converged { handled_refresh: true, .. });

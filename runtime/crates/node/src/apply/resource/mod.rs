@@ -23,12 +23,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use host_access::PATH;
+use host_functions::processes::MissingAnswer;
 use host_functions::processes::native::ControlGroup;
 use runtime_engine::{
     Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading,
     LifecycleContext, RequiredChanges, ValidationCommand,
 };
 use runtime_model::catalog::{Claim, REST_QUALIFIER, Resource};
+use runtime_model::description::ABSENT;
 use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode};
@@ -66,6 +68,12 @@ pub(super) async fn process(
     }
     turn.check_health();
     super::rehearsal::excuse_failure(resolved, &mut turn.report);
+    if resolved.semantics().may_end_login
+        && run.mode == RunMode::Noop
+        && matches!(turn.report.outcome, Outcome::WouldChange | Outcome::CannotPlan)
+    {
+        run.confirmation.note_planned();
+    }
     turn.save_premises();
     if turn.report.outcome == Outcome::WouldChange {
         turn.outputs = turn.lasting_outputs();
@@ -269,6 +277,12 @@ impl<'a> ResourceTurn<'a> {
                 }
             };
             let next = self.check(&mut attempt).await;
+            if let Some(MissingAnswer::Undecided(cause)) = attempt.host().missing_answer.take()
+                && self.report.outcome == Outcome::WouldChange
+            {
+                (self.report.is_undecided, self.report.incomplete_preview, self.report.drift) =
+                    (true, Some(cause), false);
+            }
             self.note_memory(attempt.memory_used());
             self.report.log.extend(attempt.host().take_log());
             if let AfterCheck::Finished = next? {
@@ -321,7 +335,7 @@ impl<'a> ResourceTurn<'a> {
     /// reports them as pending.
     fn check_health(&mut self) {
         // No service runs while an image is built.
-        if self.resolved.health().is_empty() || host_functions::container::builds_image() {
+        if self.resolved.health().is_empty() || self.run.builds_image {
             return;
         }
         match (self.report.outcome, self.run.mode) {
@@ -372,6 +386,13 @@ impl<'a> ResourceTurn<'a> {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);
         }
+        // Only a built-in module learns that its program had no answer.
+        if !self.resolved.admitted().grant.builtin
+            && let Some(missing) = attempt.host().missing_answer.clone()
+        {
+            self.discard_check(missing);
+            return Ok(AfterCheck::Finished);
+        }
         match self.replacing_changes(object, &result) {
             Ok(changes) if changes.is_empty() => {}
             Ok(changes) => return self.replace(attempt, changes, &result).await,
@@ -397,6 +418,21 @@ impl<'a> ResourceTurn<'a> {
             }
         }
         Ok(AfterCheck::Finished)
+    }
+
+    /// Ends the resource without the result of its check, which rests on a wrong picture of the node.
+    fn discard_check(&mut self, missing: MissingAnswer) {
+        match missing {
+            MissingAnswer::Blind(message) => {
+                self.fail(self.check_refusal(message, None));
+                self.note_obstacle();
+            }
+            MissingAnswer::Undecided(_) => {
+                let is_deletion = self.resolved.desired.json()["ensure"] == ABSENT;
+                self.report.outcome = Outcome::WouldChange;
+                self.report.action = if is_deletion { Action::Delete } else { Action::Skip };
+            }
+        }
     }
 
     /// Requests another attempt once other resources have changed the node, after a failure that
@@ -520,6 +556,12 @@ impl<'a> ResourceTurn<'a> {
         attempt: &mut Attempt,
         reason: &LifecycleContext,
     ) -> Result<bool, JournalError> {
+        if self.resolved.semantics().may_end_login
+            && let Err(error) = self.run.confirmation.guard_login()
+        {
+            self.fail(self.check_refusal(error.to_string(), error.hint()));
+            return Ok(false);
+        }
         let found = self.run.inspect_again(attempt, self.resolved, reason).await;
         self.started = attempt.started();
         let activity = denials::attempt_activity(attempt);

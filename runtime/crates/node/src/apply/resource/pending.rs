@@ -66,6 +66,7 @@ impl ResourceTurn<'_> {
         let object = self.recorded_object(&mut attempt).await.ok()?;
         let result = attempt.check(&self.resolved.desired, &self.check_context()).await;
         match &result {
+            _ if attempt.host().missing_answer.is_some() => return None,
             _ if denials::refuse_write_in_check(self.module(), &mut attempt).is_some() => {
                 return None;
             }

@@ -179,15 +179,13 @@ fn failure_message(result: &ValidatorResult) -> String {
 }
 
 fn hint(result: &ValidatorResult, unknown: &[ResourceId]) -> Option<String> {
-    if !unknown.is_empty() {
-        return Some(format!(
-            "the program ran {}; if it needs any of them, add their resources to `meta {{ require }}`",
-            missing_files_clause(unknown)
-        ));
+    if unknown.is_empty() || result.sandbox_cause.is_some() {
+        return result.sandbox_cause.clone();
     }
-    (!result.blocked.is_empty()).then(|| {
-        format!("the program cannot connect to {} during a validation", result.blocked.join(", "))
-    })
+    Some(format!(
+        "the program ran {}; if it needs any of them, add their resources to `meta {{ require }}`",
+        missing_files_clause(unknown)
+    ))
 }
 
 fn missing_files_clause(unknown: &[ResourceId]) -> String {

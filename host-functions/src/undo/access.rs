@@ -1,0 +1,163 @@
+//! Finds the access that a run has revoked, and that its undo would give back.
+
+use std::collections::BTreeSet;
+
+use super::log::{ChangedObject, Log};
+use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
+use crate::context::HostContext;
+
+/// A larger file is no list of keys or rules.
+const MAX_FILE_BYTES: u64 = 16 << 20;
+
+/// Parts of a line that lets somebody in: an SSH key, a peer of WireGuard, or a password of a web server. sshd can be
+/// told to read its keys from any path.
+const CREDENTIAL_MARKS: [&str; 10] = [
+    "ssh-ed25519 AAAA",
+    "ssh-rsa AAAA",
+    " AAAAE2VjZHNh",
+    "@openssh.com AAAA",
+    "PublicKey = ",
+    "PublicKey=",
+    ":$2a$",
+    ":$2b$",
+    ":$2y$",
+    ":$apr1$",
+];
+
+/// Returns true if somebody would get in again, or get more rights, once `object` has its earlier state.
+pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObject) -> bool {
+    let ChangedObject { name, before, after, .. } = object;
+    if *before == ObjectState::Absent || after.as_ref().is_some_and(|after| after.matches(before)) {
+        return false;
+    }
+    match (name, before) {
+        (ObjectName::User(_) | ObjectName::Memberships(_), _) => context
+            .state_of(name, before.extent(), ContentCopy::Nothing)
+            .map_or(true, |present| is_wider_account(before, &present)),
+        (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) => match &earlier.kind {
+            PathKind::Symlink(_) => lists_access(path),
+            PathKind::File(Some(_))
+                if after.as_ref().and_then(ObjectState::path_kind) != Some(&earlier.kind) =>
+            {
+                let Some(earlier) = log.old_content(earlier, MAX_FILE_BYTES) else {
+                    return lists_access(path);
+                };
+                let present = context
+                    .node()
+                    .root()
+                    .read_file(path, MAX_FILE_BYTES)
+                    .ok()
+                    .flatten()
+                    .unwrap_or_default();
+                has_lost_line(
+                    path,
+                    &String::from_utf8_lossy(&earlier),
+                    &String::from_utf8_lossy(&present),
+                )
+            }
+            _ => false,
+        },
+        _ => false,
+    }
+}
+
+fn lists_access(path: &[u8]) -> bool {
+    path.starts_with(b"/etc/sudoers")
+        || path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys")
+}
+
+fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
+    let present = BTreeSet::from_iter(present.lines().map(str::trim));
+    let gives_access =
+        |line: &str| lists_access(path) || CREDENTIAL_MARKS.iter().any(|mark| line.contains(mark));
+    let is_remark = |line: &str| {
+        line.is_empty()
+            || line.starts_with("Defaults")
+            || (line.starts_with('#') && !line.starts_with("#include"))
+    };
+    !path.ends_with(b"known_hosts")
+        && earlier
+            .lines()
+            .map(str::trim)
+            .any(|line| !is_remark(line) && gives_access(line) && !present.contains(line))
+}
+
+fn is_wider_account(earlier: &ObjectState, present: &ObjectState) -> bool {
+    let (earlier, present) = match (earlier, present) {
+        (ObjectState::Groups(earlier), ObjectState::Groups(present)) => {
+            return !earlier.is_subset(present);
+        }
+        (ObjectState::Account(earlier), ObjectState::Account(present)) => (earlier, present),
+        _ => return true,
+    };
+    // Returns the earlier and the present value of a field, if they differ.
+    let change = |file: &str, index: usize| {
+        let [earlier, present] = [earlier, present].map(|lines| {
+            lines
+                .get(file)
+                .and_then(|lines| lines.first()?.0.split(|byte| *byte == b':').nth(index))
+                .unwrap_or_default()
+        });
+        (earlier != present).then_some((earlier, present))
+    };
+    let (password, expiry) = (change("/etc/shadow", 1), change("/etc/shadow", 7));
+    let (primary_group, shell) = (change("/etc/passwd", 3), change("/etc/passwd", 6));
+    password.is_some_and(|(earlier, _)| !earlier.starts_with(b"!"))
+        || expiry.is_some_and(|(_, present)| !present.is_empty())
+        || primary_group.is_some()
+        || shell.is_some_and(|(_, present)| !present.ends_with(b"sh"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_revokes_access_only_if_it_loses_a_key_or_rule() {
+        let (ada, both) =
+            ("ssh-ed25519 AAAAa ada\n", "ssh-ed25519 AAAAa ada\nssh-ed25519 AAAAb bob\n");
+        for (path, earlier, present, is_revoked) in [
+            ("/root/.ssh/authorized_keys", both, ada, true),
+            ("/root/.ssh/authorized_keys", ada, both, false),
+            ("/root/.ssh/authorized_keys", ada, "restrict ssh-ed25519 AAAAa ada", true),
+            ("/etc/ssh/keys/bob", both, ada, true),
+            ("/root/.ssh/known_hosts", both, ada, false),
+            ("/etc/sudoers.d/a", "bob ALL=(ALL) ALL", "", true),
+            ("/etc/sudoers.d/a", "# bob\nDefaults lecture", "", false),
+            ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
+            ("/etc/motd", "bob ALL=(ALL) ALL", "", false),
+        ] {
+            assert_eq!(
+                has_lost_line(path.as_bytes(), earlier, present),
+                is_revoked,
+                "{path}: {present}"
+            );
+        }
+    }
+
+    #[test]
+    fn account_revokes_access_only_if_it_gets_narrower() {
+        let account = |password: &str, expiry: &str, shell: &str| {
+            let lines = [
+                ("/etc/passwd", format!("bob:x:1:1::/:{shell}")),
+                ("/etc/shadow", format!("bob:{password}:1:::::{expiry}:")),
+            ];
+            ObjectState::Account(
+                lines.map(|(file, line)| (file.to_owned(), vec![TextOrBytes(line.into())])).into(),
+            )
+        };
+        let open = account("$6$a", "", "/bin/sh");
+        for narrower in [
+            account("!$6$a", "", "/bin/sh"),
+            account("$6$a", "1", "/bin/sh"),
+            account("$6$a", "", "/sbin/nologin"),
+        ] {
+            assert!(
+                is_wider_account(&open, &narrower) && !is_wider_account(&narrower, &open),
+                "{narrower:?}"
+            );
+        }
+        assert!(is_wider_account(&open, &ObjectState::Absent));
+        assert!(!is_wider_account(&open, &account("$6$a", "", "/bin/bash")));
+    }
+}

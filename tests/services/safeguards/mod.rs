@@ -1,0 +1,4 @@
+//! A safeguard never leaves the node worse off than no safeguard would. The judge is a login, a request or the bytes.
+
+mod guards;
+mod rollbacks;
