@@ -3,6 +3,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use host_access::{Domain, PATH};
+
 use crate::accounts::Password;
 use crate::node::Node;
 
@@ -11,6 +13,10 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// The ids that `useradd` gives to people by default, up to that of `nobody`.
 const PERSONAL_IDS: std::ops::Range<u32> = 1_000..65_534;
+
+/// Files that can refuse any login.
+const LOGIN_FILTERS: [&str; 4] =
+    ["/etc/hosts.allow", "/etc/hosts.deny", "/etc/nologin", "/etc/security/access.conf"];
 
 /// A line of a file that gives access: an SSH key, or a rule of sudo.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +45,23 @@ impl Node {
     /// Returns true for the id of root, or of a login of this run.
     pub fn is_own_login(&self, id: u32) -> bool {
         id == 0 || self.own_logins().contains(&id)
+    }
+
+    /// Returns the objects that a new login like that of this run needs, besides sshd, its keys and sudo: the domain and the key
+    /// of each.
+    pub fn objects_of_own_login(&self) -> Vec<(&'static str, String)> {
+        let mut objects = Vec::from(LOGIN_FILTERS.map(|path| (PATH, path.to_owned())));
+        if let Ok((Some(name), _)) = self.owner_names(self.own_logins()[0], 0)
+            && let Ok(Some(user)) = self.user(&name)
+        {
+            objects.extend([
+                (Domain::User.as_str(), name),
+                (PATH, format!("{}/.ssh", user.home)),
+                (PATH, user.home),
+            ]);
+            objects.extend(user.groups.into_iter().map(|group| (Domain::Group.as_str(), group)));
+        }
+        objects
     }
 
     /// Returns the lines of a file that are no comments. A file that cannot be read has none.

@@ -67,7 +67,7 @@ fn help_is_short_and_complete() {
     let arguments = program.find_subcommand("apply").unwrap().get_arguments();
     assert!(
         arguments.filter(|option| option.get_long().is_some() && !option.is_hide_set()).count()
-            <= 35
+            <= 37
     );
     assert!(text(&["help", "file"]).contains("`parents`"));
     assert!(text(&["help", "nginx"]).contains("`sites`"));

@@ -27,10 +27,24 @@ const CREDENTIAL_MARKS: [&str; 10] = [
 /// Returns true if somebody would get in again, or get more rights, once `object` has its earlier state.
 pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObject) -> bool {
     let ChangedObject { name, before, after, .. } = object;
-    if *before == ObjectState::Absent || after.as_ref().is_some_and(|after| after.matches(before)) {
+    if after.as_ref().is_some_and(|after| after.matches(before)) {
         return false;
     }
+    let present = |path: &[u8]| {
+        let bytes = context
+            .node()
+            .root()
+            .read_file(path, MAX_FILE_BYTES)
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into_owned()
+    };
     match (name, before) {
+        (ObjectName::Path(TextOrBytes(path)), ObjectState::Absent) => {
+            is_of_sshd(path) && narrows_logins("", &present(path))
+        }
+        (_, ObjectState::Absent) => false,
         (ObjectName::User(_) | ObjectName::Memberships(_), _) => context
             .state_of(name, before.extent(), ContentCopy::Nothing)
             .map_or(true, |present| is_wider_account(before, &present)),
@@ -42,18 +56,9 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
                 let Some(earlier) = log.old_content(earlier, MAX_FILE_BYTES) else {
                     return lists_access(path);
                 };
-                let present = context
-                    .node()
-                    .root()
-                    .read_file(path, MAX_FILE_BYTES)
-                    .ok()
-                    .flatten()
-                    .unwrap_or_default();
-                has_lost_line(
-                    path,
-                    &String::from_utf8_lossy(&earlier),
-                    &String::from_utf8_lossy(&present),
-                )
+                let (earlier, present) = (String::from_utf8_lossy(&earlier), present(path));
+                has_lost_line(path, &earlier, &present)
+                    || (is_of_sshd(path) && narrows_logins(&earlier, &present))
             }
             _ => false,
         },
@@ -63,11 +68,42 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
 
 fn lists_access(path: &[u8]) -> bool {
     path.starts_with(b"/etc/sudoers")
+        || path.ends_with(b"htpasswd")
         || path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys")
 }
 
+fn is_of_sshd(path: &[u8]) -> bool {
+    path.starts_with(b"/etc/ssh/sshd_config")
+}
+
+/// Returns true if the present settings of sshd keep out a user or a group that the earlier settings let in.
+fn narrows_logins(earlier: &str, present: &str) -> bool {
+    let names = |keyword: &str| {
+        [earlier, present].map(|text| {
+            let settings = text.lines().filter_map(|line| line.trim().split_once([' ', '\t', '=']));
+            let lists = settings.filter(|(name, _)| name.eq_ignore_ascii_case(keyword));
+            BTreeSet::from_iter(lists.flat_map(|(_, list)| list.split_whitespace()))
+        })
+    };
+    ["DenyUsers", "DenyGroups"]
+        .map(names)
+        .iter()
+        .any(|[earlier, present]| !present.is_subset(earlier))
+        || ["AllowUsers", "AllowGroups"].map(names).iter().any(|[earlier, present]| {
+            !present.is_empty() && (earlier.is_empty() || !earlier.is_subset(present))
+        })
+}
+
 fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
-    let present = BTreeSet::from_iter(present.lines().map(str::trim));
+    let normal = |line: &str| {
+        Vec::from_iter(line.split_whitespace().take_while(|word| *word != "#")).join(" ")
+    };
+    let present = BTreeSet::from_iter(present.lines().map(normal));
+    // A rule of sudo may have got further commands.
+    let is_kept = |line: String| {
+        let mut rests = present.range(line.clone()..).map_while(|other| other.strip_prefix(&line));
+        rests.any(|rest| rest.is_empty() || (rest.starts_with(',') && !rest.contains('!')))
+    };
     let gives_access =
         |line: &str| lists_access(path) || CREDENTIAL_MARKS.iter().any(|mark| line.contains(mark));
     let is_remark = |line: &str| {
@@ -79,7 +115,7 @@ fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
         && earlier
             .lines()
             .map(str::trim)
-            .any(|line| !is_remark(line) && gives_access(line) && !present.contains(line))
+            .any(|line| !is_remark(line) && gives_access(line) && !is_kept(normal(line)))
 }
 
 fn is_wider_account(earlier: &ObjectState, present: &ObjectState) -> bool {
@@ -124,6 +160,8 @@ mod tests {
             ("/root/.ssh/known_hosts", both, ada, false),
             ("/etc/sudoers.d/a", "bob ALL=(ALL) ALL", "", true),
             ("/etc/sudoers.d/a", "# bob\nDefaults lecture", "", false),
+            ("/etc/sudoers", "bob ALL= /bin/ls", "bob  ALL= /bin/ls, /bin/df # more", false),
+            ("/etc/sudoers", "bob ALL= ALL", "bob ALL= ALL, !/bin/sh", true),
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
             ("/etc/motd", "bob ALL=(ALL) ALL", "", false),
         ] {
@@ -131,6 +169,20 @@ mod tests {
                 has_lost_line(path.as_bytes(), earlier, present),
                 is_revoked,
                 "{path}: {present}"
+            );
+        }
+    }
+
+    #[test]
+    fn sshd_revokes_access_only_if_its_lists_get_narrower() {
+        for (wider, narrower) in [
+            ("", "DenyUsers bob"),
+            ("", "AllowGroups ops"),
+            ("AllowUsers ada bob", "allowusers ada"),
+        ] {
+            assert!(
+                narrows_logins(wider, narrower) && !narrows_logins(narrower, wider),
+                "{narrower}"
             );
         }
     }

@@ -155,7 +155,9 @@ fn output_of_guard_on_the_node_needs_reveal() {
 
 #[test]
 fn client_of_samba_answers_in_the_sandbox() {
-    let node = ServiceTestMachine::with(crate::with_runtime(System::Debian13).with_packages("samba smbclient").enter());
+    let node = ServiceTestMachine::with(
+        crate::with_runtime(System::Debian13).with_packages("samba smbclient").enter(),
+    );
     node.machine.shell(
         "useradd alice; sed -i '/map to guest/d' /etc/samba/smb.conf; ip link set lo up; mkdir -p /run/samba; smbd > /dev/null 2>&1
         timeout 60 sh -c 'until ss -ltn | grep -q :445; do sleep 0.2; done'",

@@ -70,6 +70,29 @@ fn check_that_has_failed_before_rolls_nothing_back() {
 }
 
 #[test]
+fn rollback_takes_no_working_service_down() {
+    let node = ServiceTestMachine::systemd();
+    node.unit("app.service", "Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/grep good /srv/a");
+    node.machine.shell("echo good > /srv/a; systemctl start app; echo junk > /srv/a");
+    node.compile(
+        &(resource("file", "a", r#"path = "/srv/a"; content = "good""#)
+            + &resource(
+                "service",
+                "app",
+                r#"name = "app"; ensure = "running"; meta { subscribe = [file.a] }"#,
+            )
+            + &resource("exec", "other", r#"shell = "test -e /srv/up"; always = true"#)),
+    );
+    let apply = || node.run(&["apply", "/root/site/site.wasm.tar", "--undo-on-failure"]);
+    assert_contains(&apply().exits_with(1), "`service.app` fails with its earlier files");
+    node.machine.shell("systemctl is-active app; touch /srv/up");
+    let _ = apply().success();
+    node.machine.shell("systemctl stop app; rm /srv/up");
+    assert_contains(&apply().exits_with(1), "only corrected drift");
+    node.machine.shell("systemctl is-active app");
+}
+
+#[test]
 fn lock_out_is_undone_with_noexec_or_never_begins() {
     let hosts = Hosts::with(&["web1"], Setup::boot);
     let machine = &hosts.machines[0].1;
@@ -86,7 +109,7 @@ fn lock_out_is_undone_with_noexec_or_never_begins() {
 #[test]
 fn controller_undoes_lock_out_without_systemd() {
     let hosts = Hosts::new(&["web1"]);
-    hosts.write("site.hcl", lock_out());
+    hosts.write("site.hcl", resource("user", "a", r#"name = "admin"; shell = "/bin/missing""#));
     assert_prints(&hosts, "apply --on web1", 1, "has rolled it back");
     assert!(logs_in(&hosts, "admin"));
     hosts.write("site.hcl", lock_out().replace("nobody", "admin"));

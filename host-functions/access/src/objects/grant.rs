@@ -66,7 +66,7 @@ pub fn files_run(
 impl ObjectGrant {
     /// Grants everything that the module requests.
     pub fn requested() -> Self {
-        Self { everything: HostInterface::ALL.into(), unconfined_queries: false, ..Self::default() }
+        Self { everything: HostInterface::ALL.into(), all_checks: true, ..Self::default() }
     }
 
     /// Returns the pattern in `deny` that matches `name`.

@@ -247,7 +247,11 @@ impl AgentRun<'_> {
         self.state.manifests[index].is_current_undone |=
             plan.as_ref().is_ok_and(|plan| plan.hold().is_some());
         let has_failed = |agent: &Self| {
-            agent.state.manifests[index].last_run.as_ref().is_some_and(|it| it.has_failed)
+            // The run itself ignores the health checks that have failed before it.
+            agent.state.manifests[index]
+                .last_run
+                .as_ref()
+                .is_some_and(|run| run.has_failed && !run.is_only_unhealthy)
         };
         if self.state.manifests[index].is_current_undone
             || plan.is_err()
@@ -398,6 +402,7 @@ impl AgentRun<'_> {
                 .then_some(ended)
                 .or(last_run.as_ref().and_then(|it| it.succeeded)),
             has_failed: has_failed(&report),
+            is_only_unhealthy: is_only_unhealthy(&report),
             seconds: started.elapsed().as_secs_f64(),
             counts: report.summary(),
             summary: runtime_report::summary(&report),
@@ -543,6 +548,15 @@ pub(crate) fn is_undone(report: &Report) -> bool {
 
 fn has_failed(report: &Report) -> bool {
     matches!(Exit::of_report(report, false), Exit::Failed | Exit::Unresolved)
+}
+
+fn is_only_unhealthy(report: &Report) -> bool {
+    let unhealthy = report
+        .resources
+        .iter()
+        .filter(|resource| resource.outcome == Outcome::Failed && resource.health.is_some());
+    let counts = report.summary();
+    unhealthy.count() == counts.failed + counts.unresolved
 }
 
 fn check_host(hosts: &Path, name: &str) -> Result<(), CommandError> {

@@ -160,6 +160,9 @@ pub(crate) struct RunRecord {
     /// End of the last run that has succeeded.
     pub(crate) succeeded: Option<i64>,
     pub(crate) has_failed: bool,
+    /// True if nothing but health checks has failed.
+    #[serde(default)]
+    pub(crate) is_only_unhealthy: bool,
     pub(crate) seconds: f64,
     pub(crate) counts: Summary,
     pub(crate) summary: String,

@@ -365,12 +365,24 @@ impl<'r> Convergence<'r> {
                 "the same health checks have already failed before it".to_owned(),
                 "correct the cause of these failures, or run `runtime undo`",
             )
+        } else if self.has_only_repaired(id, report)? {
+            ("it has only corrected drift".to_owned(), "correct the failure, and apply again")
         } else if self.has_changes {
             let own = undo::UndoRequest { run: Some(id.to_string()), packages: false };
             let (_, undo) = undo::undo_in_session(session, &own, true)?;
-            let note = undo_note("the run has failed, so its changes are rolled back", &undo);
-            report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
-            return Ok(Some(run_ending(&undo)));
+            let Some(service) = self.service_broken_by(&undo, report) else {
+                let note = undo_note("the run has failed, so its changes are rolled back", &undo);
+                report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
+                return Ok(Some(run_ending(&undo)));
+            };
+            let redo =
+                undo::UndoRequest { run: undo.run.map(|run| run.to_string()), packages: true };
+            let (_, redo) = undo::undo_in_session(session, &redo, true)?;
+            report.notes.push(undo_note("the rollback is itself rolled back", &redo));
+            (
+                format!("`{service}` fails with its earlier files"),
+                "correct the failure, and apply again",
+            )
         } else {
             return Ok(None);
         };
@@ -384,6 +396,46 @@ impl<'r> Convergence<'r> {
             });
         }
         Ok(None)
+    }
+
+    /// Returns true if the run has only returned the node to a release that it already had, and has failed for another reason. A
+    /// rollback would break the node again, and then refuse that release.
+    fn has_only_repaired(&self, id: &RunId, report: &Report) -> Result<bool, NodeError> {
+        let logs = UndoLogs::of(&self.request.state_dir)?.list();
+        let last = logs
+            .iter()
+            .map(|log| &log.header)
+            .rfind(|log| log.run != *id && log.owner == *self.owner());
+        let is_repair = |resource: &ResourceReport| match resource.outcome {
+            Outcome::Changed => resource.drift || resource.changes.is_empty(),
+            Outcome::Failed => {
+                !resource.drift && resource.health.is_none() && resource.refresh.is_none()
+            }
+            _ => true,
+        };
+        Ok(last.is_some_and(|log| log.undo.is_none() && log.release == self.release.to_string())
+            && report.summary().drifted > 0
+            && report.resources.iter().all(is_repair))
+    }
+
+    /// Returns a service that has worked at the end of the run, and that its `undo` could not restart. The old files were then
+    /// broken already, and only the running process had hidden that.
+    fn service_broken_by(&self, undo: &Report, run: &Report) -> Option<&ResourceId> {
+        let has_outcome = |report: &Report, id: &ResourceId, outcome| {
+            report
+                .resources
+                .iter()
+                .any(|resource| resource.id == *id && resource.outcome == outcome)
+        };
+        let services = self
+            .admitted
+            .catalog
+            .resources
+            .iter()
+            .filter(|resource| units::refreshed_unit(resource).is_some());
+        services.map(|service| &service.id).find(|id| {
+            has_outcome(run, id, Outcome::Changed) && has_outcome(undo, id, Outcome::Failed)
+        })
     }
 
     /// Checks the bundle against the policy and its modules.
@@ -641,6 +693,7 @@ impl<'r> Convergence<'r> {
             mode: request.mode,
             health_only: request.health_only,
             builds_image: request.builds_image,
+            login_objects: Default::default(),
             owner: catalog.owner.clone(),
             node: Arc::clone(&context.node),
             assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use host_access::Domain;
 use host_functions::Node;
 use host_functions::systemd::is_read_at_reload;
-use runtime_model::catalog::{Catalog, CatalogState, Effect};
+use runtime_model::catalog::{Catalog, CatalogState, Effect, Resource};
 use runtime_model::ids::{OwnerName, ResourceId, SecretSlot};
+use runtime_model::key::Key;
 use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
 use runtime_state::{RunEnding, RunKind, StateView};
 
@@ -102,15 +103,11 @@ pub(crate) fn failure_notes(
 
 /// Returns the units of the services that subscribe to each resource.
 pub(crate) fn subscribed_units(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeSet<String>> {
-    let is_refreshed = |effect: &&Effect| {
-        effect.domain == Domain::Unit.as_str()
-            && effect.actions.iter().any(|action| action == "restart")
-    };
     let services =
         catalog.resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
-    let units = BTreeMap::from_iter(services.filter_map(|resource| {
-        Some((&resource.id, &resource.all_effects().find(is_refreshed)?.key))
-    }));
+    let units = BTreeMap::from_iter(
+        services.filter_map(|resource| Some((&resource.id, refreshed_unit(resource)?))),
+    );
     let mut subscribed = BTreeMap::<_, BTreeSet<_>>::new();
     for edge in catalog.edges.iter().filter(|edge| edge.reason.is_subscription()) {
         if let Some(unit) = units.get(&edge.dependent) {
@@ -118,4 +115,13 @@ pub(crate) fn subscribed_units(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeS
         }
     }
     subscribed
+}
+
+/// Returns the unit that a refresh of the resource restarts or reloads.
+pub(crate) fn refreshed_unit(resource: &Resource) -> Option<&Key> {
+    let is_refreshed = |effect: &&Effect| {
+        effect.domain == Domain::Unit.as_str()
+            && effect.actions.iter().any(|action| action == "restart")
+    };
+    resource.all_effects().find(is_refreshed).map(|effect| &effect.key)
 }

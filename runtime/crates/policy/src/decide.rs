@@ -482,7 +482,8 @@ impl Policy {
 impl ModuleRule {
     /// Returns true for a rule that only adds `check` to a module that may do everything else.
     pub(super) fn limits_nothing(&self) -> bool {
-        self.objects.mentioned_interfaces.is_empty()
+        self.objects.commands.contains_key(CHECK)
+            && self.objects.mentioned_interfaces.is_empty()
             && self.files == Default::default()
             && self.limits == Default::default()
             && self.accounts.or(self.facts).is_none()

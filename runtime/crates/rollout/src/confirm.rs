@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use runtime_command::warning;
 use runtime_controller::remote::protocol::HostStatus;
 use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_error};
-use runtime_model::catalog::{AccessKind, Resource};
+use runtime_model::catalog::AccessKind;
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::report::{Note, NoteKind, Outcome, Report};
 
@@ -47,14 +47,11 @@ impl HostRun<'_> {
         mode: ConfirmMode,
         before: Option<&HostStatus>,
     ) -> Result<(), RemoteError> {
-        let may_end_login =
-            |resource: &Resource| resource.state.semantics().is_some_and(|it| it.may_end_login);
         let (within, may_await) = match mode {
             ConfirmMode::Off => return Ok(()),
-            ConfirmMode::Auto | ConfirmMode::IfPossible | ConfirmMode::ByController => (
-                ConfirmMode::AUTO_TIME,
-                before.is_some() && self.bundle.catalog.resources.iter().any(may_end_login),
-            ),
+            ConfirmMode::Auto | ConfirmMode::IfPossible | ConfirmMode::ByController => {
+                (ConfirmMode::AUTO_TIME, self.may_end_login)
+            }
             ConfirmMode::Within(time) => (time, true),
         };
         let deadline = Instant::now() + within;

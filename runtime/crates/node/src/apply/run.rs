@@ -31,6 +31,8 @@ pub struct WalkState {
     /// True if the run only performs health checks.
     pub health_only: bool,
     pub builds_image: bool,
+    /// See [`Node::objects_of_own_login`].
+    pub login_objects: std::sync::OnceLock<Vec<(&'static str, String)>>,
     /// Owner of the bundle.
     pub owner: OwnerName,
     pub node: Arc<Node>,
@@ -104,6 +106,18 @@ pub struct WalkState {
 }
 
 impl WalkState {
+    /// Returns true if a change of the resource can keep the operator from logging in again.
+    pub(super) fn may_end_login(&self, resolved: &ResolvedResource) -> bool {
+        let is_needed = |claim: &Claim| {
+            let objects = self.login_objects.get_or_init(|| self.node.objects_of_own_login());
+            objects
+                .iter()
+                .any(|(domain, key)| claim.domain == *domain && claim.key.0 == key.as_bytes())
+        };
+        self.node.is_live()
+            && (resolved.semantics().may_end_login || resolved.claims().any(is_needed))
+    }
+
     /// Returns what a resource of the catalog declares about its path, and what it needs.
     pub(super) fn properties(&self, resource: &runtime_model::catalog::Resource) -> Properties {
         Properties::of(resource, self.modules[&resource.id.type_name].description())

@@ -68,9 +68,9 @@ pub(super) async fn process(
     }
     turn.check_health();
     super::rehearsal::excuse_failure(resolved, &mut turn.report);
-    if resolved.semantics().may_end_login
-        && run.mode == RunMode::Noop
+    if run.mode == RunMode::Noop
         && matches!(turn.report.outcome, Outcome::WouldChange | Outcome::CannotPlan)
+        && run.may_end_login(resolved)
     {
         run.confirmation.note_planned();
     }
@@ -556,7 +556,7 @@ impl<'a> ResourceTurn<'a> {
         attempt: &mut Attempt,
         reason: &LifecycleContext,
     ) -> Result<bool, JournalError> {
-        if self.resolved.semantics().may_end_login
+        if self.run.may_end_login(self.resolved)
             && let Err(error) = self.run.confirmation.guard_login()
         {
             self.fail(self.check_refusal(error.to_string(), error.hint()));
