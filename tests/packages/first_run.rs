@@ -175,7 +175,8 @@ fn pacman_installs_from_declared_repository() {
     assert!(node.machine.shell("pacman -Qi demo | grep ^Validated").contains("Signature"));
     node.machine.shell("sed -i s/Required/Never/ /etc/pacman.conf");
     node.converges(&manifest(&fingerprint));
-    node.converges(&site);
+    node.compile(&site, &[]);
+    let _ = node.site("apply", &["--allow-removals"]).exits_with(2);
     assert_eq!(node.machine.read("/etc/pacman.conf"), before);
     assert!(!node.machine.has("/etc/pacman.d/tests.asc"));
 

@@ -398,7 +398,8 @@ fn docker_build_makes_image_that_serves_its_page() {
     assert_contains(
         &inside("sed -i s/listen/wrong/ /mnt/site.hcl; /mnt/runtime apply --build-image /mnt/site.hcl --cache-dir /code")
             .exits_with(1),
-        "`--reveal`", );
+        "unknown directive",
+    );
     assert_contains(
         &inside("/mnt/runtime apply /mnt/site.hcl").exits_with(64),
         "pass `--build-image`",

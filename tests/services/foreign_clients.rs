@@ -611,7 +611,7 @@ fn mark_that_runs(script: &str, lines: &str) -> String {
 
 #[test]
 fn plan_reaches_no_secret_and_no_device() {
-    let script = "chmod 600 /dev/null /etc/shadow; chown 7 /dev/zero; echo 2> /dev/null; cat /etc/shadow /etc/runtime/secrets/* | wc -c";
+    let script = "cd /; chmod 600 /dev/null etc/shadow; chown 7 /dev/zero; echo 2> /dev/null; cat etc/shadow etc/runtime/secrets/* | wc -c";
     let text = mark_that_runs(script, r#"connect = "/etc""#);
     let site =
         ClientFixture::new(ServiceTestMachine::systemd(), "mark", text.as_bytes(), r#""plain""#);

@@ -62,6 +62,8 @@ fn missing_answer_is_never_empty() {
 fn guard_that_cannot_ask_is_no_answer() {
     let node = ServiceTestMachine::systemd_with("nginx curl");
     node.machine.shell("systemctl start nginx");
+    // A policy without `check` keeps guards in the sandbox.
+    node.machine.write("/etc/runtime/policy.hcl", r#"builtins { allow = ["*"] }"#);
     let guarded = |guard: &str| {
         node.manifest(
             "apply",
@@ -85,6 +87,8 @@ fn guard_that_cannot_ask_is_no_answer() {
 #[test]
 fn output_is_shown_as_lines() {
     let node = ServiceTestMachine::without_init();
+    // A policy without `check` keeps guards in the sandbox.
+    node.machine.write("/etc/runtime/policy.hcl", r#"builtins { allow = ["*"] }"#);
     let exec = r#"shell = "seq 2"; only_if = ["/bin/echo", "asked"]; show_output = "always""#;
     let applied = node.manifest("apply", &resource("exec", "a", exec)).success();
     assert_contains(&applied, "log: 1\n      log: 2\n");

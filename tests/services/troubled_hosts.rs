@@ -110,6 +110,8 @@ fn linux_5_10_confines_programs() {
             &format!(r#"shell = "touch /srv/a"; unless = {}"#, guard.replace("; ", " ;")),
         );
     machine.write("/root/site.hcl", site);
+    // A policy without `check` keeps guards in the sandbox.
+    machine.write("/etc/runtime/policy.hcl", r#"builtins { allow = ["*"] }"#);
     // This `dpkg-query` tries to write, also to a second mount.
     machine.shell(
         r#"mkdir '/srv/a b'; mount -t tmpfs tmpfs '/srv/a b'; mv /usr/bin/dpkg-query /usr/bin/real-query

@@ -99,7 +99,13 @@ impl HostContext {
         report: &ProcessReport,
         command: &Command,
     ) -> Result<(), HostCallError> {
-        let mut cause = blind_spot(report, command);
+        // The change of a confined type lacks the same optional files as its query, so the two agree.
+        let granted_runs = self.permissions().grant.objects.commands.get("run");
+        let change_sees_more =
+            granted_runs.is_some_and(|runs| runs.iter().any(|run| run.inputs().unconfined));
+        let is_decisive = report.blind_spot.as_ref().is_some_and(|spot| spot.is_decisive);
+        let mut cause =
+            if is_decisive || change_sees_more { blind_spot(report, command) } else { None };
         if let Some(cause) = &mut cause
             && !self.permissions().grant.builtin
         {
@@ -128,12 +134,12 @@ impl HostContext {
     }
 }
 
-/// Returns the absolute paths in the arguments and the input of a command. A pattern stands for its directory.
+/// Returns the absolute paths in the arguments and the input of a command. A pattern gives `DIRECTORY/*`.
 pub(super) fn named_paths(command: &Command) -> Vec<PathBuf> {
     const MAX_PATHS: usize = 256;
     let texts = command.arguments.iter().chain(&command.stdin).flat_map(GuestText::plain_parts);
     let path = |word: &str| match word.split_once(['*', '?', '[', '$']) {
-        Some((start, _)) => PathBuf::from(start.rsplit_once('/').unwrap_or_default().0),
+        Some((start, _)) => PathBuf::from(start.rsplit_once('/').unwrap_or_default().0).join("*"),
         None => PathBuf::from(word),
     };
     texts.flat_map(words).filter(|word| word.starts_with('/')).take(MAX_PATHS).map(path).collect()

@@ -128,8 +128,9 @@ impl Setup {
             "it has no systemd"
         );
         let init = ["/lib/systemd/systemd", "--system"].map(str::to_owned).into();
-        // A rehearsal must cope with all of Debian's units, so its node keeps them.
-        let files = if self.has_overlay { debian::masks() } else { Vec::new() };
+        // A rehearsal must cope with all of Debian's units, so its node keeps them. Debian 13 would try to load kernel modules.
+        let keeps_units = !self.has_overlay && !matches!(self.system, System::Debian13);
+        let files = if keeps_units { Vec::new() } else { debian::masks() };
         let machine = Machine::start(self.system, &MachineSpec { init, files, ..self.spec() });
         machine.wait_for_systemd();
         self.finish(machine)

@@ -61,7 +61,7 @@ pub(super) const PATH_CALLS: &[(c_long, usize, PathUse)] = &[
 ];
 
 /// Starts of the paths that libraries try in every program, and do without. They count only if the command names them.
-const ROUTINE_PATHS: [&str; 27] = [
+const ROUTINE_PATHS: [&str; 28] = [
     "/dev/log",
     "/dev/ptmx",
     "/etc/default/locale",
@@ -78,6 +78,7 @@ const ROUTINE_PATHS: [&str; 27] = [
     "/etc/python",
     "/etc/resolv.conf",
     "/etc/selinux/config",
+    "/etc/shadow",
     "/etc/terminfo",
     "/etc/timezone",
     "/proc/1/",
@@ -129,7 +130,7 @@ impl LookupWatch {
         let path = absolute_path(call, index)?;
         let reads =
             usage == PathUse::Open && call.data.args[index + 1] as c_int & libc::O_PATH == 0;
-        let is_named = self.named.contains(&path);
+        let is_named = self.is_named(&path);
         if reads && let Some(table) = mount_table(&path) {
             return self.mounts_of_node(table, is_named);
         }
@@ -159,13 +160,16 @@ impl LookupWatch {
         let inode = self.open_on_node(&path, OFlags::PATH)?.metadata().ok()?.ino();
         let locks =
             io::read_to_string(self.open_on_node("/proc/locks".as_ref(), OFlags::RDONLY)?).ok()?;
-        if locks.contains(&format!(":{inode} "))
-            && (self.sees_whole_node || self.named.contains(&path))
-        {
+        if locks.contains(&format!(":{inode} ")) && (self.sees_whole_node || self.is_named(&path)) {
             let shown = truncate(escape_bytes(path.as_os_str().as_bytes()), MAX_SHOWN_PATH_BYTES);
             self.note(format!("the lock on `{shown}`"), true);
         }
         Some(())
+    }
+
+    fn is_named(&self, path: &Path) -> bool {
+        let forms = [path.to_owned(), path.join("*"), path.with_file_name("*")];
+        forms.iter().any(|form| self.named.contains(form))
     }
 
     fn note(&self, what: String, is_decisive: bool) {

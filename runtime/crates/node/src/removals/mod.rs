@@ -372,9 +372,13 @@ impl Planner<'_> {
     /// Returns true if the manifest still declares an object that shows it to be the same project.
     fn shares_object(&self, inventory: &Inventory) -> bool {
         let held = BTreeSet::from_iter(inventory.own.values().flatten());
-        let is_shared = |resource: &Resource| match own_claim(&resource.id, &resource.claims) {
-            Some(claim) => held.contains(claim),
-            None => inventory.recorded.contains_key(&resource.id),
+        let is_shared = |resource: &Resource| {
+            let mut claims = resource.claims.clone();
+            drop_exclusions(&mut claims);
+            match own_claim(&resource.id, &claims) {
+                Some(claim) => held.contains(claim),
+                None => inventory.recorded.contains_key(&resource.id),
+            }
         };
         self.admitted
             .catalog
