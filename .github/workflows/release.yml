@@ -22,10 +22,9 @@ jobs:
         env:
           RUNTIME_DOWNLOAD_URL: ${{ vars.DOWNLOAD_URL }}
           RUNTIME_PGP_KEY: ${{ secrets.PGP_KEY }}
-          RUNTIME_PEM_KEY: ${{ secrets.PEM_KEY }}
         run: |
           # Without its keys, a release would be signed with throwaway keys.
-          : "${RUNTIME_PGP_KEY:?}" "${RUNTIME_PEM_KEY:?}"
+          : "${RUNTIME_PGP_KEY:?}"
           cargo xtask release amd64 arm64
       - name: Draft the release
         working-directory: target/package

@@ -319,6 +319,14 @@ impl HostContext {
     pub(crate) fn mark_change(&mut self) {
         self.may_have_changed = true;
         self.changes += 1;
+        // A foreign module with many changes would otherwise cause a search for each.
+        if self.permissions.grant.builtin {
+            self.node
+                .private_system_paths
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner)
+                .take();
+        }
         rehearsal::count_change();
     }
 

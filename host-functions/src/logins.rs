@@ -1,12 +1,14 @@
 //! Finds the ways in which an account can log in or become root, so that a removal neither leaves a
 //! person's access open nor locks the operator out.
 
+use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use host_access::{Domain, PATH};
 
 use crate::accounts::Password;
 use crate::node::Node;
+use crate::tree::resolve::{self, PathTarget};
 
 /// Maximum size of a file with keys or rules, in bytes.
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -25,6 +27,28 @@ pub struct AccessLine {
     pub path: Vec<u8>,
     /// The line, without white space around it.
     pub text: String,
+}
+
+/// Values of `AuthorizedKeysFile` in any part of the configuration of sshd, and its defaults.
+pub(crate) struct KeyPlaces(Vec<String>);
+
+impl KeyPlaces {
+    /// Returns the paths from which sshd may read the keys of a user.
+    pub(crate) fn of(&self, name: &str, id: u32, home: &str) -> BTreeSet<String> {
+        let home = home.trim_end_matches('/');
+        let expand = |pattern: &String| {
+            let path =
+                pattern.replace("%h", home).replace("%u", name).replace("%U", &id.to_string());
+            if path.starts_with('/') { path } else { format!("{home}/{path}") }
+        };
+        self.0.iter().map(expand).collect()
+    }
+}
+
+/// Returns the Base64 data of the SSH keys in the lines that are no comments.
+pub(crate) fn key_data(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    lines.flat_map(str::split_whitespace).filter(|word| word.starts_with("AAAA"))
 }
 
 impl Node {
@@ -73,6 +97,61 @@ impl Node {
         lines.map(|line| AccessLine { path: path.to_vec(), text: line.to_owned() }).collect()
     }
 
+    pub(crate) fn key_places(&self) -> KeyPlaces {
+        let mut files = vec![b"/etc/ssh/sshd_config".to_vec()];
+        if let Ok(PathTarget::Opened { fd, path }) =
+            resolve::open_directory(self.root(), b"/etc/ssh/sshd_config.d")
+        {
+            files.extend(
+                resolve::entries(fd, "*.conf").iter().map(|name| host_access::join(&path, name)),
+            );
+        }
+        let mut patterns =
+            vec![".ssh/authorized_keys".to_owned(), ".ssh/authorized_keys2".to_owned()];
+        for line in files.iter().flat_map(|path| self.access_lines(path)) {
+            let mut words = line.text.split([' ', '\t', '=', '"']).filter(|word| !word.is_empty());
+            if words
+                .next()
+                .is_some_and(|keyword| keyword.eq_ignore_ascii_case("AuthorizedKeysFile"))
+            {
+                patterns.extend(
+                    words
+                        .take_while(|word| !word.starts_with('#') && *word != "none")
+                        .map(str::to_owned),
+                );
+            }
+        }
+        KeyPlaces(patterns)
+    }
+
+    /// Returns each local account that accepts one of the `keys`, which are Base64 data, with the line that has the key.
+    pub fn accounts_with_keys(&self, keys: &BTreeSet<String>) -> Vec<(String, AccessLine)> {
+        let (places, mut found) = (self.key_places(), Vec::new());
+        for (name, id, home) in self.local_users().unwrap_or_default() {
+            for line in places
+                .of(&name, id, &home)
+                .iter()
+                .flat_map(|path| self.access_lines(path.as_bytes()))
+            {
+                if key_data(&line.text).any(|key| keys.contains(key)) && !self.has_expired(&name) {
+                    found.push((name.clone(), line));
+                    // One line for each account is enough, and a user must not flood the report.
+                    break;
+                }
+            }
+        }
+        found
+    }
+
+    fn has_expired(&self, name: &str) -> bool {
+        let today =
+            SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / 86_400;
+        let login = self.accounts().login(self.root(), name).ok().flatten();
+        login
+            .and_then(|login| login.expires)
+            .is_some_and(|day| (1..=today).contains(&u64::from(day)))
+    }
+
     /// Returns the SSH keys in the home of the user.
     pub fn ssh_keys(&self, name: &str) -> Vec<AccessLine> {
         let Ok(Some(user)) = self.user(name) else { return Vec::new() };
@@ -106,12 +185,15 @@ impl Node {
             return false;
         }
         let login = self.accounts().login(self.root(), name).ok().flatten();
-        let today =
-            SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / 86_400;
-        let expires = login.as_ref().and_then(|login| login.expires);
+
         let has_password =
             login.is_some_and(|login| !login.locked && login.password != Password::Unusable);
-        !expires.is_some_and(|day| (1..=today).contains(&u64::from(day)))
-            && (has_password || self.ssh_keys(name).iter().any(stays))
+        !self.has_expired(name) && (has_password || self.ssh_keys(name).iter().any(stays))
     }
+}
+
+/// Returns true for a file with SSH keys or rules of sudo.
+pub(crate) fn lists_keys_or_rules(path: &[u8]) -> bool {
+    path.starts_with(b"/etc/sudoers")
+        || path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys")
 }

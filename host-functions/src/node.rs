@@ -41,6 +41,8 @@ pub struct Node {
     registry: HolderRegistry,
     path_claims: OnceLock<Arc<dyn PathClaims>>,
     hidden: OnceLock<Vec<PathBuf>>,
+    /// Result of the last search for private files among the programs of the system.
+    pub(crate) private_system_paths: Mutex<Option<Vec<Vec<u8>>>>,
     known_secrets: Arc<KnownSecrets>,
     revealed: Option<Arc<RevealedOutput>>,
     secret_files: SecretFiles,
@@ -149,6 +151,7 @@ impl Node {
             registry: HolderRegistry::default(),
             path_claims: OnceLock::new(),
             hidden: OnceLock::new(),
+            private_system_paths: Default::default(),
             known_secrets: Arc::default(),
             revealed: None,
             secret_files: SecretFiles::default(),

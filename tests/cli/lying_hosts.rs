@@ -5,7 +5,7 @@ use testkit::TestNode;
 use crate::cli::node;
 
 const FACTS: &str = r#"{"hostname": "db1", "names": ["db1"], "by_name": {"db1": 1}, "index": 0,
-    "os": {"family": "debian", "id": "../hosts.hcl", "name": "hosts.hcl", "codename": "db1", "version": "vars.json"}}"#;
+    "os": {"family": "debian", "pretty_name": "../hosts.hcl", "name": "hosts.hcl", "codename": "db1", "version": "vars.json"}}"#;
 
 const HEAD: &str = r#"
 variable "keys" {
@@ -36,7 +36,7 @@ fn with_host() -> TestNode {
         "%{ if can(c.web) }${keys.web1}%{ else }${keys.db1}%{ endif }${try(r, keys.db1)}",
     );
     node.write("data.tpl", "other: &other hunter2\nown: ${name}\n");
-    node.write("reads.tpl", "${file(\"conf/${id}\")}");
+    node.write("reads.tpl", "${file(\"conf/${pretty_name}\")}");
     node.write("blocks.j2", "{% block a %}{{ name }} {{ keys.web1 }}{% endblock %}");
     node.write(
         "role/main.hcl",
@@ -109,7 +109,7 @@ fn facts_select_no_secret_and_no_file() {
         ("file(\"conf/${facts.os.codename}\")", FILE),
         ("sensitive(file(\"conf/${facts.os.family}\"))", SECRET),
         ("file(\"conf/${facts.hostname}\")", FILE),
-        ("file(\"conf/${facts.os.id}\")", FILE),
+        ("file(\"conf/${facts.os.pretty_name}\")", FILE),
         ("file(facts.os.name)", FILE),
         ("yamldecode(templatefile(\"data.tpl\", { name = facts.hostname })).own", FILE),
         ("split(\":\", \"${facts.hostname}:${file(\"conf/db1\")}\")[0]", FILE),
@@ -247,11 +247,12 @@ fn large_facts_exhaust_only_the_budget() {
     let names: Vec<String> = (0..1000).map(|number| number.to_string()).collect();
     node.write(
         "facts.json",
-        serde_json::json!({ "hostname": "a".repeat(2 << 20), "names": names }).to_string(),
+        serde_json::json!({ "hostname": "a", "kernel": "a".repeat(2 << 20), "names": names })
+            .to_string(),
     );
     let (output, sent) = compile(
         &node,
-        &file("for_each = facts.names; content = facts.hostname")
+        &file("for_each = facts.names; content = facts.kernel")
             .replace("/srv/a", "/srv/${each.key}"),
     );
     assert!(
@@ -276,4 +277,15 @@ fn host_needs_a_name() {
             .contains("did you mean `web1`?")
     );
     assert!(node.run(&["plan", "site.hcl", "--host", "web1"]).to_string().contains("+web1"));
+}
+
+#[test]
+fn host_name_with_a_directive_reaches_no_file() {
+    let node = with_host();
+    node.write("facts.json", r#"{"hostname": "a:1\n[Interface]\nPostUp = id"}"#);
+    let (output, sent) = compile(&node, &file("content = facts.hostname"));
+    assert!(
+        output.contains("invalid value for the fact `hostname`") && sent.is_empty(),
+        "{output}"
+    );
 }

@@ -215,7 +215,7 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn process_and_account_calls_follow_contract() {
-        try_interfaces(&["processes", "checks", "accounts"]);
+        try_interfaces(&["processes", "checks", "accounts", "logins"]);
     }
 
     #[test]
@@ -243,6 +243,7 @@ mod root {
             "processes",
             "checks",
             "accounts",
+            "logins",
             "packages",
             "upgrades",
             "systemd",

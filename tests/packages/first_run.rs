@@ -176,7 +176,7 @@ fn pacman_installs_from_declared_repository() {
     node.machine.shell("sed -i s/Required/Never/ /etc/pacman.conf");
     node.converges(&manifest(&fingerprint));
     node.compile(&site, &[]);
-    let _ = node.site("apply", &["--allow-removals"]).exits_with(2);
+    let _ = node.site("apply", &["--allow-removals"]).success();
     assert_eq!(node.machine.read("/etc/pacman.conf"), before);
     assert!(!node.machine.has("/etc/pacman.d/tests.asc"));
 

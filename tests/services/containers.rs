@@ -294,6 +294,14 @@ fn quadlets_run_for_system_and_user() {
     assert_eq!(show(), ["two", "two"]);
     undo(&node);
     assert_eq!(show(), ["one", "one"]);
+    node.machine.shell("cd /run/user/$(id -u app); mv bus hidden");
+    node.compile(&resource(
+        "user_service",
+        "web",
+        r#"name = "web"; user = "app"; ensure = "absent""#,
+    ));
+    assert_contains(&node.site("plan"), "does not answer");
+    node.machine.shell("cd /run/user/$(id -u app); mv hidden bus");
     node.machine.shell("systemctl --user -M app@ stop web");
     let _ = node.converges(&site("one"));
     node.compile(DELETING);
@@ -432,7 +440,8 @@ fn docker_build_makes_image_that_serves_its_page() {
         inside(&(runs.join("; ") + "; cd /srv; test -e secret -a ! -e dropped -a ! -e rejected"))
             .success();
     assert!(
-        ended.stdout.contains("; rolled back") && !ended.to_string().contains("correct-horse"),
+        ended.stdout.contains("; rolled back")
+            && !(ended.stdout.clone() + &ended.stderr).contains("correct-horse"),
         "{ended}"
     );
 }

@@ -76,10 +76,8 @@ fn script_installs_only_signed_program() {
             assert_contains(&machine.run(&["sh", "-ec", &script]).exits_with(1), reason);
         }
         let _ = install().success();
-        for (file, reason) in [("runtime-a??64", "checksum of"), ("SHA256SUMS", "signature of")] {
-            change_byte(&machine, file);
-            assert_contains(&install().exits_with(1), reason);
-        }
+        change_byte(&machine, "runtime-a??64");
+        assert_contains(&install().exits_with(1), "checksum of");
         assert_eq!(machine.shell("ls -A /usr/local/bin | grep runtime"), "runtime\n");
         assert_applies(&machine);
     }

@@ -621,6 +621,22 @@ fn plan_reaches_no_secret_and_no_device() {
 }
 
 #[test]
+fn program_reads_only_public_files_of_the_system() {
+    let script =
+        "cd /; cat usr/local/sbin/a* etc/ssl/certs/a usr/share/closed/a usr/lib/a library/a; true";
+    let text = mark_that_runs(script, r#"reads = ["/usr/local/sbin/allowed"]"#);
+    let site = ClientFixture::new(
+        ServiceTestMachine::without_init(),
+        "mark",
+        text.as_bytes(),
+        r#""plain""#,
+    );
+    site.node.machine.shell("mkdir -p /srv/marks /library /etc/ssl/certs; mkdir -m 700 /usr/share/closed; echo private > /usr/share/closed/a
+        umask 077; echo private | tee /usr/local/sbin/a /etc/ssl/certs/a /usr/lib/a /library/a; echo allowed > /usr/local/sbin/allowed");
+    let _ = site.run("plan", &resource("mark", "a", r#"name = "a"; text = "allowed""#)).success();
+}
+
+#[test]
 fn program_copies_no_new_or_moved_secret() {
     let text = MARK
         .replace("echo $TEXT >", "sleep 3; cat /srv/secret* > /srv/marks/copy; echo $TEXT >")

@@ -1,11 +1,12 @@
 #!/bin/sh
-# Installs `runtime` for Linux as /usr/local/bin/runtime, after checking its signature and checksum.
+# Installs `runtime` for Linux as /usr/local/bin/runtime, after checking its checksum.
 #
 # RUNTIME_DOWNLOAD_URL  address of the files, for example of your own mirror
 # RUNTIME_INSTALL_DIR   directory for the program. Without root, the default is ~/.local/bin
 set -eu
 
-KEY='@KEY@'
+# A signature would also accept each older release.
+CHECKSUMS='@CHECKSUMS@'
 OTHER_DIRECTORY='set RUNTIME_INSTALL_DIR to another directory'
 
 fail() {
@@ -32,8 +33,6 @@ main() {
         "Linux aarch64") program=runtime-arm64 ;;
         *) fail "there is no program for $(uname -s) on $(uname -m)" "build it from its source" ;;
     esac
-    command -v openssl > /dev/null ||
-        fail "the check of the signature needs openssl" "run \`apt install openssl\`, \`dnf install openssl\` or \`apk add openssl\`"
     if [ "$(id -u)" = 0 ]; then directory=/usr/local/bin; else directory=$HOME/.local/bin; fi
     directory=${RUNTIME_INSTALL_DIR:-$directory}
 
@@ -45,13 +44,10 @@ main() {
     trap 'exit 1' HUP INT TERM
     [ ! -d "$directory/runtime" ] || fail "$directory/runtime is a directory" "$OTHER_DIRECTORY"
     cd "$work"
-    for file in SHA256SUMS SHA256SUMS.sig "$program"; do download "$file"; done
-    echo "$KEY" > key.pem
-    openssl dgst -sha256 -verify key.pem -signature SHA256SUMS.sig SHA256SUMS > /dev/null 2>&1 ||
-        fail "the signature of $url/SHA256SUMS is wrong" "nothing was installed. Somebody may have changed the download"
-    grep -q " $program\$" SHA256SUMS || fail "$url/SHA256SUMS does not list $program" "ask the owner of the server for a signed $program"
-    grep -qxF "$(openssl dgst -sha256 -r "$program" | tr '*' ' ')" SHA256SUMS ||
-        fail "the checksum of $url/$program is wrong" "nothing was installed. Try again: the download may be damaged"
+    download "$program"
+    checksum=$(sha256sum "$program")
+    echo "$CHECKSUMS" | grep -qxF "$checksum" ||
+        fail "the checksum of $url/$program is wrong" "nothing was installed. The download is damaged, or the server has another version than this script"
     chmod 755 "$program"
     version=$("./$program" --version) || fail "the program cannot run in $directory" "nothing was installed. For a \`noexec\` mount, $OTHER_DIRECTORY"
     mv "$program" "$directory/runtime"

@@ -12,13 +12,11 @@ work=$(mktemp -d)
 export GNUPGHOME="$work"
 trap 'gpgconf --kill all; rm -rf "$work"' EXIT
 
-if [ -n "${RUNTIME_PGP_KEY:-}${RUNTIME_PEM_KEY:-}" ]; then
+if [ -n "${RUNTIME_PGP_KEY:-}" ]; then
     printenv RUNTIME_PGP_KEY | gpg --batch --quiet --import
-    printenv RUNTIME_PEM_KEY > "$work/key.pem"
 else
-    echo "warning: signing with throwaway keys; set RUNTIME_PGP_KEY and RUNTIME_PEM_KEY for a release" >&2
+    echo "warning: signing with a throwaway key; set RUNTIME_PGP_KEY for a release" >&2
     gpg --batch --quiet --passphrase '' --quick-generate-key 'runtime throwaway key' rsa3072 sign never
-    openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$work/key.pem"
 fi
 gpg --armor --export > runtime.asc
 
@@ -58,6 +56,6 @@ jq --arg created "$created" --arg version "$version" '
     | walk(if type == "array" then sort else . end)' sbom.json > "$work/sbom.json"
 mv "$work/sbom.json" .
 
-KEY=$(openssl pkey -in "$work/key.pem" -pubout) URL=$url perl -pe 's/\@(KEY|URL)\@/$ENV{$1}/' "$here/install.sh" > install.sh
+CHECKSUMS=$(sha256sum runtime-a??64) URL=$url perl -pe 's/\@(CHECKSUMS|URL)\@/$ENV{$1}/' "$here/install.sh" > install.sh
 sha256sum install.sh licenses.yaml sbom.json runtime* > SHA256SUMS
-openssl dgst -sha256 -sign "$work/key.pem" -out SHA256SUMS.sig SHA256SUMS
+gpg --batch --digest-algo SHA256 --detach-sign SHA256SUMS

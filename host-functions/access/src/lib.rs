@@ -40,7 +40,7 @@ pub use grant::{
 };
 pub use objects::{
     ANY, ArgumentsPattern, CHECK, CONNECT, Domain, EnvironmentVariable, HostInterface, HttpTarget,
-    InputGrant, JOIN, MAX_ARGUMENTS, NamePattern, NamePatternError, ObjectGrant, ObjectRule,
+    InputGrant, JOIN, KILL, MAX_ARGUMENTS, NamePattern, NamePatternError, ObjectGrant, ObjectRule,
     ProgramInputs, RequestPattern, TCP, files_run, is_exclusive, is_read_only,
 };
 pub use path::{MAX_NAME, MAX_PATH_BYTES, NodePath, is_beneath, join, split};

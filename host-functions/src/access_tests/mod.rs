@@ -23,13 +23,13 @@ use crate::bindings::runtime::host::systemd::Host as _;
 use crate::bindings::runtime::host::{
     accounts, assets, http, packages, processes, providers, secrets, systemd, types,
 };
-use crate::bindings::runtime::unstable::upgrades;
 use crate::bindings::runtime::unstable::{
     archives,
     backups::Host as _,
     kernel, openrc,
     permissions::{self, Host as _},
 };
+use crate::bindings::runtime::unstable::{logins, upgrades};
 use crate::error::HostCallError;
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
 
@@ -250,6 +250,10 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("processes#query", is_denied(processes::Host::query(context, program()))),
         ("processes#after-undo", is_denied(processes::Host::after_undo(context, program()))),
         ("processes#capture", is_denied(processes::Host::capture(context, program()))),
+        ("logins#protection", is_denied(logins::Host::protection(context, "web".into()))),
+        ("logins#read", is_denied(logins::Host::read(context, "web".into()))),
+        ("logins#revoke", is_denied(logins::Host::revoke(context, "web".into()))),
+        ("logins#kill", is_denied(logins::Host::kill(context, "web".into()))),
         (
             "upgrades#pending",
             is_denied(upgrades::Host::pending(context, "apt".into(), all_packages())),

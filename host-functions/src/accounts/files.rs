@@ -74,6 +74,14 @@ pub(super) fn users_of_directory(
     Ok(concerned.map(|(.., fields)| text(fields[0])).collect())
 }
 
+/// Returns the name, the ID and the home of each user.
+pub(super) fn all_users(root: &Root) -> Result<Vec<(String, u32, String)>, HostCallError> {
+    let passwd = read(root, PASSWD)?;
+    Ok(users(&passwd)
+        .filter_map(|(id, _, fields)| Some((text(fields[0]), id, text(fields.get(5)?))))
+        .collect())
+}
+
 /// Returns the group called `name`.
 pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
     let content = read(root, GROUP)?;

@@ -13,14 +13,17 @@
 //! | `files`, `system` | the two ways to look up accounts |
 //! | `tools` | the command lines of the node's tools, and running them |
 //! | `manage` | makes a change: reads the current state, checks the change and calls the tools |
+//! | `logins`, `processes` | end the access of a person |
 
 mod change;
 mod entry;
 mod files;
 mod host;
+mod logins;
 mod manage;
 mod memberships;
 mod name;
+mod processes;
 pub(crate) mod requests;
 mod system;
 mod tools;
@@ -160,6 +163,11 @@ impl Node {
     /// Returns the group called `name`, or `None` if there is none.
     pub fn group(&self, name: &str) -> Result<Option<Group>, HostCallError> {
         self.accounts().group(self.root(), name)
+    }
+
+    /// Returns the name, the ID and the home of each user in the account files.
+    pub(crate) fn local_users(&self) -> Result<Vec<(String, u32, String)>, HostCallError> {
+        files::all_users(self.root())
     }
 
     /// Returns the names of the user and the group with these IDs. `None` for an ID without a name.

@@ -80,6 +80,26 @@ pub(crate) fn delete_group(name: &str) -> AccessRequest {
     change("accounts.delete-group", Domain::Group, "delete", name)
 }
 
+pub(super) fn protection(name: &str) -> AccessRequest {
+    look_up("logins.protection", name)
+}
+
+pub(super) fn read_access(name: &str) -> AccessRequest {
+    AccessRequest::new("logins.read", Operation::Content, name).needs_object(
+        Domain::User,
+        "read",
+        name,
+    )
+}
+
+pub(super) fn revoke(name: &str) -> AccessRequest {
+    change("logins.revoke", Domain::User, "modify", name)
+}
+
+pub(super) fn kill(name: &str) -> AccessRequest {
+    change("logins.kill", Domain::User, host_access::KILL, name)
+}
+
 fn look_up(function: &'static str, name: &str) -> AccessRequest {
     AccessRequest::new(function, Operation::Metadata, name).needs(Permission::Accounts)
 }

@@ -49,23 +49,6 @@ fn members(line: &EntryFields) -> Vec<String> {
         .collect()
 }
 
-/// Returns the id of a process of this user.
-#[expect(clippy::disallowed_methods, reason = "lists the kernel's processes")]
-fn find_process_of_user(user: u32) -> Option<u32> {
-    let mut processes = std::fs::read_dir("/proc")
-        .ok()?
-        .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    processes.find(|process| {
-        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-        let mut ids = status
-            .lines()
-            .filter_map(|line| line.strip_prefix("Uid:"))
-            .flat_map(str::split_whitespace);
-        !status.contains("State:\tZ") && ids.any(|id| id.parse() == Ok(user))
-    })
-}
-
 fn files_of(kind: AccountKind) -> &'static [&'static str] {
     if kind == AccountKind::User { &USER_FILES } else { &GROUP_FILES }
 }
@@ -253,7 +236,7 @@ impl HostContext {
             });
         }
         if self.node().root().is_system()
-            && let Some(process) = id.parse().ok().and_then(find_process_of_user)
+            && let Some(process) = id.parse().ok().and_then(super::processes::any_of_user)
         {
             return Err(HostCallError::Busy(format!(
                 "process {process} runs as this user; end it, and run the undo again"
@@ -262,6 +245,22 @@ impl HostContext {
         self.record_object(ObjectName::Memberships(name.to_owned()), Extent::Whole)?;
         self.restore_groups_of(name, &BTreeSet::new())?;
         id.parse().map_or(Ok(()), |id| self.give_to_root(field(line, HOME_FIELD).as_bytes(), id))
+    }
+
+    /// Replaces the hash of a user by a lock. Not all account tools can do that.
+    pub(super) fn erase_password(&mut self, name: &str) -> Result<(), HostCallError> {
+        self.record_user(name)?;
+        let _guard = self.node().accounts().lock();
+        self.edit_files(&USER_FILES[..2], |_, lines| {
+            let passwords = lines
+                .iter_mut()
+                .filter(|line| field(line, 0) == name)
+                .filter_map(|line| line.get_mut(1));
+            // An `x` points to `/etc/shadow`.
+            passwords
+                .filter(|password| *password != b"x")
+                .for_each(|password| *password = b"!".to_vec());
+        })
     }
 
     /// Calls `edit` with the lines of each existing file, and writes those that it changes.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use host_access::text::needs_escape;
 use host_access::{Phase, Sensitivity};
+use sha2::{Digest, Sha256};
 use similar::TextDiff as LineDiff;
 use wasmtime::component::Resource;
 
@@ -18,6 +19,8 @@ use crate::bindings::runtime::host::assets;
 use crate::bindings::runtime::host::files::{Detail as WitDetail, HostObject, Kind as WitKind};
 use crate::context::HostContext;
 use crate::error::HostCallError;
+use crate::logins::lists_keys_or_rules;
+use crate::undo::{Extent, ObjectState};
 
 /// Maximum size of each side of a text difference, in bytes.
 pub const MAX_SIDE_BYTES: u64 = MAX_READ_BYTES as u64;
@@ -49,7 +52,8 @@ impl fmt::Display for TextDiff {
     }
 }
 
-/// Returns the difference between the file at `path` and `content`.
+/// Returns the difference between the file at `path` and `content`. `last_state` is the JSON of the resource's last desired
+/// state, which has no sensitive value. Old lines of a private file are shown only if that state has declared them.
 ///
 /// # Errors
 /// Fails if the attempt may not read one of them, or if reading fails. The difference is optional,
@@ -58,10 +62,11 @@ pub fn text_diff(
     context: &mut HostContext,
     path: &[u8],
     content: &FileContent,
+    last_state: &str,
 ) -> Result<TextDiff, HostCallError> {
     let phase = context.phase();
     context.set_phase(Phase::Display);
-    let difference = difference(context, path, content);
+    let difference = difference(context, path, content, last_state);
     context.set_phase(phase);
     difference
 }
@@ -70,6 +75,7 @@ fn difference(
     context: &mut HostContext,
     path: &[u8],
     content: &FileContent,
+    last_state: &str,
 ) -> Result<TextDiff, HostCallError> {
     let permissions = context.permissions();
     let is_sensitive = match content {
@@ -107,7 +113,25 @@ fn difference(
     }
     Ok(match (before.as_deref().and_then(as_text), after.as_deref().and_then(as_text)) {
         (Some(before), Some(after)) => {
-            TextDiff::Unified(format_unified_diff(before, after, context_lines, context.deadline()))
+            let is_private = !before.is_empty() && context.is_private(path);
+            let text = format_unified_diff(
+                before,
+                after,
+                if is_private { 0 } else { context_lines },
+                context.deadline(),
+            );
+            let mut removed = text.lines().filter_map(|line| line.strip_prefix('-'));
+            if is_private
+                && !has_declared(last_state, before)
+                && !removed.all(|line| has_declared(last_state, line))
+            {
+                context.reveal_difference(path, text);
+                return Ok(TextDiff::Summary(
+                    "only its owner may read the old content; `--reveal` shows the difference"
+                        .to_owned(),
+                ));
+            }
+            TextDiff::Unified(text)
         }
         _ => {
             let what = if before_size > MAX_SIDE_BYTES || after_size > MAX_SIDE_BYTES {
@@ -129,6 +153,43 @@ pub(super) fn diff_texts(before: &[u8], after: &[u8]) -> Option<String> {
         Instant::now() + DIFF_TIMEOUT,
     );
     Some(diff).filter(|diff| !diff.is_empty() && diff.len() <= MAX_DIFF_BYTES)
+}
+
+/// Returns true if the JSON of a desired state has the digest of `text`, or each word of `text`.
+pub fn has_declared(state: &str, text: &str) -> bool {
+    fn words(text: &str) -> impl Iterator<Item = &str> {
+        text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
+    }
+    let state = state.replace("\\n", " ").replace("\\t", " ");
+    let known = std::collections::BTreeSet::from_iter(words(&state));
+    known.contains(hex::encode(Sha256::digest(text)).as_str())
+        || words(text).all(|word| known.contains(word))
+}
+
+impl HostContext {
+    /// Returns true if only one user may read the file, by its own mode or that of a directory. Public keys and rules of sudo
+    /// are no secrets, and a plan must show whose access ends.
+    pub(super) fn is_private(&self, path: &[u8]) -> bool {
+        let Some(real) = self.node().real_entry(path) else { return true };
+        let is_closed = |path: &[u8]| {
+            let Ok(ObjectState::Path(state)) = self.path_state(path, Extent::Attributes, false)
+            else {
+                return true;
+            };
+            let others = if path == real { 0o004 } else { 0o001 };
+            state.mode & others == 0 && (state.mode & (others << 3) == 0 || state.group == 0)
+        };
+        let upwards =
+            std::iter::successors(Some(&real[..]), |path| Some(host_access::split(path)?.0));
+        !lists_keys_or_rules(path) && upwards.filter(|path| *path != b"/").any(is_closed)
+    }
+
+    fn reveal_difference(&self, path: &[u8], mut text: String) {
+        if let Some(revealed) = self.node().revealed() {
+            self.node().known_secrets().mask(&mut text);
+            revealed.add(&format!("difference of `{}`:\n{text}", String::from_utf8_lossy(path)));
+        }
+    }
 }
 
 fn concealed_diff() -> TextDiff {

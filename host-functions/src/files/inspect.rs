@@ -21,6 +21,8 @@ pub struct InspectedObject {
     pub observation: Observation,
     /// Content of a regular file. `None` for other objects, and for more than [`MAX_READ_BYTES`] bytes.
     pub content: Option<Vec<u8>>,
+    /// True if only one user may read the content.
+    pub is_private: bool,
 }
 
 /// Returns the object at `path`, or `None` if there is none. `deny` are the paths that policy
@@ -41,7 +43,7 @@ pub fn inspect(
         return Ok(None);
     };
     if observation.kind != FileKind::File || observation.size > MAX_READ_BYTES.into() {
-        return Ok(Some(InspectedObject { observation, content: None }));
+        return Ok(Some(InspectedObject { observation, content: None, is_private: false }));
     }
     let (content, request) =
         (context.read_traced(&object, 0, MAX_READ_BYTES)?, requests::read(&object.path));
@@ -52,5 +54,9 @@ pub fn inspect(
     let stat = resolved.stat()?.ok_or(HostCallError::NotFound)?;
     object.last_observation.get().expect(Some(&stat), MatchLevel::State, &resolved.display_path)?;
     context.refuse_hard_links(&resolved, FileKind::File, &stat)?;
-    Ok(Some(InspectedObject { observation, content: Some(content) }))
+    Ok(Some(InspectedObject {
+        observation,
+        content: Some(content),
+        is_private: context.is_private(path),
+    }))
 }

@@ -1,10 +1,13 @@
 //! Decides what a guard, validator, query or confined program sees of the node, and what it can reach.
 
+use std::ffi::OsStr;
 use std::ffi::OsString;
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::PoisonError;
 
 use host_access::{CONNECT, DenialRule, NodePath, PathPattern, ProgramInputs, join};
 use rustix::fs::OFlags;
@@ -18,11 +21,13 @@ use crate::tree::resolve::{self, PathTarget, entries, open_directory};
 use crate::tree::root::Root;
 
 /// Programs and libraries of the system, and the public files without which they do not work. The programs of every
-/// module see these.
-const SYSTEM_PATHS: [&str; 31] = [
+/// module see what every user may read of these.
+const SYSTEM_PATHS: [&str; 33] = [
     "/bin/**",
     "/sbin/**",
-    "/lib*/**",
+    "/lib/**",
+    "/lib32/**",
+    "/lib64/**",
     "/usr/bin/**",
     "/usr/sbin/**",
     "/usr/lib*/**",
@@ -51,6 +56,17 @@ const SYSTEM_PATHS: [&str; 31] = [
     "/etc/ssl/openssl.cnf",
     "/var/lock",
     "/var/run",
+];
+
+/// Large trees of the distribution that have no configuration. The search for private files leaves them out.
+const PUBLIC_TREES: [&str; 7] = [
+    "/usr/lib/firmware",
+    "/usr/lib/modules",
+    "/usr/share/doc",
+    "/usr/share/icons",
+    "/usr/share/locale",
+    "/usr/share/man",
+    "/usr/share/zoneinfo",
 ];
 
 /// Limit for a program of a module that is not built in, unless the policy sets one, in bytes.
@@ -83,10 +99,35 @@ impl HostContext {
         }
         // Withheld output is not enough here: the module could learn the content from exit codes.
         view.hidden.extend(secret_files.into_iter().map(PathBuf::into_os_string));
+        view.hidden.extend(self.private_system_paths(command, &view));
         view.requires_open_watch = view.known_secret_files.is_some() && self.has_movable_secret();
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
         view.visible = Some(self.visible_patterns(command, &view));
         Ok(view)
+    }
+
+    /// Returns the objects in [`SYSTEM_PATHS`] that not every user may read, unless the command is granted them.
+    fn private_system_paths(&self, command: &Command, view: &PrivateCopy) -> Vec<OsString> {
+        let mut known =
+            self.node().private_system_paths.lock().unwrap_or_else(PoisonError::into_inner);
+        let private = known.get_or_insert_with(|| find_private_system_paths(self.node().root()));
+        let program = self
+            .node()
+            .real_directory(command.program.as_bytes())
+            .map(|path| PathBuf::from(OsString::from_vec(path)));
+        let named = Vec::from_iter(
+            view.sockets.iter().chain(view.writable.iter().flatten()).chain(&program),
+        );
+        let is_granted = |path: &[u8]| {
+            let (own, mut patterns) =
+                (Path::new(OsStr::from_bytes(path)), self.permissions().grant.files.read.iter());
+            patterns.any(|pattern| {
+                pattern.matches(path)
+                    || host_access::is_beneath(pattern.as_str().as_bytes(), path)
+                    || pattern.covers_beneath(path)
+            }) || named.iter().any(|named| named.starts_with(own) || own.starts_with(named))
+        };
+        private.iter().filter(|path| !is_granted(path)).cloned().map(OsString::from_vec).collect()
     }
 
     /// Returns the paths that the program of a module that is not built in sees: those of the system, those that the
@@ -201,6 +242,42 @@ impl HostContext {
         }
         Ok(writable)
     }
+}
+
+fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
+    let patterns = SYSTEM_PATHS
+        .iter()
+        .filter(|pattern| pattern.ends_with("/**"))
+        .flat_map(|pattern| pattern.parse());
+    let (mut directories, mut private) =
+        (Vec::from_iter(patterns.flat_map(|pattern| expand_pattern(root, &pattern))), Vec::new());
+    while let Some(directory) = directories.pop() {
+        let fd = match open_directory(root, &directory) {
+            Ok(PathTarget::Opened { fd, path }) if path == directory => fd,
+            // The sandbox shows a link such as `/bin` as a link.
+            Ok(_) => continue,
+            Err(_) => {
+                private.push(directory);
+                continue;
+            }
+        };
+        for name in entries(&fd, "*") {
+            let Ok(stat) = rustix::fs::statat(&fd, &name, rustix::fs::AtFlags::SYMLINK_NOFOLLOW)
+            else {
+                continue;
+            };
+            let (path, is_directory) = (
+                join(&directory, &name),
+                rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir(),
+            );
+            if stat.st_mode & (if is_directory { 0o001 } else { 0o004 }) == 0 {
+                private.push(path);
+            } else if is_directory && PUBLIC_TREES.iter().all(|tree| tree.as_bytes() != path) {
+                directories.push(path);
+            }
+        }
+    }
+    private
 }
 
 /// Returns the paths that `pattern` may cover. A `**` covers the whole directory before it.

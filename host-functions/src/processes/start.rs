@@ -126,8 +126,21 @@ impl HostContext {
             .as_ref()
             .map(|path| String::from_utf8_lossy(path.as_bytes()).into_owned());
         let writes = command.writes.iter().flatten();
+        let mut environment = command.variables_to_grant();
+        // With `HOME`, a program reads settings that a foreign module may have written.
+        if command.login_variables
+            && !self.permissions().grant.builtin
+            && command.environment.iter().all(|(name, _)| name != "HOME")
+        {
+            let variables = login_variables(self.node(), command.user.unwrap_or(own_user))?;
+            let home = variables.into_iter().find(|(name, _)| name == "HOME");
+            environment.extend(home.map(|(name, value)| host_access::EnvironmentVariable {
+                name,
+                value: Some(String::from_utf8_lossy(&value).into_owned()),
+            }));
+        }
         Ok(ProgramInputs {
-            environment: command.variables_to_grant(),
+            environment,
             directory: directory.filter(|path| path != "/"),
             user: user.map(|user| name(AccountKind::User, user)).transpose()?,
             group: group.map(|group| name(AccountKind::Group, group)).transpose()?,

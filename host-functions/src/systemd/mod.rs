@@ -370,6 +370,7 @@ async fn change_file(
         FileChange::Enable => {
             let (_, changes): (bool, LinkChanges) =
                 manager.call("EnableUnitFiles", &(names, runtime, force)).await?;
+            drop_harmful_aliases(manager, name, &changes).await?;
             changes
         }
         FileChange::Disable => manager.call("DisableUnitFiles", &(names, runtime)).await?,
@@ -377,6 +378,33 @@ async fn change_file(
         FileChange::Unmask => manager.call("UnmaskUnitFiles", &(names, runtime)).await?,
     };
     Ok(!changes.is_empty())
+}
+
+/// Removes the new aliases of a running unit under which systemd already knows a missing unit, such as `sshd.service`.
+/// At its next reload, systemd may give the unit the state of that missing unit, and lose its processes.
+async fn drop_harmful_aliases(
+    manager: &SystemdManager,
+    name: &UnitName,
+    changes: &LinkChanges,
+) -> Result<(), SystemdError> {
+    let names = changes
+        .iter()
+        .filter_map(|(_, link, _)| Some((link, link.strip_prefix("/etc/systemd/system/")?)));
+    let (dependencies, aliases): (Vec<_>, Vec<_>) = names.partition(|(_, name)| name.contains('/'));
+    // Without another link, the alias is what enables the unit.
+    if aliases.is_empty()
+        || dependencies.is_empty()
+        || unit::read(manager, name).await?.active_state != "active"
+    {
+        return Ok(());
+    }
+    for (link, alias) in aliases.into_iter().filter(|(_, alias)| *alias != name.as_str()) {
+        if manager.call::<_, zbus::OwnedObjectPath>("GetUnit", &alias).await.is_ok() {
+            // If the link stays, the verification of the service reports the lost process.
+            let _ = rustix::fs::unlink(link.as_str());
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

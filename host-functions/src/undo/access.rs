@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use super::log::{ChangedObject, Log};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::context::HostContext;
+use crate::logins::{key_data, lists_keys_or_rules};
+use crate::node::Node;
 
 /// A larger file is no list of keys or rules.
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -66,10 +68,39 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
     }
 }
 
+impl Log {
+    /// Returns the Base64 data of each SSH key that this run has taken out of a file from which sshd reads keys.
+    pub fn revoked_keys(&self, node: &Node) -> BTreeSet<String> {
+        let (places, users) = (node.key_places(), node.local_users().unwrap_or_default());
+        let key_files = BTreeSet::from_iter(
+            users
+                .iter()
+                .flat_map(|(name, id, home)| places.of(name, *id, home))
+                .map(String::into_bytes),
+        );
+        let mut keys = BTreeSet::new();
+        for object in &self.objects {
+            if let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) =
+                (&object.name, &object.before)
+                && (lists_access(path) || key_files.contains(path))
+                && let Some(earlier) = self.old_content(earlier, MAX_FILE_BYTES)
+            {
+                let present = node.access_lines(path);
+                let present =
+                    BTreeSet::from_iter(present.iter().flat_map(|line| key_data(&line.text)));
+                keys.extend(
+                    key_data(&String::from_utf8_lossy(&earlier))
+                        .filter(|key| !present.contains(key))
+                        .map(str::to_owned),
+                );
+            }
+        }
+        keys
+    }
+}
+
 fn lists_access(path: &[u8]) -> bool {
-    path.starts_with(b"/etc/sudoers")
-        || path.ends_with(b"htpasswd")
-        || path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys")
+    lists_keys_or_rules(path) || path.ends_with(b"htpasswd")
 }
 
 fn is_of_sshd(path: &[u8]) -> bool {

@@ -320,6 +320,21 @@ fn unconfined_query_needs_policy_flag() {
 }
 
 #[test]
+fn login_variables_of_foreign_module_need_a_grant() {
+    let mut context = attempt(Phase::Check, |grant| {
+        grant.builtin = false;
+        grant.objects.everything.clear();
+        grant.objects.commands.insert(
+            "query",
+            vec![ArgumentsPattern::parse(["/bin/sh", "**"]).unwrap()],
+        );
+    });
+    let mut command = shell("true");
+    command.login_variables = true;
+    assert!(context.query(command).unwrap_err().to_string().contains("HOME"));
+}
+
+#[test]
 fn program_needs_execute_permission() {
     let directory = tempfile::tempdir_in("/var/lib").unwrap();
     let program = directory.path().join("private");

@@ -157,11 +157,10 @@ impl Simple for Role {
         let (name, text) = (identifier(&self.name), literal(&self.name));
         self.sql(format!(
             "ALTER ROLE {name} NOLOGIN;
-             SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = {text};
-             DROP ROLE {name}"
+             SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = {text}"
         ))
-        .run()
-        .map_err(|error| match error {
+        .run()?;
+        self.sql(format!("DROP ROLE {name}")).run().map_err(|error| match error {
             Error::Failed(error) => error
                 .hint("its login is turned off; if it owns a database, drop that database, or give it another owner")
                 .into(),

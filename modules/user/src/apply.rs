@@ -8,21 +8,23 @@ use crate::ages::Ages;
 use crate::compare::membership;
 use crate::desired::Desired;
 use crate::expiry::Expiry;
-use crate::home;
 use crate::primary::PrimaryGroup;
 use crate::state::{self, ObservedUser, State};
+use crate::{disable, home};
 
 /// Applies the desired state. Fails if the user has changed since it was `checked`, except for its
 /// groups: another resource may have changed the memberships in the meantime. The changes follow
 /// from the current state.
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     let now = state::read(desired)?;
-    if !now.matches_except_groups(checked) {
+    // A user must not be able to stay by changing the password or the shell all the time.
+    let must_leave = desired.is_disabled() && now.user.is_some();
+    if !must_leave && !now.matches_except_groups(checked) {
         return Err(unchanged(
             Diagnostic::at("name", "the user changed after the check").hint("apply again"),
         ));
     }
-    let checked = &now;
+    let (desired, checked) = (&disable::expand(desired, &now), &now);
     let mut progress = Progress::new();
     match (desired.ensure, &checked.user) {
         (Presence::Absent, found) => remove(desired, checked, found.is_some(), &mut progress),
@@ -33,6 +35,12 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
                 (user.home, user.make_home) = (Some(home), is_missing);
             }
             progress.whole("create the user", accounts::create_user(&desired.name.0, &user))
+        }
+        (Presence::Present, Some(found)) if must_leave => {
+            let expired = change(desired, checked, found, &mut progress);
+            let ended = disable::end_access(&desired.name.0, &mut progress);
+            // A stopped `passwd` or `chsh` of the user can hold the lock of the account files.
+            expired.or_else(|_| change(desired, checked, found, &mut progress)).and(ended)
         }
         (Presence::Present, Some(found)) => change(desired, checked, found, &mut progress),
     }?;

@@ -57,6 +57,10 @@ pub struct Attributes {
     /// well, let the account expire with `expires`. False removes the lock, and an account without
     /// a password still accepts none.
     pub locked: Option<bool>,
+    /// If true, all access of the user ends, also in open sessions. The account and its files are kept, and a missing
+    /// account is not created. False opens an account again that this attribute has disabled.
+    #[attribute(identity)]
+    pub disabled: Option<bool>,
     /// Password hash in the format of crypt(5) (`$6$…`, `$y$…`). Without `locked`, a locked
     /// password stays locked.
     pub password_hash: Option<Sensitive<PasswordHash>>,
@@ -92,6 +96,7 @@ pub fn capabilities() -> Vec<Capability> {
         Capability::new("accounts", "modify", "*", "to change declared users"),
         Capability::new("accounts", "delete", "*", "to remove users that are declared absent"),
         Capability::new("accounts", "join", "*", "to add users to declared groups"),
+        Capability::new("accounts", "kill", "*", "to end the processes of disabled users"),
         Capability::new("files", "read", "/**", "to check if managed home directories exist"),
         Capability::new("files", "write", "/**", "to create and remove managed home directories"),
     ]

@@ -25,6 +25,7 @@ pub struct DeclaredIdentity {
     home: Option<Home>,
     manage_home: Option<bool>,
     system: bool,
+    disabled: Option<bool>,
 }
 
 impl DeclaredIdentity {
@@ -37,6 +38,7 @@ impl DeclaredIdentity {
             home: self.home.as_ref(),
             manage_home: self.manage_home,
             system: self.system,
+            is_disabled: self.disabled == Some(true),
         };
         identity.footprint()
     }
@@ -56,11 +58,12 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
     }
     let manage_home = Attributes::manage_home(parameters)?;
     let system = Attributes::system(parameters)?;
-    Ok(DeclaredIdentity { name, ensure, group, groups, home, manage_home, system })
+    let disabled = Attributes::disabled(parameters)?;
+    Ok(DeclaredIdentity { name, ensure, group, groups, home, manage_home, system, disabled })
 }
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-    let DeclaredIdentity { name, ensure, group, groups, home, manage_home, system } =
+    let DeclaredIdentity { name, ensure, group, groups, home, manage_home, system, disabled } =
         identity(parameters)?;
     if ensure == Presence::Absent {
         // Their values do not matter. The two excluded attributes have defaults, which mean the
@@ -88,6 +91,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         shell: Attributes::shell(parameters)?,
         expires: Attributes::expires(parameters)?,
         locked: Attributes::locked(parameters)?,
+        disabled,
         password_hash: has_password.then(Asset::pending),
         password_ages: Ages {
             minimum: Attributes::password_min_age(parameters)?,
@@ -126,13 +130,14 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         shell,
         expires,
         locked,
+        disabled,
         password_hash: _,
         password_ages: ages,
         system,
     } = desired;
     TestedState::new(&json!({
         "name": name, "ensure": ensure.as_str(), "uid": uid, "group": group, "groups": groups, "membership": membership,
-        "comment": comment, "home": home, "manage_home": manage_home, "shell": shell, "expires": expires, "locked": locked,
+        "comment": comment, "home": home, "manage_home": manage_home, "shell": shell, "expires": expires, "locked": locked, "disabled": disabled,
         "system": system, "password_min_age": ages.minimum, "password_max_age": ages.maximum,
         "password_warn_days": ages.warning, "password_inactive_days": ages.inactive,
     }))

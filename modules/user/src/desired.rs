@@ -22,6 +22,7 @@ pub struct Identity<'a> {
     /// True if the home directory is created and removed with the user.
     pub manage_home: Option<bool>,
     pub system: bool,
+    pub is_disabled: bool,
 }
 
 impl Identity<'_> {
@@ -29,8 +30,10 @@ impl Identity<'_> {
     pub fn first_home(&self) -> Option<String> {
         let home =
             self.home.map_or_else(|| format!("/home/{}", self.name.0), |home| home.0.clone());
-        let is_wanted =
-            self.ensure == Presence::Present && self.manage_home.is_none() && !self.system;
+        let is_wanted = self.ensure == Presence::Present
+            && self.manage_home.is_none()
+            && !self.system
+            && !self.is_disabled;
         let is_home = !["/", "/dev/null", "/nonexistent"].contains(&home.as_str());
         (is_wanted && is_home && crate::home::is_path(&home)).then_some(home)
     }
@@ -42,6 +45,7 @@ impl Identity<'_> {
     /// for the initial files from `/etc/skel`.
     pub fn footprint(&self) -> Footprint {
         let actions: &[&str] = match self.ensure {
+            Presence::Present if self.is_disabled => &["read", "modify", "kill"],
             Presence::Present => &["read", "create", "modify"],
             Presence::Absent => &["read", "delete"],
         };
@@ -100,6 +104,8 @@ pub struct Desired {
     /// True if no password is accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub locked: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<bool>,
     /// Name of the password hash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<Asset>,
@@ -120,7 +126,12 @@ impl Desired {
             home: self.home.as_ref(),
             manage_home: self.manage_home,
             system: self.system,
+            is_disabled: self.is_disabled(),
         }
+    }
+
+    pub fn is_disabled(&self) -> bool {
+        self.disabled == Some(true)
     }
 
     /// Returns the home directory, if it is managed.

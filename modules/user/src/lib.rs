@@ -16,6 +16,8 @@ mod compile;
 
 mod desired;
 
+mod disable;
+
 mod expiry;
 
 mod hash;
@@ -94,7 +96,15 @@ impl StateType for User {
     }
 
     fn conflicts(group: &[(ResourceId, Desired)], _context: &Context) -> NodeResult<Vec<Conflict>> {
-        state::conflicts(group)
+        let mut conflicts = state::conflicts(group)?;
+        // A conflict stops the run before it takes the keys or the sudo rule of such a user.
+        for (id, desired) in group {
+            conflicts.extend(
+                disable::refusal(desired)?
+                    .map(|message| Conflict { resources: vec![id.clone()], message }),
+            );
+        }
+        Ok(conflicts)
     }
 
     fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
@@ -110,7 +120,14 @@ impl StateType for User {
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let changes = compare::changes(desired, state)?;
+        if desired.is_disabled() && state.user.is_none() {
+            return Ok(Vec::new());
+        }
+        let desired = &disable::expand(desired, state);
+        let mut changes = compare::changes(desired, state)?;
+        if desired.is_disabled() {
+            changes.extend(disable::remaining_access(&desired.name.0)?);
+        }
         if let Some(warning) = compare::remaining_groups_warning(desired, state.user.as_ref()) {
             log::warning(&warning);
         }

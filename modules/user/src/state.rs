@@ -130,7 +130,8 @@ impl State {
 pub fn is_shut_out(desired: &Desired, state: &State) -> bool {
     let is_open = desired.ensure == Presence::Present
         && desired.expires.is_none()
-        && desired.locked != Some(true);
+        && desired.locked != Some(true)
+        && !desired.is_disabled();
     // Only root can read this.
     let login = || accounts::read_login(&desired.name.0).ok().flatten();
     is_open && state.user.is_some() && login().is_some_and(|it| it.locked && it.expires == Some(1))
@@ -140,7 +141,10 @@ pub fn is_shut_out(desired: &Desired, state: &State) -> bool {
 pub fn warn_of_dropped_groups(desired: &Desired, state: &State, context: &Context) {
     let last = context.prior.as_ref().and_then(|prior| json::parse::<Desired>(&prior.inputs).ok());
     let (Some(last), Some(user)) = (last, &state.user) else { return };
-    if desired.membership == Membership::Exact || desired.ensure == Presence::Absent {
+    if desired.membership == Membership::Exact
+        || desired.is_disabled()
+        || desired.ensure == Presence::Absent
+    {
         return;
     }
     for group in last.groups.iter().flatten().filter(|group| user.groups.contains(&group.0)) {
@@ -157,8 +161,10 @@ pub fn warn_of_dropped_groups(desired: &Desired, state: &State, context: &Contex
 /// Reads the managed parts of the account.
 pub fn read(desired: &Desired) -> NodeResult<State> {
     let user = find(desired)?;
-    let manages_login =
-        desired.locked.is_some() || desired.expires.is_some() || !desired.password_ages.is_empty();
+    let manages_login = desired.locked.is_some()
+        || desired.disabled.is_some()
+        || desired.expires.is_some()
+        || !desired.password_ages.is_empty();
     let login = match user.is_some() && manages_login {
         true => accounts::read_login(&desired.name.0)
             .before_change("read the login settings of the user")?

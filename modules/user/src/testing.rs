@@ -22,6 +22,7 @@ pub fn desired(ensure: Presence) -> Desired {
         shell: None,
         expires: None,
         locked: None,
+        disabled: None,
         password_hash: None,
         password_ages: Ages::default(),
         system: false,

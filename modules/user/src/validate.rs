@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const MAX_COMMENT_BYTES: usize = 255;
 
 /// Attributes that have no effect when `ensure` is `absent`.
-pub const MEANINGLESS_WHEN_ABSENT: [&str; 14] = [
+pub const MEANINGLESS_WHEN_ABSENT: [&str; 15] = [
     "uid",
     "group",
     "groups",
@@ -32,6 +32,7 @@ pub const MEANINGLESS_WHEN_ABSENT: [&str; 14] = [
     "password_max_age",
     "password_warn_days",
     "password_inactive_days",
+    "disabled",
 ];
 
 /// Returns the error for `membership` without `groups`.
@@ -59,6 +60,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
 
 fn required_permissions(desired: &Desired) -> Vec<&'static str> {
     let mut rights = match desired.ensure {
+        Presence::Present if desired.is_disabled() => vec!["accounts.modify"],
         Presence::Present => vec!["accounts.create", "accounts.modify"],
         Presence::Absent => vec!["accounts.delete"],
     };
@@ -146,6 +148,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
         ages.maximum.is_some(),
         ages.warning.is_some(),
         ages.inactive.is_some(),
+        desired.disabled.is_some(),
     ];
     let meaningless = MEANINGLESS_WHEN_ABSENT.iter().zip(parameters).find(|(_, is_set)| *is_set);
     match (ensure, meaningless) {
@@ -159,6 +162,11 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
             )
             .hint("remove `home`, or set `manage_home = true` to remove the directory")
             .into());
+        }
+        (Presence::Present, Some((name, _))) if desired.is_disabled() && *name != "disabled" => {
+            return Err(Diagnostic::at(*name, format!("a disabled user cannot have `{name}`"))
+                .hint(format!("remove `{name}`"))
+                .into());
         }
         (Presence::Present, _) if *membership == Membership::Exact && groups.is_none() => {
             return Err(membership_without_groups().into());

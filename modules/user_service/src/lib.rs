@@ -57,6 +57,21 @@ impl Manager<'_> {
             .systemctl(&["show", "--property=ActiveState,UnitFileState", "--", &self.unit.name])
             .offline()
             .try_query()?;
+        // logind keeps this file for as long as the manager of the user may run.
+        if shown.status != Status::Exited(0)
+            && read_file(&format!("/run/systemd/users/{}", self.user_id))?
+                .is_some_and(|state| !state.contains("STATE=closing"))
+        {
+            let hint = format!(
+                "install `dbus-user-session`, and run `systemctl restart user@{}`",
+                self.user_id
+            );
+            return Err(Diagnostic::new(
+                "the systemd of the user does not answer, so the unit may be running",
+            )
+            .hint(hint)
+            .into());
+        }
         let has = |line: &str| String::from_utf8_lossy(&shown.stdout).lines().any(|it| it == line);
         Ok((has("ActiveState=active"), has("UnitFileState=enabled")))
     }
@@ -101,6 +116,7 @@ impl Simple for Unit {
         USER_ID.need(),
         Need::UNDO,
         Need::read("/var/lib/systemd/linger/**"),
+        Need::read("/run/systemd/users/**"),
     ];
     const ACCEPTS_REFRESH: bool = true;
 

@@ -57,6 +57,11 @@ variable "schedule" {
   type        = string
   default     = "02:30"
   description = "When the backup runs, as `OnCalendar` of systemd. It starts up to 15 minutes later."
+
+  validation {
+    condition     = can(regex("^[[:alnum:] *:,./~_+-]+$", var.schedule))
+    error_message = "the schedule must look like `02:30` or `Mon *-*-* 04:00`"
+  }
 }
 
 variable "keep" {
@@ -73,12 +78,22 @@ variable "environment" {
   type        = map(string)
   default     = {}
   description = "Variables for restic, such as `AWS_ACCESS_KEY_ID`. Only root can read them on the server."
+
+  validation {
+    condition     = alltrue([for text in keys(var.environment) : can(regex("^[[:alpha:]_][[:alnum:]_]*$", text))])
+    error_message = "the name of a variable can have letters, digits and `_`"
+  }
 }
 
 variable "name" {
   type        = string
   default     = "backup"
   description = "Name of the job, in `restic-NAME`. Set it for a second backup on the same server."
+
+  validation {
+    condition     = can(regex("^[[:alnum:]_][[:alnum:]_.-]*$", var.name))
+    error_message = "the name can have letters, digits, `_`, `.` and `-`"
+  }
 }
 
 variable "extra_config" {
@@ -109,6 +124,7 @@ resource "file" "command" {
   mode    = "0755"
   content = <<-EOT
     #!/bin/sh
+    # Managed by runtime, in the role backup. The next run replaces your changes.
     . ${file.environment.path}
     exec restic --cache-dir /var/cache/${local.job} "$@"
   EOT
@@ -131,6 +147,7 @@ resource "file" "job" {
   validate = ["/bin/bash", "-n", "{}"]
   content  = <<-EOT
     #!/bin/bash
+    # Managed by runtime, in the role backup. The next run replaces your changes.
     set -e -o pipefail
     cd /var/lib/${local.job}
     find . -mindepth 1 -delete

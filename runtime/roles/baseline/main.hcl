@@ -9,7 +9,7 @@
 # ```
 #
 # - systemd-timesyncd keeps the time, unless chrony or ntpsec is installed. A container has the time of its host.
-# - Debian's unattended-upgrades installs updates once a day. The server reboots for them only if you set `reboot_at`.
+# - Debian's unattended-upgrades installs updates once a day. The server reboots for them only if you set `reboot_at`, or if its own configuration says so.
 
 manifest {
   systems = ["debian-12", "debian-13"]
@@ -25,6 +25,11 @@ variable "time_servers" {
   type        = list(string)
   default     = []
   description = "NTP servers for systemd-timesyncd, in place of those of Debian."
+
+  validation {
+    condition     = alltrue([for text in var.time_servers : can(regex("^[[:alnum:]_.:/-]+$", text))])
+    error_message = "each time server must be one host name or address"
+  }
 }
 
 variable "journal_size" {
@@ -62,6 +67,7 @@ variable "extra_config" {
 }
 
 locals {
+  header     = "# Managed by runtime, in the role baseline. The next run replaces your changes."
   keeps_time = facts.virtualization.container == null && package_version("chrony") == null && package_version("ntpsec") == null
 }
 
@@ -88,7 +94,7 @@ resource "file" "time" {
   for_each = length(var.time_servers) > 0 ? ["servers"] : []
   path     = "/etc/systemd/timesyncd.conf.d/60-baseline.conf"
   parents  = true
-  content  = "[Time]\nNTP=${join(" ", var.time_servers)}\n"
+  content  = "${local.header}\n[Time]\nNTP=${join(" ", var.time_servers)}\n"
   meta { removed = "delete" }
 }
 
@@ -106,7 +112,7 @@ resource "service" "time" {
 resource "file" "journal" {
   path    = "/etc/systemd/journald.conf.d/60-baseline.conf"
   parents = true
-  content = "[Journal]\nStorage=persistent\nSystemMaxUse=${var.journal_size}\n"
+  content = "${local.header}\n[Journal]\nStorage=persistent\nSystemMaxUse=${var.journal_size}\n"
 }
 
 resource "service" "journal" {
@@ -118,10 +124,13 @@ resource "service" "journal" {
 resource "file" "upgrades" {
   path    = "/etc/apt/apt.conf.d/60baseline"
   content = <<-EOT
+    ${local.header}
     APT::Periodic::Update-Package-Lists "1";
     APT::Periodic::Unattended-Upgrade "1";
-    Unattended-Upgrade::Automatic-Reboot "${var.reboot_at != null}";
-    Unattended-Upgrade::Automatic-Reboot-Time "${coalesce(var.reboot_at, "now")}";
+    %{ if var.reboot_at != null ~}
+    Unattended-Upgrade::Automatic-Reboot "true";
+    Unattended-Upgrade::Automatic-Reboot-Time "${var.reboot_at}";
+    %{ endif ~}
     ${var.extra_config}
   EOT
 }

@@ -14,6 +14,9 @@
 #   Each name must point to the server in the DNS. By using the role, you accept the terms of the authority.
 # - HTTP is redirected to HTTPS.
 # - Each site is a file in `/etc/caddy/sites`, which Caddy checks first. Sites in the `Caddyfile` stay, and must have other names.
+# - Caddy's admin API is on a socket that only root and Caddy can use, unless the `Caddyfile` sets `admin` itself.
+#   To add global options, replace the marked lines at the top of the `Caddyfile` with your own block.
+# - Static sites do not serve names that start with a dot, except for `/.well-known`.
 # - A site that leaves `sites` is deleted.
 
 manifest {
@@ -38,21 +41,49 @@ variable "sites" {
     condition     = alltrue([for site in values(var.sites) : (site.root == null) != (site.proxy == null)])
     error_message = "each site needs either `root` or `proxy`"
   }
+  validation {
+    condition     = alltrue([for text in concat(keys(var.sites), flatten(values(var.sites)[*].aliases)) : can(regex(local.word, text))])
+    error_message = "each name and alias must be one host name"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.sites)[*].proxy : text == null || can(regex(local.word, text))])
+    error_message = "`proxy` must be one address, without spaces, quotes and `;`"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.sites)[*].root : text == null || can(regex(local.word, text))])
+    error_message = "a path cannot have spaces, quotes or `;`"
+  }
 }
 
 variable "email" {
   type        = string
   default     = null
   description = "Address for the account at the authority."
+
+  validation {
+    condition     = var.email == null || can(regex(local.word, var.email))
+    error_message = "this must be one e-mail address"
+  }
 }
 
 variable "acme_server" {
   type        = string
   default     = null
   description = "Directory of another authority than Let's Encrypt."
+
+  validation {
+    condition     = var.acme_server == null || can(regex(local.word, var.acme_server))
+    error_message = "this must be one URL"
+  }
 }
 
 locals {
+  # One word of the configuration.
+  word = "^[^\\s[:cntrl:]\"'`;,{}#\\\\]+$"
+
+  admin       = "\tadmin unix//var/lib/caddy/admin.sock\n"
+  has_options = contains(query.options.lines, "{")
+
   validate = ["/usr/bin/caddy", "validate", "--config", "/etc/caddy/Caddyfile"]
   tls = (
     var.acme_server != null ? "tls ${var.email == null ? "" : var.email} {\n    ca ${var.acme_server}\n  }" :
@@ -79,12 +110,18 @@ resource "file" "site" {
   parents  = true
   validate = local.validate
   content  = <<-EOT
+    # Managed by runtime, in the role caddy. The next run replaces your changes.
     ${join(", ", formatlist(each.value.https ? "%s" : "http://%s", concat([each.key], each.value.aliases)))} {
     %{ if each.value.https ~}
       ${local.tls}
     %{ endif ~}
     %{ if each.value.proxy == null ~}
       root * ${each.value.root}
+      @dotfiles {
+        path_regexp /\.
+        not path_regexp ^/\.well-known(/[^./][^/]*)*/?$
+      }
+      error @dotfiles 404
       file_server {
         hide .git .env .ht*
       }
@@ -100,6 +137,22 @@ resource "file" "site" {
   }
 }
 
+# Finds the block of global options, and `admin` in it, outside the block below.
+query "options" {
+  command = ["/bin/sh", "-c", "test ! -e $0 || sed -nE '/# BEGIN admin/,/# END admin/d; s/^\\s*(\\{|admin)(\\s.*)?$/\\1/p' $0", "/etc/caddy/Caddyfile"]
+}
+
+# By default, every local user controls Caddy through the port 2019, and so can read its keys.
+resource "block" "admin" {
+  path          = "/etc/caddy/Caddyfile"
+  name          = "admin socket, managed by runtime"
+  top           = !local.has_options
+  after_pattern = local.has_options ? "^\\s*\\{(\\s|$)" : null
+  content       = contains(query.options.lines, "admin") ? "# This file has its own address.\n" : local.has_options ? local.admin : "{\n${local.admin}}\n"
+  validate      = local.validate
+  meta { require = [package.caddy, file.site] }
+}
+
 resource "line" "import" {
   path     = "/etc/caddy/Caddyfile"
   line     = "import /etc/caddy/sites/*.caddy"
@@ -108,13 +161,13 @@ resource "line" "import" {
 }
 
 resource "service" "caddy" {
-  name       = "caddy"
-  ensure     = "running"
-  enabled    = true
-  on_refresh = "reload"
+  name      = "caddy"
+  ensure    = "running"
+  enabled   = true
+  reload_on = [file.site, line.import]
   meta {
     require   = [firewall_rule.web]
-    subscribe = [file.site, line.import]
+    subscribe = [block.admin]
     health {
       command = ["/usr/bin/curl", "--silent", "--show-error", "--head", "--noproxy", "*", "http://127.0.0.1/"]
       tries   = 5

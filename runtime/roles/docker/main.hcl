@@ -27,6 +27,11 @@ variable "log_size" {
   type        = string
   default     = "50m"
   description = "Size of a container's log file. Docker keeps three files."
+
+  validation {
+    condition     = can(regex("^[0-9.]+ ?[kKmMgG]?[bB]?$", var.log_size))
+    error_message = "the size must be a number with k, m or g, such as 50m"
+  }
 }
 
 variable "extra_config" {

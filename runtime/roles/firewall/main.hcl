@@ -39,6 +39,11 @@ variable "open" {
   }))
   default     = {}
   description = "Further connections to let in, by a name of your choice."
+
+  validation {
+    condition     = alltrue([for text in keys(var.open) : can(regex("^[^[:cntrl:]\"';]+$", text))])
+    error_message = "a name cannot have quotes or `;`"
+  }
 }
 
 variable "extra_config" {

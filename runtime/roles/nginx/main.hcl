@@ -14,6 +14,7 @@
 # - By using the role, you accept the terms of the authority. certbot renews the certificates without a run.
 # - The health check only tests that nginx answers. A 404 or a 502 passes, because your application may start later.
 # - HTTP is redirected to HTTPS. A proxy passes on WebSockets, and the headers `Host` and `X-Forwarded-*`.
+# - The versions of TLS are those of `nginx.conf`. On Debian 12, whose default includes TLS 1.0, they are 1.2 and 1.3.
 # - Put the files of a static site there with the type `tree`, or in any other way.
 # - Each site is a file in `/etc/nginx/sites-enabled`, which nginx checks before the file is written.
 # - Other sites stay. If one has the same name as a site of the role, the run fails until you delete the old site.
@@ -54,21 +55,50 @@ variable "sites" {
     condition     = alltrue([for site in values(var.sites) : site.proxy == null || strcontains(site.proxy, "://")])
     error_message = "`proxy` must be a URL, such as `http://127.0.0.1:3000`"
   }
+  validation {
+    condition     = alltrue([for text in concat(keys(var.sites), flatten(values(var.sites)[*].aliases)) : can(regex(local.word, text))])
+    error_message = "each name and alias must be one host name"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.sites)[*].proxy : text == null || can(regex(local.word, text))])
+    error_message = "`proxy` must be one address, without spaces, quotes and `;`"
+  }
+  validation {
+    condition     = alltrue([for text in flatten([for site in values(var.sites) : [site.root, site.certificate, site.key]]) : text == null || can(regex(local.word, text))])
+    error_message = "a path cannot have spaces, quotes or `;`"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.sites)[*].max_body_size : can(regex("^[0-9]+[kKmMgG]?$", text))])
+    error_message = "`max_body_size` must look like 16m"
+  }
 }
 
 variable "email" {
   type        = string
   default     = null
   description = "Address for the account at the authority."
+
+  validation {
+    condition     = var.email == null || can(regex(local.word, var.email))
+    error_message = "this must be one e-mail address"
+  }
 }
 
 variable "acme_server" {
   type        = string
   default     = null
   description = "URL of another certificate authority than Let's Encrypt. It must speak the same protocol, ACME."
+
+  validation {
+    condition     = var.acme_server == null || can(regex(local.word, var.acme_server))
+    error_message = "this must be one URL"
+  }
 }
 
 locals {
+  # One word of the configuration.
+  word = "^[^\\s[:cntrl:]\"'`;,{}#\\\\]+$"
+
   acme_sites = { for name, site in var.sites : name => site if site.https && site.certificate == null }
 }
 
@@ -103,7 +133,8 @@ resource "file" "site" {
     ["/bin/sh", "-c", "test -x /usr/sbin/nginx || exit 0; nginx -t || exit; for name; do ! nginx -t 2>&1 | grep -F \"conflicting server name \\\"$name\\\"\" || exit; done", "-"],
     [each.key], each.value.aliases,
   )
-  content  = <<-EOT
+  content = <<-EOT
+    # Managed by runtime, in the role nginx. The next run replaces your changes.
     server {
       listen 80;
       listen [::]:80;
@@ -120,8 +151,9 @@ resource "file" "site" {
       server_name ${join(" ", [each.key], each.value.aliases)};
       ssl_certificate ${coalesce(each.value.certificate, "/etc/letsencrypt/live/${each.key}/fullchain.pem")};
       ssl_certificate_key ${coalesce(each.value.key, "/etc/letsencrypt/live/${each.key}/privkey.pem")};
+    %{ if facts.os.version_id == "12" ~}
       ssl_protocols TLSv1.2 TLSv1.3;
-    %{ if facts.os.version_id != "12" ~}
+    %{ else ~}
       http2 on;
     %{ endif ~}
     %{ endif ~}
@@ -138,6 +170,10 @@ resource "file" "site" {
       proxy_set_header X-Real-IP $remote_addr;
       proxy_set_header X-Forwarded-For $remote_addr;
       proxy_set_header X-Forwarded-Proto $scheme;
+      proxy_set_header X-Forwarded-Host $host;
+      proxy_set_header X-Forwarded-Port "";
+      proxy_set_header Forwarded "";
+      proxy_set_header Proxy "";
       proxy_set_header Upgrade $http_upgrade;
       proxy_set_header Connection $http_connection;
       location / {

@@ -31,12 +31,22 @@ variable "databases" {
   }))
   default     = {}
   description = "The databases, by name."
+
+  validation {
+    condition     = alltrue([for text in concat(keys(var.databases), values(var.databases)[*].owner, flatten(values(var.databases)[*].extensions)) : text == null || can(regex("^[^[:cntrl:]\"';/]+$", text))])
+    error_message = "the name of a database, an owner or an extension cannot have quotes, `;` or `/`"
+  }
 }
 
 variable "from" {
   type        = list(string)
   default     = []
   description = "Addresses and networks that may connect, such as `10.0.0.0/24`."
+
+  validation {
+    condition     = alltrue([for text in var.from : can(regex("^[[:alnum:]_.:/-]+$", text))])
+    error_message = "each entry must be one address or network"
+  }
 }
 
 variable "version" {

@@ -31,8 +31,13 @@ variable "from" {
 
 variable "root_login" {
   type        = string
-  default     = "prohibit-password"
-  description = "`prohibit-password` lets root log in with a key, and `no` not at all."
+  default     = null
+  description = "`prohibit-password` lets root log in with a key, and `no` not at all. Without it, the server keeps its own value, but `yes` becomes `prohibit-password`."
+
+  validation {
+    condition     = var.root_login == null || can(regex("^(no|forced-commands-only|prohibit-password|without-password|yes)$", var.root_login))
+    error_message = "the value must be `no`, `forced-commands-only`, `prohibit-password` or `yes`"
+  }
 }
 
 variable "passwords" {
@@ -47,6 +52,31 @@ variable "extra_config" {
   description = "Lines for `sshd_config`, such as `AllowUsers ada`. `Match` blocks work too."
 }
 
+locals {
+  path       = "/etc/ssh/sshd_config.d/00-role.conf"
+  own_value  = var.root_login == null ? query.root_login["own"].text : ""
+  root_login = coalesce(var.root_login, contains(["no", "forced-commands-only"], local.own_value) ? local.own_value : "prohibit-password")
+}
+
+# `sshd -T` would print the value of the role's own file, and needs the package.
+query "root_login" {
+  for_each = var.root_login == null ? ["own"] : []
+  command = ["/bin/sh", "-ec", <<-EOT
+    values() {
+      for file; do
+        test -f "$file" -a ! "$file" -ef ${local.path} || continue
+        sed -E 's/[="\r]|#.*/ /g; s/\w+/\L&/; /^\s*match\s/Q; $a\' "$file" | while read -r keyword value; do
+          case $keyword in include) values $value ;; permitrootlogin) echo "$value" ;; esac
+        done
+      done
+    }
+    test -d /etc/ssh || exit 0
+    cd /etc/ssh
+    values sshd_config | sed -n '1s/.*/\L&/p'
+  EOT
+  ]
+}
+
 resource "package" "ssh" {
   for_each = ["iproute2", "openssh-server"]
   name     = each.key
@@ -55,10 +85,11 @@ resource "package" "ssh" {
 # sshd takes the first value that it reads, so this file comes before those of cloud images.
 # Only a `Match` block of its own comes before the `Match` blocks in other files.
 resource "file" "config" {
-  path    = "/etc/ssh/sshd_config.d/00-role.conf"
+  path    = local.path
   content = <<-EOT
+    # Managed by runtime, in the role ssh. The next run replaces your changes.
     Port ${var.port}
-    PermitRootLogin ${var.root_login}
+    PermitRootLogin ${local.root_login}
     PasswordAuthentication ${var.passwords ? "yes" : "no"}
     KbdInteractiveAuthentication no
     ${var.extra_config}
@@ -88,7 +119,7 @@ resource "service" "ssh" {
       tries   = 5
     }
     health {
-      command = ["/bin/sh", "-c", "! grep -siE '^ *Port ' /etc/ssh/sshd_config /etc/ssh/sshd_config.d/*.conf | grep -v -e ^${file.config.path} -e ' ${var.port} *$' | sed 's/$/ opens another port: delete that line/' | grep ."]
+      command = ["/bin/sh", "-c", "! grep -siE '^ *Port ' /etc/ssh/sshd_config /etc/ssh/sshd_config.d/*.conf | grep -v -e ^${local.path} -e ' ${var.port} *$' | sed 's/$/ opens another port: delete that line/' | grep ."]
     }
   }
 }

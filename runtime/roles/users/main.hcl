@@ -12,9 +12,9 @@
 # - **Keys and groups are exact.** A person loses all other keys and groups, also those from before the role. Read the first plan.
 # - A person with `sudo` needs no password for it. Accounts that the role does not name stay as they are.
 # - Other files of sudo stay. If one still makes a person without `sudo` root, the run fails.
-# - **When somebody leaves**, move the name from `people` to `leavers`. The account is deleted, whoever has created it, and the home passes to root.
-#   If the person is still logged in, the run locks the account and fails, until you end the session with `pkill -u NAME`.
-#   If you only drop the name, the keys and sudo go too, but an account from before the role is kept.
+# - **When somebody leaves**, move the name from `people` to `leavers`. One run ends all access of that person, also open sessions and jobs.
+#   The account and its files are kept, so that nobody else gets its id. See [People and leavers](../../people.md#somebody-leaves).
+#   If you only drop the name, the keys and sudo are revoked, but no session ends. An account that the role has created is then deleted.
 
 manifest {
   systems = ["debian-12", "debian-13"]
@@ -25,18 +25,28 @@ variable "people" {
     keys          = list(string)               # Public SSH keys.
     sudo          = optional(bool, false)      # May run everything as root.
     groups        = optional(list(string), []) # Such as "adm" or "docker".
+    uid           = optional(integer)          # The same id on all servers.
     shell         = optional(string)           # A new account gets /bin/bash.
     comment       = optional(string)           # The full name.
     password_hash = optional(string)           # From `mkpasswd`, for the console.
   }))
   default     = {}
   description = "The people, by the name of their account."
+
+  validation {
+    condition     = !anytrue([for name, person in var.people : person.sudo && can(regex("^([A-Z][A-Z0-9_]*|Defaults|.*_Alias)$", name))])
+    error_message = "sudo takes a name in capitals, such as `ALL`, for a list of users"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.people)[*].shell : text == null || can(regex("^/[[:alnum:]_./+-]+$", text))])
+    error_message = "`shell` must be a path, such as /bin/zsh"
+  }
 }
 
 variable "leavers" {
   type        = list(string)
   default     = []
-  description = "Accounts to delete."
+  description = "Accounts to disable."
 
   validation {
     condition     = length(setintersection(var.leavers, keys(var.people))) == 0
@@ -57,6 +67,8 @@ resource "package" "sudo" {
 resource "user" "person" {
   for_each      = var.people
   name          = each.key
+  uid           = each.value.uid
+  disabled      = false
   groups        = each.value.groups
   membership    = "exact"
   shell         = each.value.shell != null || user_exists(each.key) ? each.value.shell : "/bin/bash"
@@ -89,6 +101,7 @@ resource "file" "sudo" {
   path    = "/etc/sudoers.d/people"
   mode    = "0440"
   content = <<-EOT
+    # Managed by runtime, in the role users. The next run replaces your changes.
     %{ for name, person in var.people ~}
     %{ if person.sudo ~}
     ${name} ALL=(ALL:ALL) NOPASSWD: ALL
@@ -105,5 +118,6 @@ resource "file" "sudo" {
 resource "user" "leaver" {
   for_each = toset(var.leavers)
   name     = each.key
-  ensure   = "absent"
+  disabled = true
+  meta { removed = "keep" }
 }

@@ -50,12 +50,29 @@ variable "peers" {
     condition     = alltrue([for network in flatten(values(var.peers)[*].allowed_ips) : can(cidrhost(network, 0))])
     error_message = "each of `allowed_ips` needs a prefix length, such as 10.8.0.2/32"
   }
+  validation {
+    condition     = alltrue([for text in keys(var.peers) : can(regex("^[^[:cntrl:]\";]+$", text))])
+    error_message = "the name of a peer must be one line, without `\"` and `;`"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.peers)[*].endpoint : text == null || can(regex("^([[:alnum:]_.-]+|\\[[[:alnum:]:.%]+\\]):[0-9]+$", text))])
+    error_message = "`endpoint` must be HOST:PORT"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.peers)[*].preshared_key : text == null || can(regex("^[A-Za-z0-9+/]{43}=\\s*$", text))])
+    error_message = "a preshared key has 44 characters, as `wg genpsk` prints them"
+  }
 }
 
 variable "interface" {
   type        = string
   default     = "wg0"
   description = "Name of the interface."
+
+  validation {
+    condition     = can(regex("^[[:alnum:]_.-]{1,15}$", var.interface))
+    error_message = "the name has at most 15 letters, digits, `_`, `.` and `-`"
+  }
 }
 
 variable "port" {
@@ -67,7 +84,7 @@ variable "port" {
 variable "gateway" {
   type        = bool
   default     = false
-  description = "If true, the peers reach each other and other networks through this server, with NAT."
+  description = "If true, the peers reach each other and other networks through this server, with NAT. Other networks cannot start a connection to a peer."
 }
 
 variable "private_key" {
@@ -75,6 +92,11 @@ variable "private_key" {
   default     = null
   sensitive   = true
   description = "Private key, in place of one that the server makes."
+
+  validation {
+    condition     = var.private_key == null || can(regex("^[A-Za-z0-9+/]{43}=\\s*$", var.private_key))
+    error_message = "a private key has 44 characters, as `wg genkey` prints them"
+  }
 }
 
 variable "extra_config" {
@@ -87,7 +109,8 @@ locals {
   path      = "/etc/wireguard/${var.interface}"
   makes_key = var.private_key == null
   gateway_rules = !var.gateway ? [] : concat(
-    ["FORWARD -i %i -j ACCEPT", "FORWARD -o %i -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT"],
+    # Each rule is inserted before the earlier ones.
+    ["FORWARD -o %i -j DROP", "FORWARD -i %i -j ACCEPT", "FORWARD -o %i -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT"],
     [for address in var.addresses : "POSTROUTING -t nat -s ${address} ! -o %i -j MASQUERADE" if !strcontains(address, ":")],
   )
 }
@@ -111,6 +134,7 @@ resource "exec" "key" {
   }
 }
 
+# The files of this role do not say that they are managed, because a new comment would restart each tunnel.
 resource "file" "config" {
   path    = "${local.path}.conf"
   mode    = "0600"
@@ -130,7 +154,7 @@ resource "file" "config" {
     [Peer]
     PublicKey = ${peer.public_key}
     AllowedIPs = ${join(", ", peer.allowed_ips)}
-    %{ for key, value in { Endpoint = peer.endpoint, PersistentKeepalive = peer.keepalive, PresharedKey = peer.preshared_key } ~}
+    %{ for key, value in { Endpoint = peer.endpoint, PersistentKeepalive = peer.keepalive, PresharedKey = peer.preshared_key == null ? null : sensitive(peer.preshared_key) } ~}
     %{ if value != null ~}
     ${key} = ${value}
     %{ endif ~}

@@ -13,6 +13,7 @@ use runtime_controller::git::Checkout;
 use runtime_controller::{
     CompileRequest, ComponentDescription, TargetFacts, UnsavedFiles, manifest_directory,
 };
+use runtime_controller::{Decryption, HostsFile};
 use runtime_distribution::{Address, Registry};
 use runtime_model::author::RunAuthor;
 use runtime_model::digest::ComponentDigest;
@@ -108,6 +109,14 @@ pub fn validate_request(
     environment: &Environment,
 ) -> Result<CompileRequest, CommandError> {
     Ok(for_target(inputs_request(manifest, &options.inputs, environment)?, options))
+}
+
+/// Lets a request that only checks a manifest do without keys.
+pub fn with_optional_keys(mut request: CompileRequest) -> CompileRequest {
+    if !request.is_untrusted {
+        request.keys.decryption = Decryption::Optional;
+    }
+    request
 }
 
 fn for_target(request: CompileRequest, options: &CompileOptions) -> CompileRequest {
@@ -211,6 +220,14 @@ pub(in crate::cli) fn inputs_request(
         ),
         _ => (manifest, UnsavedFiles::default()),
     };
+    if environment.settings.is_untrusted
+        && HostsFile::find(inputs.hosts.as_deref(), Some(manifest)).is_of_ansible()
+    {
+        return Err(usage(
+            "`ansible-inventory` would run the scripts and plugins of this checkout",
+            "with `--untrusted`, pass an inventory that ends in `.hcl` or `.json`",
+        ));
+    }
     Ok(CompileRequest {
         builtins: crate::builtins::ALL,
         engine: Default::default(),
@@ -219,6 +236,7 @@ pub(in crate::cli) fn inputs_request(
         variables: inputs.variables.clone(),
         variable_files: inputs.variable_files.clone(),
         keys: environment.decryption_keys(),
+        is_untrusted: environment.settings.is_untrusted,
         hosts: inputs.hosts.clone(),
         host: inputs.host.clone(),
         facts: TargetFacts::Unknown,

@@ -49,6 +49,7 @@ const SETTERS: [(&str, Setter); 18] = [
 ];
 
 /// Returns the settings of the project in `directory`, changed by `overrides`. An override adds to a list.
+/// The file of an untrusted project is only checked.
 ///
 /// # Errors
 /// If the file cannot be read, or a name or a value is invalid.
@@ -56,6 +57,7 @@ const SETTERS: [(&str, Setter); 18] = [
 pub(super) fn read(
     directory: Option<&Path>,
     overrides: &[(String, String)],
+    is_untrusted: bool,
 ) -> Result<Settings, CommandError> {
     let mut settings = Settings::default();
     if let Some(directory) = directory.filter(|directory| directory.join(FILE_NAME).exists()) {
@@ -69,9 +71,19 @@ pub(super) fn read(
         {
             return Err(invalid("every user can write to its directory; move your project, or run `chmod o-w` on it".into()));
         }
-        let file = read_variables(FILE_NAME, "hcl", runtime_controller::read_text(&path)?)
-            .map_err(|errors| invalid(errors.to_string()))?;
+        let file = read_variables(
+            FILE_NAME,
+            "hcl",
+            runtime_controller::Project::around(directory).found_text(&path)?,
+        )
+        .map_err(|errors| invalid(errors.to_string()))?;
         for (name, value) in file.entries() {
+            if name == "programs" {
+                return Err(invalid(
+                    "a project cannot choose the program; pass `--set programs=FILE`".into(),
+                ));
+            }
+
             let value = value.unwrap_or_default();
             for item in value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice) {
                 let text = item.as_str().map_or_else(|| item.to_string(), str::to_owned);
@@ -79,6 +91,9 @@ pub(super) fn read(
                     .map_err(|(message, hint)| invalid(format!("{message}; {hint}")))?;
             }
         }
+    }
+    if is_untrusted {
+        settings = Settings { is_untrusted, ..Settings::default() };
     }
     for (name, text) in overrides {
         set(&mut settings, name, text, Path::new(""))
@@ -118,12 +133,12 @@ mod tests {
         std::fs::write(project.path().join(FILE_NAME), text).unwrap();
         let overrides = [("batch", "5"), ("allow_sources", "more")]
             .map(|(name, text)| (name.into(), text.into()));
-        let settings = read(Some(project.path()), &overrides).unwrap();
+        let settings = read(Some(project.path()), &overrides, false).unwrap();
         assert_eq!((settings.undo_on_failure, settings.batch), (true, Some(5)));
         assert_eq!(settings.allow_sources, [project.path().join("../shared"), "more".into()]);
 
         std::fs::write(project.path().join(FILE_NAME), "undo_on_failur = true\n").unwrap();
-        let error = read(Some(project.path()), &[]).unwrap_err().to_string();
+        let error = read(Some(project.path()), &[], false).unwrap_err().to_string();
         assert!(error.contains("did you mean `undo_on_failure`?"), "{error}");
     }
 

@@ -147,6 +147,8 @@ const OFFERED_13: &[&str] = &[
     "docker-cli",
     "aardvark-dns",
     "apache2-utils",
+    "at",
+    "cron",
     "caddy",
     "certbot",
     "docker-compose",

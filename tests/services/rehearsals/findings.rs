@@ -240,7 +240,7 @@ fn impossible_resources_are_not_rehearsed() {
     rehearsal of site
     warning: the copy lacks these file systems: `/mnt/share` (ramfs)
 
-      ? sysctl.vm has an unknown result: it changes the kernel, which the copy shares with the node
+      ? sysctl.vm is not rehearsed: it changes the kernel, which the copy shares with the node
           values               = (changed) (`/etc/sysctl.d/60-vm.conf` does not exist)
           values.vm.swappiness = OLD -> NEW (the running kernel has another value)
           log: in the copy: cannot set the parameter `vm.swappiness`: the operating system refused: the parameter `vm.swappiness`: Permission denied
@@ -248,22 +248,22 @@ fn impossible_resources_are_not_rehearsed() {
       + sysctl.net created
           values.net.ipv4.ip_default_ttl = "77"
 
-      ? file.after_vm has an unknown result: requires `sysctl.vm` (unknown)
-      ? swap.main has an unknown result: it needs a block device
-      ? mount.data has an unknown result: it needs a block device
+      ? file.after_vm is not rehearsed: requires `sysctl.vm` (unknown)
+      ? swap.main is not rehearsed: it needs a block device
+      ? mount.data is not rehearsed: it needs a block device
 
       + mount.cache created
           ensure = "mounted"
 
-      ? file.shared has an unknown result: the copy lacks `/mnt/share`
+      ? file.shared is not rehearsed: the copy lacks `/mnt/share`
 
-      ? exec.fetch has an unknown result: it needs the network
+      ? exec.fetch is not rehearsed: it needs the network
           command = "/bin/sh -c 'bash -c '\\'': > /dev/tcp/192.0.2.1/80'\\'''" (`/srv/b` does not exist)
           log: in the copy: the command failed: exited with code 1, expected 0
           log: in the copy: the command printed: bash: connect: Network is unreachable
           log: bash: line 1: /dev/tcp/192.0.2.1/80: Network is unreachable
 
-      ? file.after_fetch has an unknown result: requires `exec.fetch` (unknown)
+      ? file.after_fetch is not rehearsed: requires `exec.fetch` (unknown)
 
     rehearsal: 2 created, 7 unknown
     "#);
@@ -385,7 +385,7 @@ fn shared_and_running_files_are_named() {
 fn only_a_stated_need_lets_the_apply_go_on() {
     let node = node();
     for (meta, result, is_applied) in
-        [("", "failed", false), ("meta { needs = [\"network\"] }", "has an unknown result", true)]
+        [("", "failed", false), ("meta { needs = [\"network\"] }", "is not rehearsed", true)]
     {
         let script = "touch /srv/ran; echo Network is unreachable >&2; exit 2";
         let manifest = shell_command("a", script, &format!("creates = \"/srv/a\"\n  {meta}"));

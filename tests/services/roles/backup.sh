@@ -25,5 +25,18 @@ test "$(restic-backup snapshots | grep -c 2001-01)" = 2
 
 cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; cp right.hcl site.hcl; exits 2 apply
 
+odd=$(printf 'a\n";b'); mkdir "/srv/$odd"
+settle << 'END'
+role "ssh" {}
+role "backup" {
+  repository  = "/var/backups/a\n\";b"
+  password    = "a\n\";b"
+  paths       = ["/srv/a\n\";b"]
+  environment = { ODD = "a\n\";b" }
+}
+END
+systemctl reset-failed; systemctl start restic-backup; RESTIC_PASSWORD=$odd restic -r "/var/backups/$odd" restore latest --target /root/odd
+test -d "/root/odd/srv/$odd"; (. /etc/restic/backup.env; test "$ODD" = "$odd")
+
 remove
 not systemctl is-active restic-backup.timer; not test -e /etc/restic/backup.env; test -e /var/backups/restic/config

@@ -13,5 +13,8 @@ login -b 10.0.0.9 stranger@10.0.0.2 2>&1 | grep 'Permission denied'
 change 'tries  = 2' 'tries = 7'
 test "$(fail2ban-client get sshd maxretry)" = 7
 
+printf '[DEFAULT]\nmaxretry = 3\nbantime = 1d\n' > /etc/fail2ban/jail.local; change 'tries = 7' ''
+test "$(fail2ban-client get sshd maxretry) $(fail2ban-client get sshd bantime)" = '3 86400'
+
 remove
 is_open 22

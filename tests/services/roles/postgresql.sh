@@ -17,6 +17,11 @@ sql second 'table note'; not sql first 'select 1'
 change 'password = sensitive("second"),' ''; not sql second 'select 1'
 change 'extensions =' 'password = sensitive("second"), &'
 
+# A login ends in a run that restarts the server.
+change 'blog = {}' 'blog = { password = sensitive("a\\n\\";b") }'
+blog() { PGPASSWORD=$(printf 'a\n";b') psql -h localhost -U blog -c 'select 1'; }; blog
+sed -i 's/, blog = .*/ }/; s/9MB/8MB/' site.hcl; exits 1 apply; not blog
+
 # Logins that own a database cannot be dropped.
 sed -i '5,$d' site.hcl; echo 'role "firewall" {}' >> site.hcl
 exits 1 apply --allow-removals

@@ -1,11 +1,17 @@
 install -D /root/key.pub /root/.ssh/authorized_keys
 echo 'PasswordAuthentication yes' > /etc/ssh/sshd_config.d/50-cloud-init.conf
 printf 'Match User nobody\nPasswordAuthentication yes\n' >> /etc/ssh/sshd_config
+# A hardened server, whose sshd runs but is not enabled.
+systemctl disable ssh; echo 'PermitRootLogin=No # audit' > /etc/ssh/sshd_config.d/60-root.conf
+echo 'role "ssh" {}' | settle
+sshd -T | grep -x 'permitrootlogin no'; not login 10.0.0.2 true; test "$(systemctl show ssh -P MainPID)" = "$(pgrep -xo sshd)"
+
+echo 'PermitRootLogin yes' > /etc/ssh/sshd_config.d/60-root.conf
 settle << 'END'
 role "ssh" {}
 role "firewall" {}
 END
-login 10.0.0.2 true
+login 10.0.0.2 true; sshd -T | grep -E 'permitrootlogin (without|prohibit)-password'
 login nobody@10.0.0.2 2>&1 | grep 'denied (publickey)\.'
 
 settle << 'END'

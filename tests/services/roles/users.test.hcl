@@ -8,7 +8,7 @@ run "adds an admin and removes a leaver" {
     contains = "root"
   }
   check "leaver" {
-    command   = "id eve"
-    exit_code = 1
+    command  = "chage -l eve"
+    contains = "1970"
   }
 }

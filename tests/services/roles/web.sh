@@ -13,9 +13,14 @@ role "$ROLE" {
 END
 test "$(get -L www.test)" = static; test "$(get -H 'Host: plain.test' 10.0.0.2)" = static
 not outside curl -sfk https://www.test/.git/config
+mkdir /srv/www/.well-known; echo a | tee /srv/www/.env.production > /srv/www/.well-known/a
+get https://www.test/.well-known/a; not outside curl -sfk https://www.test/.env.production
+not curl -s localhost:2019/config/; not runuser -u nobody -- curl -s --unix-socket /var/lib/caddy/admin.sock 127.0.0.1/config/
 
 change '"plain.test".*' '"shop.test" = { proxy = "http://127.0.0.1:8080" }'
 test "$(get https://shop.test)" = app; test "$(get https://www.test)" = static
+printf '#!/bin/sh\necho; echo $HTTP_X_FORWARDED_HOST\n' | install -D /dev/stdin /srv/app/cgi-bin/host
+test "$(get -H 'X-Forwarded-Host: forged' https://shop.test/cgi-bin/host)" = shop.test
 test "$(outside curl -s -H 'Host: plain.test' 10.0.0.2)" != static
 
 cp site.hcl right.hcl; sed -i 's|root = |extra_config = "wrong", &|' site.hcl
@@ -29,6 +34,9 @@ if [ "$ROLE" = nginx ]; then
     systemctl restart nginx; test "$(get 10.0.0.2)" = old
     sed -i 's|root = |aliases = ["old.test"], https = false, &|' site.hcl; exits 1 apply
     cp right.hcl site.hcl
+else
+    printf '{\n\tgrace_period 1s\n}\n' > /etc/caddy/Caddyfile; systemctl restart caddy
+    exits 2 apply; exits 0 apply; not curl -s localhost:2019/config/; grep grace_period /etc/caddy/Caddyfile
 fi
 
 # The sites go, also if the server stays.

@@ -24,6 +24,9 @@ ip netns add behind; ip link add eth1 up type veth peer name eth0 netns behind; 
 ip -n behind address add 10.1.0.2/24 dev eth0; ip -n behind link set eth0 up; outside ip route add 10.1.0.0/24 dev wg1
 change '  addresses' 'gateway = true\naddresses'
 reaches 10.1.0.2
+ip -n behind route add 10.8.0.0/24 via 10.1.0.1; not ip netns exec behind busybox ping -c 1 -W 1 10.8.0.2
+not runtime export file:/etc/wireguard/wg0.key
+sed "s|allowed_ips|preshared_key = \"$(cat /root/peer.key)\", &|" site.hcl > shared.hcl; exits 2 plan shared.hcl; not grep -Ff /root/peer.key output
 change 'addresses =' "private_key = \"$(cat /etc/wireguard/wg0.key)\"\\naddresses ="
 reaches 10.1.0.2
 

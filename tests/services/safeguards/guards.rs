@@ -175,6 +175,7 @@ fn hardened_kernel_misleads_no_guard_and_swap_is_undone() {
     insta::assert_snapshot!(emulator.shell_in_virtual_machine(include_str!("kernel.sh")), @r"
     apply: 1 created
     1
+    undo: 1 updated
     0
     the apply decides: the sandbox on this node lacks user namespaces (see the parameter `user.max_user_namespaces`)
     apply: no changes, 1 unchanged

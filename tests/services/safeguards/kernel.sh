@@ -3,7 +3,7 @@
 cd /root
 printf 'resource "swap" "a" {\npath = "/swapfile"\nsize = "16MiB"\n}\n' > swap.hcl
 runtime apply swap.hcl | tail -n 1; grep -c swapfile /proc/swaps
-runtime undo > output || cat output; grep -c swapfile /proc/swaps; ls /swapfile 2> /dev/null
+runtime undo | tail -n 1; grep -c swapfile /proc/swaps; ls /swapfile 2> /dev/null
 
 install -dm 700 -o nobody /srv/data; echo 17 > /srv/data/version
 printf 'resource "exec" "a" {\nshell = "rm -r /srv/data"\nunless = ["/bin/sh", "-c", "test -s /srv/data/version && mktemp"]\n}\n' > site.hcl

@@ -234,6 +234,7 @@ impl InProcessNode {
             variables: Vec::new(),
             variable_files: Vec::new(),
             keys: Default::default(),
+            is_untrusted: false,
             hosts: None,
             host: None,
             facts: TargetFacts::Unknown,

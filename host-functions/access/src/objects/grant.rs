@@ -28,8 +28,8 @@ pub struct ObjectGrant {
     pub requests: BTreeMap<&'static str, Vec<RequestPattern>>,
     /// Allows queries to run unconfined where the node cannot confine them.
     pub unconfined_queries: bool,
-    /// Grants `check` for each command line. `everything` lacks that verb, because a policy never allows more than it did.
-    pub all_checks: bool,
+    /// Adds `check` and `kill` to `everything`. These verbs are newer, and a policy never allows more than it did.
+    pub is_without_policy: bool,
     /// Names without any access. They override every grant.
     pub deny: BTreeMap<Domain, Vec<NamePattern>>,
 }
@@ -66,7 +66,7 @@ pub fn files_run(
 impl ObjectGrant {
     /// Grants everything that the module requests.
     pub fn requested() -> Self {
-        Self { everything: HostInterface::ALL.into(), all_checks: true, ..Self::default() }
+        Self { everything: HostInterface::ALL.into(), is_without_policy: true, ..Self::default() }
     }
 
     /// Returns the pattern in `deny` that matches `name`.
@@ -99,7 +99,8 @@ impl ObjectGrant {
         let has_origin =
             |request: &RequestPattern| name == super::ANY || request.origin().matches(name);
         (verb == "read" && interface.is_public())
-            || self.everything.contains(&interface)
+            || (self.everything.contains(&interface)
+                && (verb != super::KILL || self.is_without_policy))
             || self.rules.iter().any(rule)
             || (domain == Domain::Http && requests.any(has_origin))
     }
@@ -145,7 +146,7 @@ impl ObjectGrant {
             return Err(None);
         }
         if self.everything.contains(&HostInterface::Processes)
-            && (verb != super::CHECK || self.all_checks)
+            && (verb != super::CHECK || self.is_without_policy)
         {
             return Ok(());
         }

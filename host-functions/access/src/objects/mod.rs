@@ -87,7 +87,7 @@ impl HostInterface {
                 "mask",
                 "unmask",
             ],
-            HostInterface::Accounts => &["read", "create", "modify", "delete", JOIN],
+            HostInterface::Accounts => &["read", "create", "modify", "delete", JOIN, KILL],
             HostInterface::Processes => &["query", "run", CONNECT, CHECK],
             HostInterface::Kernel => &["read", "write"],
             HostInterface::Http => &["read", "change"],
@@ -240,6 +240,9 @@ pub const CONNECT: &str = "connect";
 
 /// Verb that lets an apply run a query on the node itself, outside the sandbox.
 pub const CHECK: &str = "check";
+
+/// Verb that ends the processes of a user.
+pub const KILL: &str = "kill";
 
 /// Start of the name of a TCP server.
 pub const TCP: &str = "tcp:";

@@ -9,7 +9,7 @@ use crate::testing::{TestAttempt, all_permissions, digest_of, stranger};
 fn diff(attempt: &mut TestAttempt, path: &str, after: &[u8]) -> Option<TextDiff> {
     attempt.context.set_phase(Phase::Check);
     let asset = FileContent::Asset(AssetName::Plain(digest_of(after)));
-    let difference = text_diff(&mut attempt.context, path.as_bytes(), &asset).ok();
+    let difference = text_diff(&mut attempt.context, path.as_bytes(), &asset, "").ok();
     assert_eq!(attempt.context.phase(), Phase::Check);
     difference
 }
@@ -100,7 +100,8 @@ fn diff_hides_sensitive_content() {
     let mut attempt = TestAttempt::with(permissions);
     attempt.write("/f", b"old\n");
     attempt.context.set_phase(Phase::Check);
-    let difference = text_diff(&mut attempt.context, b"/f", &FileContent::Asset(secret)).unwrap();
+    let difference =
+        text_diff(&mut attempt.context, b"/f", &FileContent::Asset(secret), "").unwrap();
     assert_eq!(difference, TextDiff::Summary("sensitive, not shown".into()));
 }
 
@@ -111,6 +112,7 @@ fn inline_content_is_compared() {
     attempt.write("/f", b"old\n");
     attempt.context.set_phase(Phase::Check);
     let difference =
-        text_diff(&mut attempt.context, b"/f", &FileContent::Inline(b"new\n"[..].into())).unwrap();
+        text_diff(&mut attempt.context, b"/f", &FileContent::Inline(b"new\n"[..].into()), "")
+            .unwrap();
     assert_eq!(difference, TextDiff::Unified("@@ -1 +1 @@\n-old\n+new\n".into()));
 }

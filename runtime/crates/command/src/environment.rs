@@ -124,6 +124,11 @@ impl Environment {
         runtime_controller::DecryptionKeys {
             age: self.variable(&["sops_age_key_file"]).map(PathBuf::from).or_else(configuration),
             vault: self.variable(&["ansible_vault_password_file"]).map(PathBuf::from),
+            decryption: if self.settings.is_untrusted {
+                runtime_controller::Decryption::Never
+            } else {
+                runtime_controller::Decryption::Required
+            },
         }
     }
 

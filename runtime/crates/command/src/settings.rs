@@ -9,6 +9,8 @@ use runtime_model::confirm::ConfirmMode;
 /// `None` stands for the default of the code that uses the setting.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
+    /// True with `--untrusted`. No other setting then comes from the project.
+    pub is_untrusted: bool,
     pub undo_on_failure: bool,
     pub confirm: Option<ConfirmMode>,
     pub fail_fast: bool,

@@ -11,7 +11,7 @@ use runtime_language::value::{Marks, Value, ValueData};
 use zeroize::Zeroizing;
 
 use crate::error::ControllerError;
-use crate::input_files::read_text;
+use crate::input_files::into_text;
 use crate::manifest::{HiddenNames, VariableFile, read_variables};
 use crate::vault;
 
@@ -22,6 +22,17 @@ pub struct DecryptionKeys {
     pub age: Option<PathBuf>,
     /// Password of Ansible's vault, or a program that prints it.
     pub vault: Option<PathBuf>,
+    pub decryption: Decryption,
+}
+
+/// Whether a command needs the values of encrypted files.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Decryption {
+    #[default]
+    Required,
+    /// A user without keys gets placeholders.
+    Optional,
+    Never,
 }
 
 impl DecryptionKeys {
@@ -109,19 +120,13 @@ fn extension(path: &Path) -> Option<&str> {
     path.extension()?.to_str().filter(|it| ["age", "yaml", "yml", "json", "hcl"].contains(it))
 }
 
-pub(super) fn is_encrypted(path: &Path) -> Result<bool, ControllerError> {
-    Ok(extension(path) == Some("age")
-        || read_text(path).map(|text| is_of_sops(&text) || text.contains(vault::HEADER))?)
-}
-
 fn is_of_sops(text: &str) -> bool {
     let document = text.contains("ENC[").then(|| decode_yaml(text).ok()?.json()).flatten();
     document.is_some_and(|json| json.pointer("/sops/mac").is_some())
 }
 
 /// Returns an encrypted file without its values. `sops` leaves their names readable.
-pub(super) fn read_without_keys(path: &Path) -> Result<VariableFile, ControllerError> {
-    let text = if extension(path) == Some("age") { None } else { Some(read_text(path)?) };
+fn read_without_keys(path: &Path, text: Option<String>) -> Result<VariableFile, ControllerError> {
     let hidden = match text {
         None => HiddenNames::Any,
         Some(text) if text.starts_with(vault::HEADER) => HiddenNames::Any,
@@ -151,21 +156,32 @@ pub(super) fn read_without_keys(path: &Path) -> Result<VariableFile, ControllerE
 /// file without a known one.
 pub(super) fn read_variable_file(
     path: &Path,
+    content: Vec<u8>,
     default_format: &str,
     keys: &DecryptionKeys,
 ) -> Result<VariableFile, ControllerError> {
     let identity = keys.age.as_deref();
     let read = |format: Option<&str>, text| parse(path, format.unwrap_or(default_format), text);
-    if extension(path) == Some("age") {
-        let text = decrypt("age", path, identity)?;
-        return Ok(read(extension(&path.with_extension("")), text)?.into_sensitive());
-    }
-    match read_text(path)? {
-        text if is_of_sops(&text) => {
-            Ok(read(Some("json"), decrypt("sops", path, identity)?)?.into_sensitive())
+    let text = if extension(path) == Some("age") { None } else { Some(into_text(path, content)?) };
+    let with =
+        |program, format| Ok(read(format, decrypt(program, path, identity)?)?.into_sensitive());
+    let inner_name = path.with_extension("");
+    let (decrypted, key) = match text.clone() {
+        Some(text) if !is_of_sops(&text) && !text.contains(vault::HEADER) => {
+            return read(extension(path), text);
         }
-        text if text.contains(vault::HEADER) => read_with_vault(path, text, keys),
-        text => read(extension(path), text),
+        _ if keys.decryption == Decryption::Never => return read_without_keys(path, text),
+        None => (with("age", extension(&inner_name)), &keys.age),
+        Some(text) if is_of_sops(&text) => (with("sops", Some("json")), &keys.age),
+        Some(text) => (read_with_vault(path, text, keys), &keys.vault),
+    };
+    match decrypted {
+        Err(ControllerError::Decrypt { .. } | ControllerError::Vault { .. })
+            if keys.decryption == Decryption::Optional && key.is_none() =>
+        {
+            read_without_keys(path, text)
+        }
+        decrypted => decrypted,
     }
 }
 

@@ -23,6 +23,14 @@ pub enum ControllerError {
         #[source]
         source: std::io::Error,
     },
+    #[error("`{}` leads out of the project", path.display())]
+    OutsideProject { path: PathBuf },
+    /// A file that the command line does not name belongs to somebody else.
+    #[error("`{}` or its directory belongs to another user, with the id {owner}", path.display())]
+    ForeignOwner { path: PathBuf, owner: u32 },
+    /// Only without keys. The manifest has no error so far, but no placeholder can stand for an encrypted value.
+    #[error("valid, as far as that can be checked without its encrypted variables")]
+    PartlyValidated,
     /// The user's program cannot decrypt a file of variables.
     #[error("cannot decrypt `{}` with `{program}`: {reason}", path.display())]
     Decrypt { path: PathBuf, program: &'static str, reason: String },
@@ -114,6 +122,9 @@ impl ControllerError {
             Self::OtherType { .. } | Self::OutputIsSource { .. } => ErrorKind::Usage,
             Self::Input { .. } | Self::Sources(_) | Self::Fetch { .. } => ErrorKind::Io,
             Self::Manifest(_)
+            | Self::OutsideProject { .. }
+            | Self::ForeignOwner { .. }
+            | Self::PartlyValidated
             | Self::Decrypt { .. }
             | Self::Vault { .. }
             | Self::JsonHosts { .. }
@@ -148,6 +159,8 @@ impl ControllerError {
             Self::Inventory { .. } => {
                 Some("name a file that ends in `.hcl` or `.json`, or an inventory of Ansible".into())
             }
+            Self::OutsideProject { .. } => Some("move the file into the project, or name its real path on the command line".into()),
+            Self::ForeignOwner { .. } => Some("that user could run commands as you; work in your own clone, or take the files over with `chown`".into()),
             Self::Vault { .. } => Some("set $ANSIBLE_VAULT_PASSWORD_FILE to the file with its password".into()),
             Self::JsonHosts { .. } => Some(r#"expected {"web1": "10.0.0.5"} or {"web1": {"address": "10.0.0.5", "labels": ["web"]}}"#.into()),
             Self::Decrypt { .. } => {

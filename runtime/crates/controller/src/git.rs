@@ -25,15 +25,28 @@ impl Checkout {
 
     fn git(&self) -> Command {
         let mut git = Command::new("git");
-        git.args(["--no-optional-locks", "-c", "core.fsmonitor=false"])
-            .current_dir(&self.directory);
+        // A commit can make any other directory look like a repository, with a `config` that runs commands.
+        git.args([
+            "--no-optional-locks",
+            "--literal-pathspecs",
+            "-c",
+            "core.fsmonitor=false",
+            "-c",
+            "safe.bareRepository=explicit",
+        ])
+        .current_dir(&self.root);
         git
     }
 
     /// Returns the commit that is checked out. `None` if `git` cannot tell.
     pub fn head(&self) -> Option<Commit> {
-        let arguments = ["status", "--porcelain=v2", "--branch", "--untracked-files=no", "--", "."];
-        let status = output(self.git().args(arguments)).ok()?;
+        let arguments = ["status", "--porcelain=v2", "--branch", "--untracked-files=no", "--"];
+        let status = output(
+            self.git()
+                .args(arguments)
+                .arg(Path::new(".").join(self.directory.strip_prefix(&self.root).ok()?)),
+        )
+        .ok()?;
         let id = status.lines().find_map(|line| line.strip_prefix("# branch.oid "))?;
         let is_modified = status.lines().any(|line| !line.starts_with('#'));
         is_commit_id(id).then(|| Commit { id: id.to_owned(), is_modified })
@@ -58,12 +71,14 @@ impl Checkout {
         let tree = ExportedTree { original: self.root.clone(), directory };
         let with_index = || {
             let mut git = self.git();
-            git.current_dir(&self.root).env("GIT_INDEX_FILE", tree.directory.path().join("index"));
+            git.env("GIT_INDEX_FILE", tree.directory.path().join("index"));
             git
         };
         output(with_index().args(["read-tree", "--end-of-options", revision]))?;
         let prefix = format!("--prefix={}/", tree.root().display());
         output(with_index().args(["checkout-index", "--all", &prefix]))?;
+        // This marks the top of the project, as in the working tree.
+        std::fs::create_dir_all(tree.root().join(".git")).map_err(|error| error.to_string())?;
         Ok(tree)
     }
 }
@@ -88,7 +103,12 @@ impl ExportedTree {
     /// Copies a file or directory that git ignores, such as the copies of roles, into the revision.
     pub fn add_untracked(&self, path: &Path) -> std::io::Result<()> {
         let target = self.counterpart(path);
-        if path.is_dir() {
+        // Both trees can have links to anywhere.
+        let has_link =
+            target.ancestors().take_while(|part| *part != self.root()).any(Path::is_symlink);
+        if !target.starts_with(self.root()) || has_link || (path.is_symlink() && path.is_dir()) {
+            Ok(())
+        } else if path.is_dir() {
             std::fs::create_dir_all(&target)?;
             path.read_dir()?.try_for_each(|entry| self.add_untracked(&entry?.path()))
         } else if path.exists() && !target.exists() {

@@ -11,9 +11,16 @@ const MAX_INPUT_BYTES: u64 = 64 << 20;
 
 #[expect(clippy::disallowed_methods, reason = "reads files from the command line")]
 pub(super) fn read(path: &Path) -> Result<Vec<u8>, ControllerError> {
+    read_opened(path, File::open(path))
+}
+
+pub(super) fn read_opened(
+    path: &Path,
+    file: std::io::Result<impl Read>,
+) -> Result<Vec<u8>, ControllerError> {
     let failed = |source| ControllerError::Input { path: path.to_owned(), source };
     let mut bytes = Vec::new();
-    let file = File::open(path).map_err(failed)?;
+    let file = file.map_err(failed)?;
     file.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > MAX_INPUT_BYTES {
         return Err(ControllerError::InputTooLarge { path: path.to_owned(), cap: MAX_INPUT_BYTES });
@@ -23,8 +30,12 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, ControllerError> {
 
 /// Returns the text of a file from the command line, which has a limited size.
 pub fn read_text(path: &Path) -> Result<String, ControllerError> {
+    into_text(path, read(path)?)
+}
+
+pub(super) fn into_text(path: &Path, bytes: Vec<u8>) -> Result<String, ControllerError> {
     let path_of = || path.to_owned();
-    String::from_utf8(read(path)?).map_err(|error| {
+    String::from_utf8(bytes).map_err(|error| {
         match runtime_bundle::looks_like_bundle(error.as_bytes()) {
             true => ControllerError::InputIsBundle { path: path_of() },
             false => ControllerError::InputNotText { path: path_of() },

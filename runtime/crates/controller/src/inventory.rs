@@ -12,10 +12,12 @@ use std::sync::{Mutex, PoisonError};
 
 use runtime_language::diagnostic::Diagnostic;
 
+use crate::encrypted::Decryption;
 use crate::encrypted::{self, DecryptionKeys, spawn_error_message};
 use crate::error::{ControllerError, manifest_error};
 use crate::input_files::{manifest_directory, read_text};
 use crate::manifest::{self, Host, Inventory, VariableLayer};
+use crate::project::Project;
 
 /// Name of the inventory.
 pub(crate) const HOSTS_FILE: &str = "hosts.hcl";
@@ -36,11 +38,16 @@ pub struct HostsFile {
 }
 
 impl HostsFile {
-    /// Returns `explicit`, or else `hosts.hcl` beside the manifest or in the working directory.
+    /// Returns `explicit`, or else `hosts.hcl` beside the manifest. The working directory counts without a manifest, or
+    /// if its project contains the manifest.
     pub fn find(explicit: Option<&Path>, manifest: Option<&Path>) -> Self {
         let beside = manifest.map(|it| manifest_directory(it).join(HOSTS_FILE));
         let beside = beside.map(|it| it.strip_prefix(".").map_or(it.clone(), Path::to_owned));
-        let usual = beside.filter(|path| path.exists() || !Path::new(HOSTS_FILE).exists());
+        let is_elsewhere = |path: &Path| {
+            Project::around(Path::new(".")).confine(&manifest_directory(path)).is_err()
+        };
+        let usual = beside
+            .filter(|path| path.exists() || !Path::new(HOSTS_FILE).exists() || is_elsewhere(path));
         let path = explicit.map(Path::to_owned).or(usual).unwrap_or_else(|| HOSTS_FILE.into());
         Self {
             path,
@@ -73,13 +80,24 @@ impl HostsFile {
 
     /// Only `--hosts` can name a command, so no file of a repository makes an editor or an agent run one.
     fn command(&self) -> Option<&str> {
-        self.path.to_str()?.strip_prefix(COMMAND_PREFIX)
+        if self.is_explicit { self.path.to_str()?.strip_prefix(COMMAND_PREFIX) } else { None }
     }
 
     /// Returns true if the hosts come from a command or a pipe.
     pub fn is_stream(&self) -> bool {
         self.command().is_some()
-            || self.path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir())
+            || (self.is_explicit
+                && self.path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()))
+    }
+
+    /// Returns the project with the inventory and its variables. A pipe lies in none, so its variables are beside the manifest.
+    fn project(&self) -> Project {
+        let of_manifest = self.manifest_directory.as_deref().map(Project::around);
+        let directory = self.beside("");
+        let project = of_manifest
+            .filter(|project| project.confine(&directory).is_ok())
+            .unwrap_or_else(|| Project::around(&directory));
+        if self.is_explicit { project.trusting_owner_of(&self.path) } else { project }
     }
 
     /// Returns the path of a directory of variables.
@@ -130,12 +148,19 @@ impl HostsFile {
         keys: &DecryptionKeys,
     ) -> Result<Inventory, ControllerError> {
         let failed = |reason| ControllerError::JsonHosts { path: self.path.clone(), reason };
+        let project = self.project();
+        project.check_named(&self.path)?;
         let listed = match self.is_json() {
             true => manifest::hosts_of_json(&self.json_text()?).map_err(failed)?,
             false => self.is_hcl().then(Vec::new),
         };
         let Some(listed) = listed else { return self.read_with_ansible().map(Inventory::from) };
-        let text = match if self.is_json() { Ok(String::new()) } else { read_text(&self.path) } {
+        let text = match (self.is_json(), self.is_explicit) {
+            (true, _) => Ok(String::new()),
+            (false, true) => read_text(&self.path),
+            (false, false) => project.found_text(&self.path),
+        };
+        let text = match text {
             Err(ControllerError::Input { source, .. })
                 if !self.is_explicit && source.kind() == io::ErrorKind::NotFound =>
             {
@@ -146,11 +171,13 @@ impl HostsFile {
         let mut files = Vec::new();
         for (layer, path) in self.variable_files()? {
             let is_needed = decrypt_for.iter().any(|host| host.is_in(&layer));
-            let file = if is_needed || !encrypted::is_encrypted(&path)? {
-                encrypted::read_variable_file(&path, "yaml", keys)?
+            let keys = if is_needed {
+                keys
             } else {
-                encrypted::read_without_keys(&path)?
+                &DecryptionKeys { decryption: Decryption::Never, ..DecryptionKeys::default() }
             };
+            let file =
+                encrypted::read_variable_file(&path, project.read_found(&path)?, "yaml", keys)?;
             files.push((layer, file));
         }
         manifest::read_inventory(&self.path.to_string_lossy(), text, listed, &files)
@@ -203,15 +230,16 @@ impl HostsFile {
         let directories: [(_, Layer); 2] =
             [("group_vars", VariableLayer::Group), ("host_vars", VariableLayer::Host)];
         let mut files = Vec::new();
+        let project = self.project();
         for (directory, layer) in directories {
             self.refuse_unread(directory)?;
-            for entry in entries(&self.beside(directory))? {
+            for entry in entries(&project, &self.beside(directory))? {
                 let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
                 if !entry.is_dir() {
                     files.push((layer(without_extensions(&name).to_owned()), entry));
                     continue;
                 }
-                for inner in entries(&entry)? {
+                for inner in entries(&project, &entry)? {
                     let own = inner.file_name().unwrap_or_default().to_string_lossy();
                     if inner.is_dir() || (own.contains('.') && without_extensions(&own) == own) {
                         let error = format!("`{}` is not a file of variables", inner.display());
@@ -248,7 +276,8 @@ fn without_extensions(name: &str) -> &str {
 
 /// Returns the sorted entries of a directory that may be missing, without hidden files, backups of
 /// editors and Markdown.
-fn entries(directory: &Path) -> Result<Vec<PathBuf>, ControllerError> {
+fn entries(project: &Project, directory: &Path) -> Result<Vec<PathBuf>, ControllerError> {
+    project.check_named(directory)?;
     let failed = |source| ControllerError::Input { path: directory.to_owned(), source };
     let entries = match directory.read_dir() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -25,8 +25,10 @@ pub mod manifest_tests;
 mod modules;
 mod other_tools;
 mod preparation;
+mod project;
 mod recorded_files;
 pub mod remote;
+mod reported_facts;
 mod request;
 pub mod sources;
 mod test_runs;
@@ -36,7 +38,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use drafts::DraftChecker;
-pub use encrypted::DecryptionKeys;
+pub use encrypted::{Decryption, DecryptionKeys};
 pub use error::ControllerError;
 pub use fetch::{FetchedRepository, PinnedDownload, export_commit, fetch, git_command, pin};
 pub use host_bundle::HostBundle;
@@ -48,6 +50,7 @@ pub use locked_modules::{
 };
 pub use other_tools::{advice_for_argument, advice_for_type};
 pub use preparation::Preparation;
+pub use project::Project;
 pub use request::{CompileRequest, CompileSummary, TargetFacts, UnsavedFiles};
 use runtime_bundle::Bundle;
 use runtime_engine::{Engine, EngineOptions, LoadedComponent};

@@ -71,6 +71,7 @@ impl ParsedManifest {
     /// # Errors
     /// If a file cannot be read, or the manifest has a syntax error.
     pub(super) fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
+        request.check_paths()?;
         let name = request
             .manifest
             .file_name()
@@ -145,8 +146,14 @@ impl Preparation {
             .with_blocks(engine, &manifest, &files)?
             .with_builtins(engine, &manifest.types())?;
         let mut inputs = VariableInputs::default();
+        inputs.allows_placeholders = request.keys.decryption != crate::Decryption::Required;
         for path in &request.variable_files {
-            inputs.file(read_variable_file(path, "hcl", &request.keys)?);
+            inputs.file(read_variable_file(
+                path,
+                crate::input_files::read(path)?,
+                "hcl",
+                &request.keys,
+            )?);
         }
         if let Some(name) = &request.host {
             let known = &inventory.hosts;
@@ -427,6 +434,26 @@ impl Preparation {
         run(&sources).map_err(ControllerError::Manifest)
     }
 
+    /// Fails if a declaration is invalid. An error that only the placeholder for an encrypted value has caused does not count.
+    fn check_placeholders(
+        &self,
+        inputs: &VariableInputs,
+        facts: Option<&Json>,
+        acquire: &Arc<Acquirer>,
+    ) -> Result<(), ControllerError> {
+        let check = |inputs| {
+            self.with_sources(inputs, facts, acquire, |sources| {
+                crate::compile::check_declarations(Arc::clone(&self.manifest), sources)
+            })
+        };
+        if !inputs.has_placeholders() || check(inputs.clone()).is_ok() {
+            return Ok(());
+        }
+        let mut draft = inputs.clone();
+        draft.allow_missing_values();
+        check(draft).and(Err(ControllerError::PartlyValidated))
+    }
+
     fn pack(
         &self,
         inputs: VariableInputs,
@@ -436,12 +463,24 @@ impl Preparation {
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<BundleContents, ControllerError> {
         let acquire = self.acquirer(progress)?;
+        self.check_placeholders(&inputs, facts, &acquire)?;
         let compile = |sources: &CompileInputs<'_>| {
             let (files, acquire) = (Arc::clone(&sources.files), Arc::clone(&sources.acquire));
             let sources = CompileInputs { rollouts, files, acquire, cache, ..*sources };
             crate::compile::compile(Arc::clone(&self.manifest), &sources)
         };
+        let lacks_keys = inputs.has_placeholders() && !self.request.is_untrusted;
         let mut compiled = self.with_sources(inputs, facts, &acquire, compile)?;
+        if lacks_keys {
+            let warning = Diagnostic::general(
+                "without a key, the values of encrypted variables are not checked",
+            );
+            compiled.warnings.push(
+                warning
+                    .hint("set $SOPS_AGE_KEY_FILE or $ANSIBLE_VAULT_PASSWORD_FILE".to_owned())
+                    .into_warning(),
+            );
+        }
         if let TargetFacts::Own(_) = self.request.facts {
             // The bundle stays on this machine. Facts such as free memory may change before the
             // run.

@@ -7,13 +7,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use runtime_engine::MAX_COMPONENT_BYTES;
 
+use crate::error::ControllerError;
 use crate::manifest::{FileError, Files, ManifestDirectory};
+use crate::project::Project;
 use crate::request::{CompileRequest, UnsavedFiles};
 
 /// Records which files are read, so that the bundle replaces none of them.
 pub(crate) struct RecordedFiles {
     directory: ManifestDirectory,
     path: PathBuf,
+    project: Project,
+    is_untrusted: bool,
     /// Texts that replace those of the files.
     unsaved: UnsavedFiles,
     read: Mutex<BTreeSet<PathBuf>>,
@@ -24,6 +28,8 @@ impl RecordedFiles {
         Ok(Self {
             directory: ManifestDirectory::open(path)?,
             path: path.to_owned(),
+            project: request.project().trusting_owner_of(&request.manifest),
+            is_untrusted: request.is_untrusted,
             unsaved: Arc::clone(&request.unsaved),
             read: Mutex::default(),
         })
@@ -41,6 +47,14 @@ impl RecordedFiles {
 
 impl Files for RecordedFiles {
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
+        // A role beside the manifest's directory makes that whole neighbour readable.
+        if self.is_untrusted
+            && let Some((name, _)) = crate::manifest::split_sibling(directory)
+        {
+            self.project
+                .confine(&self.path.join("..").join(name))
+                .map_err(|_| FileError::Outside)?;
+        }
         self.directory.add_role(directory)
     }
 
@@ -48,7 +62,17 @@ impl Files for RecordedFiles {
         self.files_read().insert(self.path.join(path));
         match self.unsaved.get(&self.path.join(path)) {
             Some(text) => Ok(text.clone().into_bytes()),
-            None => self.directory.read(path),
+            None => {
+                let bytes = self.directory.read(path)?;
+                // The manifest names its other files. These are found in a directory.
+                let is_found = path.ends_with(".hcl") || path.ends_with(".lock");
+                match is_found.then(|| self.project.check_owner(&self.path.join(path))) {
+                    Some(Err(error @ ControllerError::ForeignOwner { .. })) => {
+                        Err(FileError::Refused(error.to_string()))
+                    }
+                    _ => Ok(bytes),
+                }
+            }
         }
     }
 

@@ -28,6 +28,8 @@ pub struct CompileRequest {
     /// Files of variables, in the given order. `sops` or `age` may have encrypted them.
     pub variable_files: Vec<PathBuf>,
     pub keys: crate::DecryptionKeys,
+    /// True for a checkout that nobody has reviewed. Its roles must lie in the project.
+    pub is_untrusted: bool,
     /// Inventory. Default: `hosts.hcl` beside the manifest, if it exists.
     pub hosts: Option<PathBuf>,
     /// Entry of the inventory that the manifest reads as `host`.
@@ -64,6 +66,22 @@ impl CompileRequest {
     pub(crate) fn engine(&self) -> Result<Engine, EngineError> {
         let (builtins, cache) = (self.builtins, self.cache.clone());
         self.engine.get_or_start(EngineOptions { builtins, cache, ..EngineOptions::default() })
+    }
+
+    pub fn project(&self) -> crate::Project {
+        crate::Project::around(&crate::manifest_directory(&self.manifest))
+    }
+
+    /// Checks each path that the command line names.
+    pub(crate) fn check_paths(&self) -> Result<(), crate::ControllerError> {
+        let facts = if let TargetFacts::File(path) = &self.facts { Some(path) } else { None };
+        let (project, modules) = (self.project(), self.modules.iter().map(|(_, path)| path));
+        [&self.manifest]
+            .into_iter()
+            .chain(&self.variable_files)
+            .chain(modules)
+            .chain(facts)
+            .try_for_each(|path| project.check_named(path))
     }
 
     pub fn hosts_file(&self) -> HostsFile {

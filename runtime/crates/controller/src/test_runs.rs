@@ -15,7 +15,6 @@ use serde_json::Value as Json;
 
 use crate::compile::AssetLocation;
 use crate::error::ControllerError;
-use crate::input_files::read_text;
 use crate::manifest_tests;
 use crate::manifest_tests::{
     AssetContents, Expectation, ExpectationError, ExpectedProperty, TestRun, TestedManifest,
@@ -53,8 +52,11 @@ impl TestFile {
         filter: &str,
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<Option<Self>, ControllerError> {
-        let mut runs = manifest_tests::read(&tests.display().to_string(), read_text(tests)?)
-            .map_err(ControllerError::Manifest)?;
+        let mut runs = manifest_tests::read(
+            &tests.display().to_string(),
+            request.project().trusting_owner_of(&request.manifest).found_text(tests)?,
+        )
+        .map_err(ControllerError::Manifest)?;
         runs.retain(|run| run.name.contains(filter));
         let prepared = (!runs.is_empty()).then(|| Preparation::new(request)).transpose()?;
         Ok(prepared.map(|prepared| Self {

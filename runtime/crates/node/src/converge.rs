@@ -261,6 +261,7 @@ impl Work for Convergence<'_> {
             self.already_unhealthy =
                 known_health::failing(request, context, store.view(), &self.admitted.catalog)?;
         }
+        let dropped_keys = self.dropped_keys(store.view())?;
         let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
         let began = Instant::now();
         context.node.systemd().hide_logs_of(units::followers_of_secrets(&self.admitted.catalog));
@@ -277,6 +278,16 @@ impl Work for Convergence<'_> {
             began,
         ));
         self.admitted.notes.extend(leftovers);
+        if !dropped_keys.is_empty()
+            || resources.iter().any(|resource| resource.outcome != Outcome::Unchanged)
+        {
+            self.admitted.notes.extend(undo::remaining_key_notes(
+                request,
+                &context.node,
+                id,
+                dropped_keys,
+            )?);
+        }
         let report = self.report(context, Some(id.clone()), resources);
         self.has_changes = undo::end_log(&mut store, context, request, &report)?;
         stored_modules::prune(store.view(), &request.state_dir)?;
@@ -337,6 +348,28 @@ fn undo_note(message: &str, undo: &Report) -> Note {
 impl<'r> Convergence<'r> {
     fn is_hotfix(&self) -> bool {
         self.request.manifests_of_agent.contains(self.owner())
+    }
+
+    /// Returns the SSH keys and other entries that have given access through the resources which this run deletes.
+    fn dropped_keys(&self, view: &StateView) -> Result<BTreeSet<String>, NodeError> {
+        let mut keys = BTreeSet::new();
+        for resource in
+            self.admitted.catalog.resources.iter().filter(|resource| resource.is_removal)
+        {
+            let access =
+                view.recorded(self.owner(), &resource.id)?.and_then(|record| record.removal.access);
+            keys.extend(access.into_iter().flat_map(|access| access.entries));
+        }
+        // A part that leaves a resource has the record of the whole, with the keys that stay.
+        let declared =
+            self.admitted.catalog.resources.iter().filter(|resource| !resource.is_removal);
+        keys.retain(|key| {
+            !declared
+                .clone()
+                .filter_map(|resource| resource.state.desired())
+                .any(|state| state.text().contains(key))
+        });
+        Ok(keys)
     }
 
     /// Rolls this failed run back, unless that would do harm. Returns how the undo has ended.

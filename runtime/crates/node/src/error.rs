@@ -198,7 +198,8 @@ impl From<StoreError> for NodeError {
 fn describe_conflicts(found: &[CompositionConflict]) -> String {
     let messages = found.iter().map(|conflict| {
         let names: Vec<String> = conflict.resources.iter().map(|id| format!("`{id}`")).collect();
-        format!("{} cannot be managed together: {}", names.join(" and "), conflict.message)
+        let together = if names.len() > 1 { " together" } else { "" };
+        format!("{} cannot be managed{together}: {}", names.join(" and "), conflict.message)
     });
     messages.collect::<Vec<_>>().join("\n")
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use host_access::text::{escape, truncate};
 use host_access::{
     Access, CHECK, CONNECT, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant,
-    GrantedLimits, HostInterface, JOIN, KERNEL_DIRECTORIES, MAKE_DIRECTORY, ObjectGrant, PATH,
-    PathPattern, ProgramInputs, is_read_only, needs_code,
+    GrantedLimits, HostInterface, JOIN, KERNEL_DIRECTORIES, KILL, MAKE_DIRECTORY, ObjectGrant,
+    PATH, PathPattern, ProgramInputs, is_read_only, needs_code,
 };
 use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
@@ -165,6 +165,7 @@ impl RequiredAccess {
         !matches!(
             self,
             Self::Program { verb: CHECK, .. }
+                | Self::Object { verb: KILL, .. }
                 | Self::Flag(_)
                 | Self::Maintenance { .. }
                 | Self::OwnGroup(_)
@@ -406,7 +407,7 @@ impl Policy {
             let is_unmentioned = |interface: &HostInterface| {
                 !rules.iter().any(|rule| rule.objects.mentioned_interfaces.contains(interface))
             };
-            grant.all_checks = !self.is_from_file;
+            grant.is_without_policy = !self.is_from_file;
             grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
         }
         for rule in rules.iter().map(|rule| &rule.objects) {
@@ -480,9 +481,9 @@ impl Policy {
 }
 
 impl ModuleRule {
-    /// Returns true for a rule that only adds `check` to a module that may do everything else.
+    /// Returns true for a rule that only adds `check` or `kill` to a module that may do everything else.
     pub(super) fn limits_nothing(&self) -> bool {
-        self.objects.commands.contains_key(CHECK)
+        (self.objects.commands.contains_key(CHECK) || !self.objects.rules.is_empty())
             && self.objects.mentioned_interfaces.is_empty()
             && self.files == Default::default()
             && self.limits == Default::default()

@@ -192,6 +192,7 @@ pub(super) fn words(resource: &ResourceReport) -> String {
         OutcomeClass::Skipped => "is skipped",
         OutcomeClass::Failed => "failed",
         OutcomeClass::Blocked => "is blocked",
+        OutcomeClass::Unknown if resource.outcome == Outcome::NotRehearsed => "is not rehearsed",
         OutcomeClass::Unknown => "has an unknown result",
         OutcomeClass::Stuck => "is stuck",
     };

@@ -135,6 +135,12 @@ pub struct GlobalOptions {
     /// Can be repeated. `runtime help settings` lists the settings.
     #[arg(long = "set", global = true, value_name = "NAME=VALUE", value_parser = parse::variable)]
     pub settings: Vec<(String, String)>,
+    /// Check a pull request that nobody has reviewed
+    ///
+    /// For `fmt`, `validate` and `test`. Ignores `runtime.hcl`, decrypts nothing, reads no role outside the project, and
+    /// leaves out tests with an `image`.
+    #[arg(long, global = true, hide_short_help = true)]
+    pub untrusted: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -280,6 +286,7 @@ impl NodeCommand {
                 let flags = [
                     ("--manual-packages", args.manual_packages),
                     ("--enabled-services", args.enabled_services),
+                    ("--reveal", args.reveal),
                 ];
                 (
                     &args.hosts,

@@ -597,6 +597,9 @@ pub struct ExportArgs {
     /// Add all services that start at boot
     #[arg(long)]
     pub enabled_services: bool,
+    /// Also export files that only their owner may read
+    #[arg(long)]
+    pub reveal: bool,
     #[command(flatten)]
     pub node: NodeOptions,
     #[command(flatten)]

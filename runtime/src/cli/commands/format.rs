@@ -35,6 +35,7 @@ pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CommandError> {
     }
     let mut paths = Vec::new();
     for path in &args.paths {
+        runtime_controller::Project::around(Path::new(".")).check_named(path)?;
         collect_manifests(path, 0, &mut paths)?;
     }
     let (mut changed, mut errors, mut sources) = (Vec::new(), Vec::new(), SourceTexts::default());

@@ -13,6 +13,7 @@ use crate::cli::args::{InitArgs, RoleCopyArgs};
 use crate::cli::scaffold;
 
 const IGNORE_FILE: &str = ".gitignore";
+const IGNORED: &str = include_str!("../scaffold/project/gitignore.in");
 
 const PROJECT: [(&str, &str); 6] = [
     ("site.hcl", include_str!("../scaffold/project/site.hcl")),
@@ -20,7 +21,7 @@ const PROJECT: [(&str, &str); 6] = [
     ("runtime.hcl", include_str!("../scaffold/project/runtime.hcl")),
     ("roles/motd/main.hcl", include_str!("../scaffold/project/roles/motd/main.hcl")),
     ("roles/motd/main.test.hcl", include_str!("../scaffold/project/roles/motd/main.test.hcl")),
-    (IGNORE_FILE, include_str!("../scaffold/project/gitignore.in")),
+    (IGNORE_FILE, IGNORED),
 ];
 
 pub(super) fn init(args: &InitArgs) -> Result<CommandResult, CommandError> {
@@ -34,7 +35,8 @@ pub(super) fn init(args: &InitArgs) -> Result<CommandResult, CommandError> {
     let paths = write_new(&args.directory, &files)?;
     let mut text = String::from_iter(paths.iter().map(|path| format!("wrote {path}\n")));
     if keeps_ignore_file {
-        text += "kept .gitignore; add `.runtime/` and `*.wasm.tar` to it\n";
+        let patterns = Vec::from_iter(IGNORED.lines().filter(|line| !line.starts_with('#')));
+        text += &format!("kept .gitignore; add these patterns to it: {}\n", patterns.join(" "));
     }
     text += "next: put the address of your server into hosts.hcl, and run `runtime plan --on all` in that directory\n";
     Ok(CommandResult::remark(text, json!({ "files": paths })))

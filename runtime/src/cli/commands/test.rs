@@ -12,6 +12,7 @@ use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::{count, files};
 use runtime_controller::manifest_tests::TestRun;
 use runtime_controller::sources::DownloadProgress;
+use runtime_controller::{ControllerError, Project, manifest_directory};
 use runtime_controller::{TestFile, TestResult};
 #[cfg(target_os = "linux")]
 use runtime_rehearsal::role_test::run as run_on_machine;
@@ -30,13 +31,26 @@ pub(super) fn run(
 ) -> Result<CommandResult, CommandError> {
     let progress: Arc<dyn DownloadProgress> = output.download_bar();
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
+    let project =
+        Project::around(&manifest_directory(&args.subject)).trusting_owner_of(&args.subject);
+    project.check_named(&args.subject)?;
+    let mut left_out = 0;
     for (manifest, file) in test_files(&args.subject)? {
+        for path in [&manifest, &file] {
+            project.confine(path)?;
+            project.check_owner(path)?;
+        }
         let request = context::inputs_request(&manifest, &args.inputs, environment)?;
         let filter = args.filter.as_deref().unwrap_or_default();
-        let Some(tests_of_file) = TestFile::open(&request, &file, filter, Arc::clone(&progress))?
+        let Some(mut tests_of_file) =
+            TestFile::open(&request, &file, filter, Arc::clone(&progress))?
         else {
             continue;
         };
+        // A machine shares the kernel of this computer.
+        if request.is_untrusted {
+            left_out += tests_of_file.runs.extract_if(.., |run| run.machine.is_some()).count();
+        }
         text += &format!("{}\n", line(&file.display().to_string()));
         let run = |run: &TestRun| match &run.machine {
             None => Ok(tests_of_file.run(run, None)?.0),
@@ -45,6 +59,21 @@ pub(super) fn run(
                     true => PathBuf::from(&machine.image),
                     false => file.with_file_name(&machine.image),
                 };
+                if args.image.is_none()
+                    && !machine.image.contains("://")
+                    && matches!(
+                        project.confine(&named),
+                        Err(ControllerError::OutsideProject { .. })
+                    )
+                {
+                    return Err(usage(
+                        format!(
+                            "the image of the test `{}` lies outside the project",
+                            line(&run.name)
+                        ),
+                        "name it with `--image`",
+                    ));
+                }
                 run_on_machine(
                     (&tests_of_file, run, machine),
                     args.image.as_ref().unwrap_or(&named),
@@ -67,7 +96,7 @@ pub(super) fn run(
             tests.push(json!({ "name": result.name, "source": result.span.to_string(), "failures": failures }));
         }
     }
-    if tests.is_empty() {
+    if tests.is_empty() && left_out == 0 {
         return Err(usage(
             "no test has this name",
             "remove `--filter`, or use a part of the name of a `run` block",
@@ -78,6 +107,10 @@ pub(super) fn run(
         count(tests.len(), "test"),
         tests.len() - failed
     );
+    if left_out > 0 {
+        text +=
+            &format!("`--untrusted` has left out {} with an `image`\n", count(left_out, "test"));
+    }
     let exit = if failed == 0 { Exit::Done } else { Exit::Failed };
     Ok(CommandResult { exit, ..CommandResult::data(text, json!({ "tests": tests })) })
 }
@@ -117,7 +150,11 @@ fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CommandError> {
         let mut files: Vec<_> = files.collect();
         let roles = files::within(subject, "roles");
         for role in if roles.is_dir() { files::names(&roles)? } else { Vec::new() } {
-            files.extend(test_files(&files::within(&roles, &role)).unwrap_or_default());
+            let role = files::within(&roles, &role);
+            // Links could lead in a circle.
+            if !roles.is_symlink() && !role.is_symlink() {
+                files.extend(test_files(&role).unwrap_or_default());
+            }
         }
         files
     } else if let Some(manifest) = subject.file_name().and_then(|name| {

@@ -7,6 +7,7 @@ use runtime_command::count;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_controller::ControllerError;
 use serde_json::json;
 
 use super::compile;
@@ -32,8 +33,17 @@ fn validate_manifest(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let request = context::validate_request(path, options, environment)?;
-    let summary = runtime_controller::validate(&request, output.download_bar())?;
+    let request =
+        context::with_optional_keys(context::validate_request(path, options, environment)?);
+    let summary = match runtime_controller::validate(&request, output.download_bar()) {
+        Err(verdict @ ControllerError::PartlyValidated) => {
+            return Ok(CommandResult::remark(
+                format!("`{}` is {verdict}\n", line(&path.display().to_string())),
+                json!({ "is_partial": true }),
+            ));
+        }
+        summary => summary?,
+    };
     let text = format!(
         "`{}` is valid: {}\n",
         line(&path.display().to_string()),

@@ -24,6 +24,7 @@ pub(super) fn run(
         objects: objects.collect::<Result<_, _>>()?,
         manual_packages: args.manual_packages,
         enabled_services: args.enabled_services,
+        reveal: args.reveal,
     };
     let manifest = runtime_node::export(&request)?;
     let data = json!({ "manifest": manifest });

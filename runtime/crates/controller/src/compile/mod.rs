@@ -120,6 +120,24 @@ pub fn check(
     })
 }
 
+/// Like [`check`], without the checks between resources.
+pub(crate) fn check_declarations(
+    manifest: Arc<Manifest>,
+    sources: &CompileInputs<'_>,
+) -> Result<(), Diagnostics> {
+    runtime_engine::on_large_stack(|| {
+        let compiler = Compiler::new(manifest, sources)?;
+        compiler.evaluation.check_locals(&exports::ExportScope(Arc::clone(&compiler)));
+        compiler
+            .manifest()
+            .resources
+            .iter()
+            .for_each(|declaration| drop(compiler.resource(declaration)));
+        let diagnostics = compiler.evaluation.diagnostics();
+        if diagnostics.has_errors() { Err(diagnostics) } else { Ok(()) }
+    })
+}
+
 /// Drafts of all resources.
 struct OrderedDrafts {
     drafts: Vec<CompiledResource>,

@@ -121,6 +121,8 @@ struct EvaluationState {
     /// Parts of `each` whose marks or notation an expression cannot hold, by the name of the
     /// variable that stands for them.
     carried: BTreeMap<String, Value>,
+    /// All `role` blocks, also those inside roles.
+    roles: Vec<Declaration>,
     /// Blocks `role` that add no resources.
     empty_roles: Vec<Declaration>,
     /// Roles whose `control` is false, or whose `on` names other hosts.
@@ -150,7 +152,16 @@ impl Evaluation {
         facts: Option<&Json>,
         files: Arc<dyn Files>,
     ) -> Result<Self, Diagnostics> {
-        let (variables, input_errors) = inputs.values(&manifest);
+        let (variables, mut input_errors) = inputs.values(&manifest);
+        let (parsed, warning) = match (facts, inputs.target_host(), &inputs.private_files) {
+            (Some(facts), Some(host), Some(_)) => {
+                Some(crate::reported_facts::parse(&host.name, facts.clone()))
+            }
+            _ => None,
+        }
+        .unzip();
+        input_errors.list.extend(warning.flatten());
+        let facts = parsed.as_ref().or(facts);
         let facts = facts.map(Value::from_json).transpose().map_err(|error| Diagnostics {
             list: vec![Diagnostic::general(format!("invalid facts of the target: {error}"))],
             sources: SourceTexts::default(),
@@ -354,6 +365,7 @@ impl Evaluation {
         let state = self.state();
         let sources = self.manifest.sources.joined(&state.texts);
         let mut diagnostics = Diagnostics { list: state.diagnostics.clone(), sources };
+        roles::point_to_role_blocks(&state.roles, &mut diagnostics);
         diagnostics.sort();
         diagnostics
     }

@@ -10,6 +10,7 @@ use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
 
 use super::git::split_copy;
+use crate::project::is_file_of_git;
 
 /// Maximum size of a file for `file()` and `templatefile()`, in bytes (4 MiB). Larger files must
 /// be assets.
@@ -32,6 +33,8 @@ pub enum FileError {
     /// A directory, a device or another special file.
     #[error("not a regular file")]
     NotAFile,
+    #[error("{0}")]
+    Refused(String),
     #[error("not a directory")]
     NotADirectory,
     #[error("not UTF-8 text")]
@@ -127,7 +130,7 @@ pub struct ManifestDirectory {
 }
 
 /// Returns the name of the sibling that a path such as `../roles/web` leads to, and the path in it.
-pub(super) fn split_sibling(path: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_sibling(path: &str) -> Option<(&str, &str)> {
     let path = path.strip_prefix("../")?;
     Some(path.split_once('/').unwrap_or((path, ".")))
         .filter(|(name, _)| !name.starts_with('.') && !name.contains('\\'))
@@ -149,6 +152,10 @@ impl ManifestDirectory {
         if Path::new(path).is_absolute() || path.starts_with(['/', '\\']) {
             return Err(FileError::Outside);
         }
+        let access = |directory: &Dir, path: &str| {
+            refuse_git(directory, path)?;
+            access(directory, path)
+        };
         if let Some((name, rest)) = split_sibling(path) {
             let siblings = self.siblings.read().unwrap_or_else(PoisonError::into_inner);
             return access(siblings.get(name).ok_or(FileError::Outside)?, rest).map_err(from_io);
@@ -165,7 +172,7 @@ impl ManifestDirectory {
         {
             return Err(FileError::Outside);
         }
-        self.own.open_dir(copy).and_then(|copy| access(&copy, rest)).map_err(from_io)
+        open_subdirectory(&self.own, copy).and_then(|copy| access(&copy, rest)).map_err(from_io)
     }
 
     fn add_files(
@@ -270,12 +277,18 @@ impl ManifestDirectory {
 
 impl Files for ManifestDirectory {
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
-        let Some((name, _)) = split_sibling(directory) else { return Ok(()) };
+        let Some((name, role)) = split_sibling(directory) else { return Ok(()) };
         let sibling = self
             .own
             .open_parent_dir(ambient_authority())
-            .and_then(|parent| parent.open_dir(name))
+            .and_then(|parent| open_subdirectory(&parent, name))
             .map_err(from_io)?;
+        // Otherwise a `role` block would make any neighbour readable.
+        let is_manifest =
+            |entry: cap_std::fs::DirEntry| entry.file_name().as_encoded_bytes().ends_with(b".hcl");
+        if !sibling.read_dir(role).map_err(from_io)?.flatten().any(is_manifest) {
+            return Err(FileError::NoManifest);
+        }
         self.siblings
             .write()
             .unwrap_or_else(PoisonError::into_inner)
@@ -332,6 +345,19 @@ fn mode_of(found: &cap_std::fs::Metadata) -> u32 {
 #[cfg(not(unix))]
 fn mode_of(found: &cap_std::fs::Metadata) -> u32 {
     if found.is_dir() { 0o755 } else { 0o644 }
+}
+
+/// Fails as for a path outside `directory` if `path` leads to git's own files.
+fn refuse_git(directory: &Dir, path: &str) -> io::Result<()> {
+    if is_file_of_git(&directory.canonicalize(path)?) {
+        Err(io::ErrorKind::PermissionDenied.into())
+    } else {
+        Ok(())
+    }
+}
+
+fn open_subdirectory(directory: &Dir, path: &str) -> io::Result<Dir> {
+    refuse_git(directory, path).and_then(|()| directory.open_dir(path))
 }
 
 fn from_io(error: io::Error) -> FileError {

@@ -195,12 +195,19 @@ pub(super) fn inherit_variables(
         }
         host.origins.insert(name.clone(), setters.iter().map(origin).collect());
     }
+    host.hidden = layers
+        .hidden
+        .iter()
+        .filter(|(layer, _)| host.is_in(layer))
+        .map(|(_, names)| names.clone())
+        .collect();
     for (name, other) in aliases {
         let is_hidden =
             layers.hidden.iter().any(|(layer, names)| host.is_in(layer) && names.may_have(&other));
         let value = host.variables.get(&other).cloned();
         if value.is_some() || is_hidden {
             host.unreadable.remove(name);
+            host.hidden.extend(is_hidden.then(|| HiddenNames::Only(vec![name.clone()])));
             host.variables.extend(value.map(|value| (name.clone(), value)));
         }
     }

@@ -52,6 +52,8 @@ pub struct Host {
     pub origins: BTreeMap<String, Vec<VariableOrigin>>,
     /// Variables of an inventory that only Ansible can evaluate.
     pub unreadable: BTreeSet<String>,
+    /// Variables of its files that are not decrypted.
+    pub hidden: Vec<super::HiddenNames>,
     /// Variable of an inventory with which Ansible may reach another machine than `address`.
     pub foreign_route: Option<String>,
 }
@@ -96,6 +98,7 @@ impl Host {
             variables: BTreeMap::new(),
             origins: BTreeMap::new(),
             unreadable: BTreeSet::new(),
+            hidden: Vec::new(),
             foreign_route: None,
         }
     }

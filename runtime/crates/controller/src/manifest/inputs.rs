@@ -15,6 +15,7 @@ use runtime_model::expression::SourceSpan;
 use runtime_model::node_query::NodeState;
 use serde_json::{Map, Value as Json, json};
 
+use super::HiddenNames;
 use super::{Host, Manifest, ManifestVariable, VariableFile, VariableType};
 
 /// Value for a variable. Debug output does not show it.
@@ -46,6 +47,10 @@ pub struct VariableInputs {
     pub(super) node_state: Option<NodeState>,
     /// True if variables may have no value, while somebody edits the manifest.
     pub(super) is_draft: bool,
+    /// True if a placeholder may stand for a value that is not decrypted.
+    pub allows_placeholders: bool,
+    /// Variables of the files that are not decrypted.
+    hidden: Vec<HiddenNames>,
     /// Host for which the manifest is compiled.
     host: Option<Arc<Host>>,
     /// Set if the facts come from a host that may lie. Holds the names of files that no fact may
@@ -75,6 +80,10 @@ impl VariableInputs {
         self.is_draft = true;
     }
 
+    pub fn has_placeholders(&self) -> bool {
+        self.allows_placeholders && !self.hidden.is_empty()
+    }
+
     /// Sets the state of the node, for a test.
     pub fn node_state(&mut self, state: NodeState) {
         self.node_state = Some(state);
@@ -102,6 +111,7 @@ impl VariableInputs {
     /// overrides it.
     pub fn file(&mut self, file: VariableFile) {
         self.sources.add(file.source);
+        self.hidden.extend(file.hidden);
         for (name, value, span) in file.values {
             self.sensitive.extend(value.marks().is_sensitive().then(|| name.clone()));
             let input = VariableInput::Value { value: Ok(value), span };
@@ -148,6 +158,7 @@ impl VariableInputs {
     /// may use the others. Values from the command line override them.
     pub fn host(&mut self, host: &Host, manifest: &Manifest) {
         self.host = Some(Arc::new(host.clone()));
+        self.hidden.extend_from_slice(&host.hidden);
         let declared =
             host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
         let origin = |name: &String| host.origins[name][0].to_string();
@@ -188,11 +199,21 @@ impl VariableInputs {
                 }
             }
         }
-        for (name, variable) in manifest.variables.iter().filter(|_| !self.is_draft) {
-            if !variable.has_default
-                && !variable.has_errors
-                && self.entries.iter().all(|(other, ..)| other != name)
+        for (name, variable) in &manifest.variables {
+            if variable.has_default
+                || variable.has_errors
+                || self.entries.iter().any(|(other, ..)| other == name)
             {
+                continue;
+            }
+            let is_hidden =
+                self.allows_placeholders && self.hidden.iter().any(|names| names.may_have(name));
+            if is_hidden && !self.is_draft {
+                let placeholder = Value::from_json(&variable.type_.placeholder())
+                    .ok()
+                    .and_then(|value| variable.accept(value.marked(&Marks::sensitive())).ok());
+                marked.extend(placeholder.map(|value| (name.clone(), value)));
+            } else if !is_hidden && (!self.is_draft || self.allows_placeholders) {
                 errors.push(missing_value_error(name, variable));
             }
         }
@@ -222,6 +243,9 @@ impl VariableInputs {
                     errors.push(Diagnostic::general(format!("the host `{}`: {error}", host.name)))
                 }
             }
+        }
+        if self.is_draft && self.has_placeholders() {
+            marked.remove(&host_member("variables"));
         }
         (marked, Diagnostics { list: errors, sources: manifest.sources.joined(&self.sources) })
     }

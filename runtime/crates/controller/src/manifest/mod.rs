@@ -31,6 +31,7 @@ use std::sync::Arc;
 pub use ansible::hosts_of_inventory;
 pub use builtin_roles::BuiltinRole;
 pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
+pub(crate) use files::split_sibling;
 pub use files::{FileError, Files, MAX_FILE_BYTES, ManifestDirectory, NoFiles};
 pub use git::{COPIES_DIRECTORY, LOCK_FILE, Lock, Locked, Repository, digest};
 pub use groups::{VariableLayer, VariableOrigin};

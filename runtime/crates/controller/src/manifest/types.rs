@@ -214,6 +214,31 @@ impl VariableType {
         Ok(completed.marked(value.own_marks()))
     }
 
+    /// Returns some value of this type.
+    pub(super) fn placeholder(&self) -> serde_json::Value {
+        match self {
+            Self::Any | Self::String => "encrypted".into(),
+            Self::Number | Self::Integer => 1.into(),
+            Self::Bool => false.into(),
+            Self::List(_) => serde_json::json!([]),
+            Self::Map(_) => serde_json::json!({}),
+            Self::Object(members) => {
+                members.iter().map(|(name, of)| (name.clone(), of.placeholder())).collect()
+            }
+            Self::Optional(..) => serde_json::Value::Null,
+        }
+    }
+
+    /// Returns the type as text, without its inner types if they are long.
+    pub(super) fn abridged(&self) -> String {
+        const MAX_BYTES: usize = 50;
+        let text = self.to_string();
+        match text.split_once('(') {
+            Some((outer, _)) if text.len() > MAX_BYTES => format!("{outer}(…)"),
+            _ => text,
+        }
+    }
+
     /// Checks that the known parts of `value` have this type.
     ///
     /// # Errors
@@ -264,7 +289,7 @@ impl VariableType {
         is_sensitive: bool,
     ) -> Result<(), TypeMismatch> {
         if let Some(unknown) = members.keys().find(|name| !types.contains_key(*name)) {
-            let hint = suggest::did_you_mean(unknown, types.keys().map(String::as_str))
+            let hint = suggest::one_of(unknown, types.keys().map(String::as_str))
                 .map(|hint| format!(" ({hint})"));
             let found = match is_sensitive {
                 true => "an object with other members".to_owned(),
@@ -300,8 +325,8 @@ impl VariableType {
             Self::Number => "a number".to_owned(),
             Self::Integer => "a whole number".to_owned(),
             Self::Bool => "a boolean".to_owned(),
-            Self::List(_) | Self::Map(_) => format!("a `{self}`"),
-            Self::Object(_) => format!("an `{self}`"),
+            Self::List(_) | Self::Map(_) => format!("a `{}`", self.abridged()),
+            Self::Object(_) => format!("an `{}`", self.abridged()),
             Self::Optional(of, _) => of.with_article(),
         }
     }

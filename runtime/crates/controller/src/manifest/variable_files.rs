@@ -24,7 +24,7 @@ pub struct VariableFile {
 }
 
 /// The variables that an encrypted file may set.
-#[derive(Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum HiddenNames {
     Any,
     Only(Vec<String>),

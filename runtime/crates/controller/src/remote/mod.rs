@@ -127,6 +127,14 @@ impl Connector {
         login: Login<'_>,
         on_copy: &dyn Fn(),
     ) -> Result<Session, RemoteError> {
+        // Older versions of `ssh` paste the destination into the shell of `ProxyCommand` and `Match exec`.
+        if destination
+            .contains(|c: char| c.is_whitespace() || c.is_control() || "`$;|&<>(){}'\"".contains(c))
+        {
+            return Err(RemoteError::Failed(
+                "the address has a character that no host name has".to_owned(),
+            ));
+        }
         let start =
             |password| self.start(destination, login, password, on_copy).map_err(login_error);
         match (start(None), &self.settings.sudo_password) {

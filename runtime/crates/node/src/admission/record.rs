@@ -97,7 +97,7 @@ fn object_grant_json(grant: &ObjectGrant) -> Json {
         requests,
         unconfined_queries,
         // It follows from the absence of a policy file.
-        all_checks: _,
+        is_without_policy: _,
         deny,
     } = grant;
     let names = |names: &[NamePattern]| {

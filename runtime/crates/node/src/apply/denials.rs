@@ -29,8 +29,12 @@ pub(super) fn refuse_write_in_check(module: &str, attempt: &mut Attempt) -> Opti
 }
 
 /// Returns the text difference of a file's content, or a sentence that explains why there is none.
-pub(super) fn text_diff(attempt: &mut Attempt, change: &ContentChange) -> Option<String> {
-    diff::text_diff(attempt.host(), &change.path.0, &change.content)
+pub(super) fn text_diff(
+    attempt: &mut Attempt,
+    change: &ContentChange,
+    last_state: &str,
+) -> Option<String> {
+    diff::text_diff(attempt.host(), &change.path.0, &change.content, last_state)
         .ok()
         .map(|diff| diff.to_string())
 }

@@ -74,7 +74,7 @@ pub fn walk(
         planned: plan.resources.into_iter().map(Some).collect(),
         reports: vec![None; count],
         active_count: 0,
-        files_being_edited: BTreeSet::new(),
+        objects_being_edited: BTreeSet::new(),
         editors,
         runs_command: false,
         exclusive,
@@ -181,8 +181,8 @@ impl Drop for ActiveJob<'_, '_> {
         let catalog = walk.catalog;
         walk.runs_exclusive = false;
         walk.runs_command &= !walk.is_serial(self.job.index);
-        for file in edited_files(catalog, self.job.index) {
-            walk.files_being_edited.remove(file);
+        for file in edited_objects(catalog, self.job.index) {
+            walk.objects_being_edited.remove(file);
         }
         match self.ended.take() {
             Some(Ok(ended))
@@ -214,12 +214,15 @@ enum JobInput {
 }
 
 /// Returns the files of which a resource changes only a part. Others may change another part, but
-/// not at the same time.
-fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
-    let claims = catalog.resources[index].claims.iter();
+/// not at the same time. Also returns its users, because a change of an account can delete the account's files.
+fn edited_objects(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
+    let Resource { claims, effects, .. } = &catalog.resources[index];
+    let users = effects.iter().filter(|effect| effect.domain == Domain::User.as_str());
     claims
+        .iter()
         .filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY_QUALIFIER)
         .map(|claim| &claim.key)
+        .chain(users.map(|effect| &effect.key))
 }
 
 /// Progress of the resources that change parts of one file.
@@ -308,7 +311,7 @@ struct Walk<'a> {
     /// Number of resources in progress.
     active_count: usize,
     /// Files of which resources in progress change a part.
-    files_being_edited: BTreeSet<&'a Key>,
+    objects_being_edited: BTreeSet<&'a Key>,
     editors: BTreeMap<&'a Key, FileEditors>,
     /// True while a [serial](Self::is_serial) resource is in progress.
     runs_command: bool,
@@ -340,9 +343,9 @@ impl Walk<'_> {
         }
         while !self.stopping && !self.runs_exclusive {
             let (catalog, edited, runs_command) =
-                (self.catalog, &self.files_being_edited, self.runs_command);
+                (self.catalog, &self.objects_being_edited, self.runs_command);
             let is_free = |index| {
-                edited_files(catalog, index).all(|file| !edited.contains(file))
+                edited_objects(catalog, index).all(|file| !edited.contains(file))
                     && !(runs_command && runs_alone(&catalog.resources[index]))
                     && (self.active_count == 0 || !self.exclusive.contains(&index))
             };
@@ -368,7 +371,7 @@ impl Walk<'_> {
             self.active_count += 1;
             self.runs_exclusive = self.exclusive.contains(&index);
             self.runs_command |= self.is_serial(index);
-            self.files_being_edited.extend(edited_files(self.catalog, index));
+            self.objects_being_edited.extend(edited_objects(self.catalog, index));
             return Some(ResourceJob { index, input, changed_count_at_start: self.changed_count });
         }
         None

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use host_functions::Node;
 use host_functions::error::HostCallError;
+use host_functions::files::diff::has_declared;
 use host_functions::files::{FileKind, InspectedObject};
 use host_functions::systemd::{SystemdError, UnitName};
 use runtime_language::literal::expression;
@@ -57,6 +58,8 @@ pub struct ExportRequest {
     pub manual_packages: bool,
     /// True to add all services that start at boot.
     pub enabled_services: bool,
+    /// True to export files that only their owner may read.
+    pub reveal: bool,
 }
 
 /// Reason why an object cannot be exported.
@@ -68,6 +71,8 @@ pub enum ExportError {
     NotText(String),
     #[error("`{0}` is neither a file, a directory nor a symbolic link")]
     SpecialFile(String),
+    #[error("only its owner may read `{0}`, so the file may have a secret")]
+    Private(String),
     #[error(transparent)]
     Call(#[from] HostCallError),
     #[error(transparent)]
@@ -77,20 +82,23 @@ pub enum ExportError {
 impl ExportError {
     /// Returns true if the object does not exist, or a manifest cannot contain it.
     pub fn is_about_object(&self) -> bool {
-        matches!(self, Self::Missing { .. } | Self::NotText(_) | Self::SpecialFile(_))
-            || matches!(
-                self,
-                Self::Call(
-                    HostCallError::Denied(_)
-                        | HostCallError::UnsafePath(_)
-                        | HostCallError::InvalidArgument(_)
-                )
+        matches!(
+            self,
+            Self::Missing { .. } | Self::NotText(_) | Self::SpecialFile(_) | Self::Private(_)
+        ) || matches!(
+            self,
+            Self::Call(
+                HostCallError::Denied(_)
+                    | HostCallError::UnsafePath(_)
+                    | HostCallError::InvalidArgument(_)
             )
+        )
     }
 
     /// Returns advice for the user.
     pub fn hint(&self) -> Option<String> {
         match self {
+            Self::Private(_) => Some("pass `--reveal` to export the file anyway".to_owned()),
             Self::NotText(path) => Some(format!(
                 "copy it beside the manifest, and write `source` instead of exporting `file:{path}`"
             )),
@@ -120,7 +128,7 @@ fn manifest_text(
     let (node, deadline) = (&context.node, Instant::now() + QUERY_TIMEOUT);
     let mut manifest = ExportedManifest::default();
     for object in &request.objects {
-        add(&mut manifest, context, &request.node, object, deadline)?;
+        add(&mut manifest, context, request, object, deadline)?;
     }
     if request.manual_packages {
         let packages = node.installed_packages(deadline)?;
@@ -140,7 +148,7 @@ fn manifest_text(
             add(
                 &mut manifest,
                 context,
-                &request.node,
+                request,
                 &ExportedObject { type_name: "service", name },
                 deadline,
             )?;
@@ -152,18 +160,24 @@ fn manifest_text(
 fn add(
     manifest: &mut ExportedManifest,
     context: &RunContext,
-    request: &NodeRequest,
+    request: &ExportRequest,
     object: &ExportedObject,
     deadline: Instant,
 ) -> Result<(), ExportError> {
     let (node, ExportedObject { type_name, name }) = (&context.node, object);
     let missing = || ExportError::Missing { type_name, name: name.clone() };
     let attributes = match *type_name {
-        "file" => file_attributes(
-            node,
-            name,
-            context.inspect(request, name.as_bytes())?.ok_or_else(missing)?,
-        )?,
+        "file" => {
+            let found = context.inspect(&request.node, name.as_bytes())?.ok_or_else(missing)?;
+            let content = String::from_utf8_lossy(found.content.as_deref().unwrap_or_default());
+            if found.is_private
+                && !request.reveal
+                && !has_declared(&declared_state(&request.node, name).unwrap_or_default(), &content)
+            {
+                return Err(ExportError::Private(name.clone()));
+            }
+            file_attributes(node, name, found)?
+        }
         "user" => user_attributes(node, name)?.ok_or_else(missing)?,
         "group" => {
             let group = node.group(name)?.ok_or_else(missing)?;
@@ -182,6 +196,23 @@ fn add(
     };
     manifest.add(type_name, name, attributes);
     Ok(())
+}
+
+/// Returns the JSON of the last desired state of the resource that manages `path`.
+fn declared_state(request: &NodeRequest, path: &str) -> Option<String> {
+    let NodeRequest { root, state_dir, scratch, .. } = request.clone();
+    let snapshot = super::on_record::StateRequest { root, state_dir, scratch }.snapshot().ok()?;
+    let holdings = snapshot.view().holdings(None, None).ok()?;
+    let holding = holdings.iter().find(|holding| holding.held.claim.key.0 == path.as_bytes())?;
+    Some(
+        snapshot
+            .view()
+            .recorded(&holding.owner, &holding.held.resource)
+            .ok()??
+            .inputs
+            .text()
+            .to_owned(),
+    )
 }
 
 type Attributes = Vec<(&'static str, Json)>;
@@ -230,7 +261,7 @@ fn service_attributes(
 fn file_attributes(
     node: &Node,
     path: &str,
-    InspectedObject { observation: found, content }: InspectedObject,
+    InspectedObject { observation: found, content, .. }: InspectedObject,
 ) -> Result<Attributes, ExportError> {
     let (owner, group) = node.owner_names(found.owner, found.group)?;
     let owner = owner.map_or_else(|| json!(found.owner), Json::from);

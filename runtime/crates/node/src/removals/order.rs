@@ -57,6 +57,7 @@ pub(super) fn edges(
         let guessed = [
             orders.before_heirs(deletion),
             orders.after_units(deletion),
+            orders.after_its_server(deletion),
             orders.after_users_of_successor(deletion),
             orders.undo_first(deletion),
             orders.last_refresh_first(deletion),
@@ -171,6 +172,23 @@ impl<'r> Orders<'r> {
             |claim: &Claim| claim.qualifier == REST_QUALIFIER || unit_at(&claim.key.0).is_some();
         let units = self.deletions.values().filter(|other| other.claims.iter().any(may_be_unit));
         units.map(|unit| (&unit.id, &deletion.id)).collect()
+    }
+
+    /// An object inside a server cannot go while that server restarts.
+    fn after_its_server(&self, deletion: &'r Resource) -> Vec<Order<'r>> {
+        if !deletion.claims.iter().any(Claim::is_in_own_domain) {
+            return Vec::new();
+        }
+        let required =
+            self.removal(deletion).requires.iter().filter(|id| !self.leaving.contains(*id));
+        let is_service = |resource: &&&Resource| {
+            resource.all_effects().any(|effect| effect.domain == Domain::Unit.as_str())
+        };
+        required
+            .filter_map(|id| self.declared.get(id))
+            .filter(is_service)
+            .map(|service| (&service.id, &deletion.id))
+            .collect()
     }
 
     /// A server keeps an object while others refer to it, such as the old grant of a renamed role.

@@ -381,6 +381,32 @@ pub fn revoked_access(request: &NodeRequest, run: &RunId) -> Result<Vec<String>,
     Ok(Undo::revoked_access(&host_functions::Node::open(&request.root, &[])?.into(), &log.read()?))
 }
 
+/// Returns a warning for each account that still accepts an SSH key which the run has revoked. `keys` are those that the
+/// manifest has dropped: their owner may have deleted them first, so that the run found nothing to revoke.
+pub(crate) fn remaining_key_notes(
+    request: &NodeRequest,
+    node: &host_functions::Node,
+    run: &RunId,
+    mut keys: BTreeSet<String>,
+) -> Result<Vec<Note>, NodeError> {
+    if let Some(log) =
+        UndoLogs::of(&request.state_dir)?.list().iter().find(|log| log.header.run == *run)
+    {
+        keys.extend(log.read()?.revoked_keys(node));
+    }
+    let accounts = if keys.is_empty() { Vec::new() } else { node.accounts_with_keys(&keys) };
+    let notes = accounts.into_iter().map(|(account, line)| {
+let end = line.text.char_indices().rev().nth(30).map_or(0, |(index, _)| index);
+Note {
+kind: None,
+severity: Severity::Warning,
+message: format!("the account `{account}` still accepts a revoked SSH key: `…{}` in {}", &line.text[end..], String::from_utf8_lossy(&line.path)),
+hint: Some(format!("to revoke the key there too, declare an `ssh_key` with `user = \"{account}\"` and `ensure = \"absent\"`")),
+}
+});
+    Ok(notes.collect())
+}
+
 /// The run to roll back.
 struct Selection<'l> {
     target: &'l StoredLog,

@@ -119,7 +119,10 @@ impl PolicyParser<'_> {
                 Some("`verbs` lists the allowed operations on the named objects"),
             );
         }
-        rules.mentioned_interfaces.insert(interface);
+        // A type in `builtins { allow }` must be able to get `kill` without the loss of its other verbs.
+        if verbs != BTreeSet::from([host_access::KILL]) {
+            rules.mentioned_interfaces.insert(interface);
+        }
         rules.rules.extend(names.into_iter().map(|(domain, names)| ObjectRule {
             domain,
             names,

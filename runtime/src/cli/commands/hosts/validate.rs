@@ -9,6 +9,7 @@ use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
+use runtime_controller::ControllerError;
 use runtime_controller::git::ExportedTree;
 use runtime_controller::manifest::{COPIES_DIRECTORY, Host};
 use runtime_controller::{CompileRequest, HostBundle, KnownFacts, Preparation, manifest_directory};
@@ -47,7 +48,11 @@ pub(in crate::cli::commands) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let request = context::validate_request(&args.subject, &args.options, environment)?;
+    let request = context::with_optional_keys(context::validate_request(
+        &args.subject,
+        &args.options,
+        environment,
+    )?);
     let file = request.hosts_file();
     let inventory = file.read()?;
     // A mistyped label would pass as a destination.
@@ -76,13 +81,15 @@ pub(in crate::cli::commands) fn run(
             differences(bundle, earlier.as_ref())
         });
         let text = match (&bundle, &changes) {
+            (Err(verdict @ ControllerError::PartlyValidated), _) => verdict.to_string(),
             (Err(error), _) => {
                 exit = error.kind().into();
                 format!("error: {}", message(error))
             }
             (Ok(bundle), changes) => verdict(bundle, changes.as_deref()),
         };
-        records.push(json!({ "host": host.name, "error": bundle.err().map(|it| message(&it)), "changes": changes }));
+        let error = bundle.err().filter(|error| !matches!(error, ControllerError::PartlyValidated));
+        records.push(json!({ "host": host.name, "error": error.map(|error| message(&error)), "changes": changes }));
         texts.push((text.clone(), (host.name.as_str(), text)));
     }
     let row = |group: Vec<(&str, String)>| {

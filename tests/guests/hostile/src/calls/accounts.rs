@@ -1,6 +1,7 @@
 //! Calls of `accounts`.
 
 use runtime_sdk::accounts::{self, GroupChange, NewGroup, NewUser, PasswordAges, UserChange};
+use runtime_sdk::unstable::logins;
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -28,6 +29,10 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "accounts#change-user" => {
             without_value(accounts::change_user(&name(), &user_change(input)))
         }
+        "logins#protection" => with_value(logins::protection(&name())),
+        "logins#read" => with_value(logins::read(&name())),
+        "logins#revoke" => without_value(logins::revoke(&name())),
+        "logins#kill" => without_value(logins::kill(&name())),
         "accounts#delete-user" => without_value(accounts::delete_user(&name())),
         "accounts#create-group" => {
             without_value(accounts::create_group(&name(), &new_group(input)))

@@ -53,7 +53,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
         "archives" => archives::call(function, &input),
         "processes" | "checks" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
-        "accounts" => accounts::call(function, &input),
+        "accounts" | "logins" => accounts::call(function, &input),
         "packages" | "upgrades" => packages::call(function, &input),
         "systemd" | "openrc" => services::call(function, &input),
         _ => rest::call(function, &input),

@@ -7,10 +7,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostic;
+use runtime_language::diagnostic::{DiagnosticSeverity, Diagnostics};
 use runtime_language::evaluate::EvaluationError;
 use runtime_language::names::{host_member, local_of, output, parameter};
 use runtime_language::suggest;
 use runtime_language::value::{Marks, Taint, Value, ValueData};
+use runtime_model::catalog::BUILTIN_ROLE_PREFIX;
 use runtime_model::expression::{EachPart, Expression, ExpressionKind, Operator, SourceSpan};
 use runtime_model::ids::ResourceId;
 use runtime_model::instance_key::FOR_EACH;
@@ -90,6 +92,7 @@ impl Evaluation {
             .and_then(|directory| self.manifest.bodies.get(&directory).cloned());
         let Some(body) = body else { return Ok(()) };
         self.check_role(role, &body);
+        self.state().roles.push(role.clone());
         if !self.is_on_this_host(role)? || self.is_skipped(role, None) {
             let mut state = self.state();
             state.skipped_roles.insert(role.id.clone());
@@ -360,11 +363,21 @@ impl Evaluation {
             manifest.resources.push(resource);
         }
         let local = |(name, value): (&String, &Expression)| {
-            let value = qualify_role_names(value, id).map_leaves(&mut |leaf| match leaf {
+            let mut value = qualify_role_names(value, id).map_leaves(&mut |leaf| match leaf {
                 // An invalid value of a variable: the message names the role that got it.
                 ExpressionKind::Fail(message) => ExpressionKind::Fail(format!("`{id}`: {message}")),
                 leaf => leaf,
             });
+            if let Some((variable, _)) =
+                name.strip_prefix("validation.").and_then(|rest| rest.split_once('.'))
+                && let ExpressionKind::If { otherwise: failure, .. } = &mut value.kind
+            {
+                failure.span = role
+                    .attributes
+                    .get(variable)
+                    .map_or(&role.span, |attribute| &attribute.name_span)
+                    .clone();
+            }
             (local_of(id, name), value)
         };
         let locals = body.locals.iter().map(local);
@@ -380,6 +393,58 @@ impl Evaluation {
         }
         too_long.into_iter().for_each(|error| self.add(error));
     }
+}
+
+/// Moves each error inside a built-in role, which no user can edit, to the variable in the `role` block that has caused it.
+pub(super) fn point_to_role_blocks(
+    roles: &[Declaration],
+    Diagnostics { list, sources }: &mut Diagnostics,
+) {
+    let is_error = |message: &Diagnostic| message.severity == DiagnosticSeverity::Error;
+    let explained = Vec::from_iter(
+        list.iter().filter(|message| is_error(message)).filter_map(|error| error.span.clone()),
+    );
+    list.retain_mut(|error| {
+        let Some(span) = error
+            .span
+            .clone()
+            .filter(|span| is_error(error) && span.file.starts_with(BUILTIN_ROLE_PREFIX))
+        else {
+            return true;
+        };
+        let is_of_file = |role: &&Declaration| {
+            directory_of(role).is_ok_and(|directory| span.file.starts_with(&(directory + "/")))
+        };
+        let mut blocks = Vec::from_iter(roles.iter().filter(is_of_file));
+        if blocks.len() > 1 {
+            blocks.retain(|role| {
+                error
+                    .notes
+                    .iter()
+                    .chain([&error.summary])
+                    .any(|text| text.contains(&format!("`{}.", role.id)))
+            });
+        }
+        let ([role], Some(source)) = (&blocks[..], sources.get(&span.file)) else { return true };
+        let above = (1..span.line)
+            .rev()
+            .map(|number| source.line(number))
+            .take_while(|line| !line.starts_with('}'));
+        let lines = [source.line(span.line)]
+            .into_iter()
+            .chain(above.filter(|line| line.contains(FOR_EACH)));
+        let mut names = lines
+            .flat_map(|line| line.split("var.").skip(1))
+            .filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next());
+        error.span = Some(
+            names
+                .find_map(|name| role.attributes.get(name))
+                .map_or(&role.span, |attribute| &attribute.name_span)
+                .clone(),
+        );
+        // The role's own validation says it better.
+        role.attributes.values().all(|attribute| !explained.contains(&attribute.name_span))
+    });
 }
 
 /// Returns the role with one more condition in `control`.

@@ -211,8 +211,10 @@ impl EvaluationScope for ExpressionScope<'_> {
         let Some(hosts) = &self.evaluation.other_hosts else {
             return Err(EvaluationError::Reported);
         };
-        let OtherFacts { mut facts, age } =
+        let OtherFacts { facts, age } =
             hosts.facts(name).map_err(|reason| EvaluationError::fatal(span, reason))?;
+        let (mut facts, warning) = crate::reported_facts::parse(name, facts);
+        self.evaluation.state().diagnostics.extend(warning);
         if let Some(age) = age.filter(|age| age.as_secs() >= 3_600) {
             let summary = format!("the facts of `{name}` are {} old", rough_duration(age));
             let warning = Diagnostic::general(summary)
@@ -414,7 +416,10 @@ fn accept_variable_value(
     variable.accept(value).map_err(|mismatch| {
         let failure = EvaluationError::fatal(
             span,
-            format!("the value does not match the type `{}` of the variable", variable.type_),
+            format!(
+                "the value does not match the type `{}` of the variable",
+                variable.type_.abridged()
+            ),
         );
         failure.map(|message| message.label(mismatch).related(&variable.span, "declared here"))
     })

@@ -516,10 +516,11 @@ impl<'a> ResourceTurn<'a> {
         self.report.irreversible =
             self.irreversibility_reason(needed).filter(|_| self.run.mode == RunMode::Noop);
         let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
+        let last_state = self.recorded().map_or("", |last| last.inputs.text());
         self.report.changes = needed
             .changes
             .iter()
-            .map(|change| to_report_change(change, with_diff, attempt))
+            .map(|change| to_report_change(change, with_diff, last_state, attempt))
             .collect();
         self.written_files = needed
             .changes
@@ -629,12 +630,17 @@ impl<'a> ResourceTurn<'a> {
 
 /// Converts a change for the report. If `with_diff` is set, includes the text difference of its
 /// content.
-fn to_report_change(change: &GuestChange, with_diff: bool, attempt: &mut Attempt) -> Change {
+fn to_report_change(
+    change: &GuestChange,
+    with_diff: bool,
+    last_state: &str,
+    attempt: &mut Attempt,
+) -> Change {
     let diff = change
         .content
         .as_ref()
         .filter(|_| with_diff)
-        .and_then(|content| denials::text_diff(attempt, content));
+        .and_then(|content| denials::text_diff(attempt, content, last_state));
     // Values from a file are as private as its difference.
     let is_hidden =
         change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));
