@@ -16,9 +16,9 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The ids that `useradd` gives to people by default, up to that of `nobody`.
 const PERSONAL_IDS: std::ops::Range<u32> = 1_000..65_534;
 
-/// Files that can refuse any login.
-const LOGIN_FILTERS: [&str; 4] =
-    ["/etc/hosts.allow", "/etc/hosts.deny", "/etc/nologin", "/etc/security/access.conf"];
+/// Files that can refuse any login. A path that ends with `/` stands for all files below it.
+const LOGIN_FILTERS: [&str; 5] =
+    ["/etc/hosts.allow", "/etc/hosts.deny", "/etc/nologin", "/etc/security/", "/usr/bin/sudo"];
 
 /// A line of a file that gives access: an SSH key, or a rule of sudo.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,17 +72,16 @@ impl Node {
     }
 
     /// Returns the objects that a new login like that of this run needs, besides sshd, its keys and sudo: the domain and the key
-    /// of each.
+    /// of each. A key that ends with `/` is a prefix.
     pub fn objects_of_own_login(&self) -> Vec<(&'static str, String)> {
         let mut objects = Vec::from(LOGIN_FILTERS.map(|path| (PATH, path.to_owned())));
         if let Ok((Some(name), _)) = self.owner_names(self.own_logins()[0], 0)
             && let Ok(Some(user)) = self.user(&name)
         {
-            objects.extend([
-                (Domain::User.as_str(), name),
-                (PATH, format!("{}/.ssh", user.home)),
-                (PATH, user.home),
-            ]);
+            objects.push((Domain::User.as_str(), name));
+            let keys = std::path::Path::new(&user.home).join(".ssh");
+            let directories = keys.ancestors().filter(|path| path.parent().is_some());
+            objects.extend(directories.map(|path| (PATH, path.display().to_string())));
             objects.extend(user.groups.into_iter().map(|group| (Domain::Group.as_str(), group)));
         }
         objects

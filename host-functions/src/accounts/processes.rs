@@ -71,7 +71,9 @@ fn control_group(process: u32) -> String {
     let lines = read(process, "cgroup").unwrap_or_default();
     let path =
         |hierarchy| lines.lines().find_map(|line| line.split_once(':')?.1.strip_prefix(hierarchy));
-    path("name=systemd:").or_else(|| path(":")).unwrap_or_default().to_owned()
+    // If the kernel has both hierarchies, systemd may use only one, and all processes are at the top of the other.
+    let paths = [path("name=systemd:"), path(":")];
+    paths.into_iter().flatten().max_by_key(|path| path.len()).unwrap_or_default().to_owned()
 }
 
 /// Returns the processes that have not ended.

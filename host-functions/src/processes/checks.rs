@@ -13,6 +13,7 @@ use super::{Command, GuestText, requests};
 use crate::bindings::runtime::unstable::checks as wit;
 use crate::context::HostContext;
 use crate::error::HostCallError;
+use crate::system_tool::SYSTEM_PATH;
 use crate::tree::resolve::{self, PathTarget};
 
 /// Reason why the result of a module's `check` is not certain. Each text names what the sandbox could not show.
@@ -29,6 +30,9 @@ impl wit::Host for HostContext {
         let command = Command { writes: None, ..self.command(command)? };
         let request = requests::check(&command, self.inputs(&command)?);
         let is_granted = self.authorization().permits(&request);
+        if self.permissions().grant.builtin {
+            self.reject_misplaced_program(&command)?;
+        }
         if is_granted && self.node().is_applying() {
             self.authorize(&request)?;
             self.spoil_trace();
@@ -93,6 +97,26 @@ impl wit::Host for HostContext {
 }
 
 impl HostContext {
+    /// A guard whose program is not installed yet counts as failed. With a mistyped path, that would start the command.
+    fn reject_misplaced_program(&self, command: &Command) -> Result<(), HostCallError> {
+        let exists = |path: &str| self.node().path_exists(path.as_bytes()).unwrap_or_default();
+        let program = command.program.to_string();
+        let (directory, name) = program.rsplit_once('/').unwrap_or_default();
+        if !SYSTEM_PATH.split(':').any(|system| system == directory) || exists(&program) {
+            return Ok(());
+        }
+        match SYSTEM_PATH
+            .split(':')
+            .map(|system| format!("{system}/{name}"))
+            .find(|path| exists(path))
+        {
+            Some(path) => {
+                Err(HostCallError::invalid(format!("`{program}` does not exist: write `{path}`")))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Rejects the answer of a query that the sandbox has misled.
     pub(super) fn require_answer(
         &mut self,

@@ -218,10 +218,7 @@ impl HostContext {
             (false, true) => {
                 self.record_action(UndoAction::Repeat(self.recorded_command(command)?))
             }
-            (false, false) => self.record_action(UndoAction::Irreversible(format!(
-                "it has run `{}`",
-                command.program
-            ))),
+            (false, false) => self.record_action(UndoAction::has_run(&command.program)),
         }
     }
 

@@ -65,6 +65,15 @@ pub(crate) enum UndoAction {
     Irreversible(String),
 }
 
+impl UndoAction {
+    pub(super) const HAS_RUN: &str = "it has run";
+
+    /// Returns the record of a program whose changes are unknown.
+    pub(crate) fn has_run(program: impl std::fmt::Display) -> Self {
+        Self::Irreversible(format!("{} `{program}`", Self::HAS_RUN))
+    }
+}
+
 /// A program with all its inputs, and what the policy must allow before an undo runs it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecordedCommand {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use host_access::objects::pattern::words;
 use host_access::{ObjectGrant, SecretLimit, join};
 
 use super::access;
@@ -111,6 +112,7 @@ impl Undo {
         keep_occupied_directories(&context, &log, &mut steps);
         for (index, (_, resource, action)) in log.actions.iter().enumerate() {
             let (subject, effect) = match action {
+                _ if is_undone_by_later_command(&log, index) => continue,
                 UndoAction::Refresh { service, .. } if !was_active(&context, &log, service) => {
                     continue;
                 }
@@ -189,10 +191,31 @@ impl UndoStep {
     }
 }
 
-/// Returns true if the program or an argument is a file that the undo deletes.
+/// Returns true if the program or a word of an argument is a file that the undo deletes.
 fn needs_deleted_file(command: &RecordedCommand, steps: &[UndoStep]) -> bool {
     let mut deleted = steps.iter().filter(|step| step.effect == StepEffect::Delete);
-    deleted.any(|step| command.line.iter().flatten().any(|word| *word == step.subject))
+    deleted.any(|step| {
+        command
+            .line
+            .iter()
+            .flatten()
+            .flat_map(|argument| words(argument))
+            .any(|word| word == step.subject)
+    })
+}
+
+/// Returns true for the record of a program whose module has named the undo only after the program's success.
+fn is_undone_by_later_command(log: &Log, index: usize) -> bool {
+    let (_, resource, action) = &log.actions[index];
+    let is_program = match action {
+        UndoAction::Irreversible(what) => what.starts_with(UndoAction::HAS_RUN),
+        UndoAction::Repeat(command) => !command.causes.is_empty(),
+        _ => false,
+    };
+    is_program
+        && log.actions[index..]
+            .iter()
+            .any(|(_, other, later)| other == resource && matches!(later, UndoAction::Undo(_)))
 }
 
 fn was_active(context: &HostContext, log: &Log, service: &ObjectName) -> bool {

@@ -104,7 +104,7 @@ impl Undo {
             match result {
                 Err(_) if self.has_lost_its_cause(position) => {
                     self.steps[position].warning =
-                        Some("skipped, since the undo has removed what it needs");
+                        Some("the command has failed, since the undo has removed what it needs");
                 }
                 Err(error) => self.steps[position].effect = StepEffect::Failed(error.to_string()),
                 Ok(()) => {}
@@ -301,10 +301,7 @@ impl Undo {
                 self.context.record_action(action.clone()).and_then(|()| self.run(command))
             }
             UndoAction::Undo(command) => {
-                self.context.record_action(UndoAction::Irreversible(format!(
-                    "it has run `{}`",
-                    command.shown
-                )))?;
+                self.context.record_action(UndoAction::has_run(&command.shown))?;
                 self.run(command)?;
                 self.log.mark_done(number).map_err(|error| {
                     HostCallError::Other(format!("recording that the command has run: {error}"))

@@ -324,10 +324,10 @@ fn login_variables_of_foreign_module_need_a_grant() {
     let mut context = attempt(Phase::Check, |grant| {
         grant.builtin = false;
         grant.objects.everything.clear();
-        grant.objects.commands.insert(
-            "query",
-            vec![ArgumentsPattern::parse(["/bin/sh", "**"]).unwrap()],
-        );
+        grant
+            .objects
+            .commands
+            .insert("query", vec![ArgumentsPattern::parse(["/bin/sh", "**"]).unwrap()]);
     });
     let mut command = shell("true");
     command.login_variables = true;

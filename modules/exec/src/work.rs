@@ -178,9 +178,6 @@ pub fn recover(desired: &Desired) -> NodeResult<()> {
 /// Runs the command until it succeeds, at most `tries` times. A timeout is not tried again.
 fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
     let command = program::command(desired, ids);
-    if let Some(undo) = program::undo(desired, ids) {
-        processes::on_undo(&undo).map_err(|error| start_error(&undo.program, &error, 1))?;
-    }
     let mut tries = 1;
     loop {
         let finished = processes::run(&command)
@@ -195,6 +192,11 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
                 if desired.success_codes().contains(&code)
                     && !means_failure(desired, &finished) =>
             {
+                // A command often fails because its object exists, and `undo` would then delete that object.
+                if let Some(undo) = program::undo(desired, ids) {
+                    processes::on_undo(&undo)
+                        .map_err(|error| start_error(&undo.program, &error, tries + 1))?;
+                }
                 return Ok(finished);
             }
             Status::Exited(_) | Status::Killed(_) if tries < desired.tries => {

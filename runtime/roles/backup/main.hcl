@@ -155,8 +155,10 @@ resource "file" "job" {
       :
     ${var.prepare}
     )
+    # Of a link, restic saves only the link itself.
+    mapfile -d '' targets < <(find "$PWD" ${local.paths} -maxdepth 0 -type l -exec realpath -z {} +)
     ${local.job} unlock
-    ${local.job} backup --tag ${local.job} --exclude-caches ${join(" ", [for option in var.extra_config : shellquote(option)])} "$PWD" ${local.paths}
+    ${local.job} backup --tag ${local.job} --exclude-caches ${join(" ", [for option in var.extra_config : shellquote(option)])} "$PWD" ${local.paths} "$${targets[@]}"
     # restic only warns about a missing path.
     ls -d ${local.paths} > /dev/null
     ${local.job} forget --prune --tag ${local.job} --host "$HOSTNAME" --keep-within 2d ${join(" ", [for period, count in var.keep : "--keep-${period} ${count}"])}

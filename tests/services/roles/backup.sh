@@ -20,7 +20,8 @@ test "$(restic-backup snapshots | grep -c '/srv/my data')" = 3
 
 change '"/srv/my data"' '"/srv/my data", "/missing"'
 not systemctl start restic-backup; exits 1 apply; grep 'last backup has failed' output; not grep blocked output
-mkdir /missing; systemctl start restic-backup; exits 0 apply
+mkdir /moved; touch /moved/file; ln -s moved /missing; systemctl start restic-backup; exits 0 apply
+restic-backup ls latest | grep /moved/file
 test "$(restic-backup snapshots | grep -c 2001-01)" = 2
 
 cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; cp right.hcl site.hcl; exits 2 apply

@@ -29,7 +29,7 @@ role "users" {
   people = {
     "ada.l" = { keys = ["$(cat /root/key.pub)"], sudo = true, groups = ["adm"] }
     bob     = { keys = ["$(cat /root/other.pub)"] }
-    carl    = { keys = [], uid = 2000, comment = "a\"b;c" }
+    carl    = { keys = [], uid = 2000, comment = "a\"b;c", password_hash = sensitive("\$6\$salt\$IFnjQHjNWjYTGLbkEPW0nyR9IGUKJqkn\";") }
   }
   leavers = ["eve", "never"]
 }
@@ -38,7 +38,7 @@ test "$(login ada.l@10.0.0.2 'sudo whoami; echo $SHELL')" = "root
 /bin/bash"
 not login bob@10.0.0.2 true; not login eve@10.0.0.2 true
 test "$(id -Gn bob)" = bob; test "$(stat -c %U /home/eve/notes)" = eve; not id never
-test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'
+test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'; getent shadow carl | grep 'Jqkn";:'
 
 # She returns, hides her keys behind a link, and leaves again. A lock by hand stays.
 sed 1,4d site.hcl > without; sed -i 's/"eve", //' site.hcl; usermod -e 1 carl

@@ -81,6 +81,9 @@ fn disk_with_data_is_never_formatted() {
     assert_contains(&plan, "the apply decides: the sandbox cannot show `/dev/data`");
     assert!(!plan.stdout.contains("drift"), "{plan}");
 
+    let mistyped = format("a", r#"unless = ["/usr/bin/blkid", "/dev/data"]"#);
+    assert_contains(&node.manifest("apply", &mistyped).exits_with(1), "write `/usr/sbin/blkid`");
+
     node.machine.write(POLICY, ALLOW_BUILTINS);
     let refused = node.manifest("apply", &site).exits_with(1);
     assert_contains(&refused, "2 failed, 1 unchanged");

@@ -168,6 +168,25 @@ fn undo_restarts_service_that_a_later_run_has_restarted() {
 }
 
 #[test]
+fn undo_runs_no_command_that_would_lose_data() {
+    let node = ServiceTestMachine::without_init();
+    node.machine.shell("mkdir /srv/data; echo old > /srv/data/file");
+    let site = resource(
+        "exec",
+        "a",
+        r#"shell = "mkdir /srv/data"; always = true; undo = ["/bin/rm", "-r", "/srv/data"]"#,
+    ) + &resource("file", "input", r#"path = "/srv/input"; content = "new""#)
+        + &resource(
+            "exec",
+            "b",
+            r#"shell = "cat /srv/input > /srv/output"; refresh_only = true; meta { subscribe = [file.input] }"#,
+        );
+    let _ = node.manifest("apply", &site).exits_with(1);
+    let _ = node.run(&["undo"]).exits_with(3);
+    assert_eq!(node.machine.shell("cat /srv/data/file /srv/output"), "old\nnew");
+}
+
+#[test]
 fn undo_shows_why_its_command_has_failed() {
     let node = ServiceTestMachine::without_init();
     let attributes = r#"shell = "true"; always = true; sensitive = true; undo = ["/bin/sh", "-c", "echo $((6 * 7))x && false"]"#;

@@ -110,9 +110,14 @@ impl WalkState {
     pub(super) fn may_end_login(&self, resolved: &ResolvedResource) -> bool {
         let is_needed = |claim: &Claim| {
             let objects = self.login_objects.get_or_init(|| self.node.objects_of_own_login());
-            objects
-                .iter()
-                .any(|(domain, key)| claim.domain == *domain && claim.key.0 == key.as_bytes())
+            objects.iter().any(|(domain, key)| {
+                claim.domain == *domain
+                    && claim
+                        .key
+                        .0
+                        .strip_prefix(key.as_bytes())
+                        .is_some_and(|rest| rest.is_empty() || key.ends_with('/'))
+            })
         };
         self.node.is_live()
             && (resolved.semantics().may_end_login || resolved.claims().any(is_needed))

@@ -250,6 +250,10 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
         disarm(&logs);
         return Ok(Some(run));
     }
+    // A reboot can end the unit after its rollback, while it cleans up. No unit would then release the node.
+    if !Path::new("/etc/systemd/system/multi-user.target.wants").join(CONFIRM_UNIT).exists() {
+        let _ = fs::rename(logs.file(EXPIRED_FILE), logs.file(UNDONE_FILE));
+    }
     match (
         named(EXPIRED_FILE).or_else(|| named(UNDONE_FILE)),
         read_json::<PendingConfirmation>(&logs.file(PENDING_FILE)),
