@@ -132,7 +132,10 @@ impl Node {
                 .iter()
                 .flat_map(|path| self.access_lines(path.as_bytes()))
             {
-                if key_data(&line.text).any(|key| keys.contains(key)) && !self.has_expired(&name) {
+                if key_data(&line.text.replace(['\r', '\x0b', '\x0c'], ""))
+                    .any(|key| keys.contains(key))
+                    && !self.has_expired(&name)
+                {
                     found.push((name.clone(), line));
                     // One line for each account is enough, and a user must not flood the report.
                     break;

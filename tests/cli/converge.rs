@@ -137,7 +137,7 @@ fn drift_is_reported_and_repaired() {
     node.run(&["apply", "site.wasm.tar"]).success();
     node.write("root/srv/note", "one\nthree\n");
     let before = snapshot(&node);
-    assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]), @"
+    assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode", "--reveal"]), @"
     exit 2
     --- stdout
     plan of site
@@ -153,7 +153,7 @@ fn drift_is_reported_and_repaired() {
     plan: 1 to update, 1 skipped, 1 unchanged
     ");
     assert_eq!(snapshot(&node), before);
-    assert_snapshot!(node.run(&["apply", "site.wasm.tar"]), @"
+    assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--reveal"]), @"
     exit 0
     --- stdout
     apply of site

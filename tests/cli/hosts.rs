@@ -100,13 +100,15 @@ fn no_variable_file_is_ignored() {
         ("group_vars/web/deep/a.yaml", "", "not a file of variables"),
         ("group_vars/web.yaml", "php: 8.10", "would lose a zero"),
         ("group_vars/web.yaml", "modes: [0644]", "would lose a zero"),
-        ("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256", "ANSIBLE_VAULT_PASSWORD_FILE"),
     ] {
         let node = layered();
         node.write(name, text);
         let output = node.run(&["validate", "site.hcl", "--on=all"]).to_string();
         assert!(output.starts_with("exit 65") && output.contains(error), "{name}: {output}");
     }
+let node = layered();
+node.write("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256");
+assert!(node.run(&["compile", "site.hcl", "--host=web1"]).exits_with(65).stderr.contains("ANSIBLE_VAULT_PASSWORD_FILE"));
 }
 
 #[test]

@@ -89,6 +89,18 @@ fn link_inside_the_repository_and_named_file_are_read() {
 }
 
 #[test]
+fn untrusted_checkout_reaches_neither_ansible_nor_another_repository() {
+let other = "mkdir $PRIVATE/.git; touch $PRIVATE/site.hcl; rm site.hcl; ln -s $PRIVATE site.hcl";
+for (attack, check, error) in [
+(r#"echo '{"all":{"hosts":{"a":{}}}}' > ../hosts.json"#, format!("{} --on all --hosts hosts.json", CHECKS[1]), "Ansible can run scripts"),
+(other, CHECKS[1].to_owned(), "project"),
+] {
+let (has_passed, output) = run(&job(attack), &format!("{check} --untrusted"));
+assert!(!has_passed && output.contains(error), "{output}");
+}
+}
+
+#[test]
 fn untrusted_checkout_allows_itself_nothing() {
     let copies = r#"echo "allow_sources = [\"$PRIVATE\"]" > runtime.hcl; printf 'resource "file" "a" {\npath = "/a"\nsource = "%s"\n}\n' $PRIVATE/token > site.hcl"#;
     let has_neighbour = r#"cd ..; echo 'role "a" { source = "../private/role" }' > site.hcl"#;

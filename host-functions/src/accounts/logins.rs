@@ -25,7 +25,8 @@ const LINGER_DIRECTORY: &str = "/var/lib/systemd/linger";
 /// atd runs only a job that its owner may execute.
 const OWNER_EXECUTES: u32 = 0o100;
 
-const MAX_CRONTAB_BYTES: u64 = 16 << 20;
+/// No real crontab or key file is larger. A larger one is deleted without a copy: reading it could take hours.
+const MAX_FILE_BYTES: u64 = 4 << 20;
 const MAX_NAMES: usize = 20;
 
 /// An existing object, with its path without links.
@@ -66,7 +67,7 @@ impl wit::Host for HostContext {
 
     fn revoke(&mut self, name: String) -> Result<(), HostCallError> {
         let Some(user) = self.unprotected_user(&name, requests::revoke)? else { return Ok(()) };
-        let mut results = Vec::new();
+        let mut results = vec![self.record_leaver()];
         if self.has_password(&name)? {
             results.push(self.erase_password(&name));
         }
@@ -188,7 +189,7 @@ impl HostContext {
         else {
             return None;
         };
-        matches!(state.kind, PathKind::File(_) | PathKind::Symlink(_)).then_some((real, *state))
+        (state.kind != PathKind::Directory).then_some((real, *state))
     }
 
     fn linger_file(&self, name: &str) -> Option<FoundObject> {
@@ -218,7 +219,7 @@ impl HostContext {
             .iter()
             .filter_map(|directory| self.object_at(format!("{directory}/{name}").as_bytes()));
         let is_active = |(path, _): &FoundObject| {
-            let text = self.node().root().read_file(path, MAX_CRONTAB_BYTES);
+            let text = self.node().root().read_file(path, MAX_FILE_BYTES);
             text.map_or(true, |text| text.is_some_and(|text| commented_out(&text) != text))
         };
         crontabs.filter(is_active).collect()
@@ -238,6 +239,13 @@ impl HostContext {
         jobs
     }
 
+    fn is_oversized(&self, path: &[u8]) -> bool {
+        matches!(
+            self.node().root().read_file(path, MAX_FILE_BYTES),
+            Err(HostCallError::TooLarge(_))
+        )
+    }
+
     fn record_unless_denied(&mut self, path: &[u8], extent: Extent) -> Result<(), HostCallError> {
         if self.is_denied(path) {
             return Err(HostCallError::PermissionDenied(format!(
@@ -245,7 +253,7 @@ impl HostContext {
                 escape_bytes(path)
             )));
         }
-        self.record_path(path, extent)
+        if self.is_oversized(path) { Ok(()) } else { self.record_path(path, extent) }
     }
 
     fn set_state(
@@ -259,7 +267,10 @@ impl HostContext {
     }
 
     fn comment_out(&mut self, path: &[u8]) -> Result<(), HostCallError> {
-        let text = self.node().root().read_file(path, MAX_CRONTAB_BYTES)?.unwrap_or_default();
+        if self.is_oversized(path) {
+            return self.set_state(path, Extent::Whole, &ObjectState::Absent);
+        }
+        let text = self.node().root().read_file(path, MAX_FILE_BYTES)?.unwrap_or_default();
         self.record_unless_denied(path, Extent::Whole)?;
         self.rewrite_file(path, &commented_out(&text))
     }

@@ -10,7 +10,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, Uid};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use rustix::process::Uid;
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities, set_thread_res_uid};
 
 /// Services that start programs for people. Without logind, these programs stay in the control group of the service.
@@ -167,33 +169,41 @@ impl Person {
 
     /// Kills the person's own processes. The caller must look for survivors.
     pub(super) fn kill(&self) {
+        let id = self.id;
+        let signal_all =
+            |signal| drop(std::thread::spawn(move || signal_all_as(id, signal)).join());
         for _ in 0..MAX_KILL_ROUNDS {
-            let found = self.processes();
-            // A process that keeps forking and exiting escapes every list. The kernel ends it in these two ways.
+            // A process that keeps forking and exiting escapes every list, but not the kernel. If a service has the same id, all
+            // processes of that id stand still for a moment, so that the list is complete.
             let _ = fs::write(format!("/sys/fs/cgroup{}/cgroup.kill", self.slice()), "1");
-            if found.services.is_empty() {
-                let id = self.id;
-                let _ = std::thread::spawn(move || kill_all_as(id)).join();
-            }
-            if found.own.is_empty() {
-                return;
-            }
-            for process in found.own.into_keys().filter_map(|id| Pid::from_raw(id.try_into().ok()?))
+            let earlier = self.processes();
+            let has_services = !earlier.services.is_empty();
+            signal_all(if has_services { Signal::SIGSTOP } else { Signal::SIGKILL });
+            let found = self.processes();
+            // A root shell is known by its parent, which may be dead by now.
+            for process in
+                found.own.keys().chain(earlier.own.keys()).flat_map(|id| i32::try_from(*id))
             {
-                let _ = rustix::process::kill_process(process, Signal::KILL);
+                let _ = kill(Pid::from_raw(process), Signal::SIGKILL);
+            }
+            if has_services {
+                signal_all(Signal::SIGCONT);
+            }
+            if found.own.is_empty() && earlier.own.is_empty() {
+                return;
             }
             std::thread::sleep(PAUSE_BETWEEN_ROUNDS);
         }
     }
 }
 
-/// Kills all that the user may kill. The calling thread loses its rights for good.
-fn kill_all_as(user: u32) -> std::io::Result<()> {
+/// Signals all that the user may signal. The calling thread loses its rights for good.
+fn signal_all_as(user: u32, signal: Signal) -> std::io::Result<()> {
     // With the user's real id, the user could kill this process in turn.
     let (unused, none) = (Uid::from_raw(UNUSED_ID), CapabilitySet::empty());
     set_thread_res_uid(unused, Uid::from_raw(user), unused)?;
     set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none })?;
-    Ok(nix::sys::signal::kill(nix::unistd::Pid::from_raw(-1), nix::sys::signal::SIGKILL)?)
+    Ok(kill(Pid::from_raw(-1), signal)?)
 }
 
 #[cfg(test)]

@@ -47,6 +47,8 @@ pub(super) enum UndoEntry {
         resource: String,
         service: ObjectName,
     },
+    /// This resource ends the access of a person, who is not the login of the run.
+    Leaver(String),
     /// An undo has made the action with this index.
     Done(usize),
 }
@@ -125,6 +127,8 @@ pub struct Log {
     pub(super) actions: Vec<(usize, String, UndoAction)>,
     /// Services that read what a resource has changed.
     subscribers: BTreeSet<(String, ObjectName)>,
+    /// Resources that have ended the access of a person.
+    pub(super) leavers: BTreeSet<String>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
@@ -146,7 +150,7 @@ impl Log {
     pub fn read(directory: &Path) -> io::Result<Self> {
         let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-        let mut subscribers = BTreeSet::new();
+        let (mut subscribers, mut leavers) = (BTreeSet::new(), BTreeSet::new());
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
                 Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
@@ -180,6 +184,7 @@ impl Log {
                 Ok(UndoEntry::Subscriber { resource, service }) => {
                     subscribers.insert((resource, service));
                 }
+                Ok(UndoEntry::Leaver(resource)) => drop(leavers.insert(resource)),
                 Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
             }
@@ -191,7 +196,7 @@ impl Log {
             )
         };
         actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
-        Ok(Self { directory: directory.to_owned(), objects, actions, subscribers })
+        Ok(Self { directory: directory.to_owned(), objects, actions, subscribers, leavers })
     }
 
     /// Returns true if the run has not begun any change.

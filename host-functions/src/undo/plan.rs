@@ -150,6 +150,15 @@ impl Undo {
         Self { context, log, denied, interrupted_paths, steps }
     }
 
+    /// Keeps the accounts of leavers disabled. A leaver could otherwise block the new login that must confirm the run.
+    pub fn keep_leavers_out(&mut self) {
+        for step in self.steps.iter_mut().filter(|step| self.log.leavers.contains(&step.resource)) {
+            step.effect =
+                StepEffect::Keep("no automatic rollback enables a disabled account".to_owned());
+            step.warning = None;
+        }
+    }
+
     /// Returns the objects through which the run of `log` has revoked somebody's access, such as `user bob`.
     pub fn revoked_access(node: &Arc<Node>, log: &Log) -> Vec<String> {
         let context = HostContext::of_host(node, &[], Instant::now() + STEP_TIMEOUT);

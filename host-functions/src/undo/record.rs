@@ -158,6 +158,11 @@ impl HostContext {
             .append(&UndoEntry::Action { resource: self.permissions().resource.clone(), action })
     }
 
+    /// Records that this resource ends the access of a person.
+    pub(crate) fn record_leaver(&self) -> Result<(), HostCallError> {
+        self.node().recorder().append(&UndoEntry::Leaver(self.permissions().resource.clone()))
+    }
+
     /// Records that the service of this unit subscribes to the resource. Call it before the change.
     pub fn record_subscriber(&self, unit: &str) {
         let service = match unit.strip_suffix(".service") {

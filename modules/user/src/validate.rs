@@ -164,7 +164,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
             .into());
         }
         (Presence::Present, Some((name, _))) if desired.is_disabled() && *name != "disabled" => {
-            return Err(Diagnostic::at(*name, format!("a disabled user cannot have `{name}`"))
+            return Err(Diagnostic::at(name, format!("a disabled user cannot have `{name}`"))
                 .hint(format!("remove `{name}`"))
                 .into());
         }

@@ -13,7 +13,7 @@ use runtime_controller::git::Checkout;
 use runtime_controller::{
     CompileRequest, ComponentDescription, TargetFacts, UnsavedFiles, manifest_directory,
 };
-use runtime_controller::{Decryption, HostsFile};
+use runtime_controller::Decryption;
 use runtime_distribution::{Address, Registry};
 use runtime_model::author::RunAuthor;
 use runtime_model::digest::ComponentDigest;
@@ -220,14 +220,6 @@ pub(in crate::cli) fn inputs_request(
         ),
         _ => (manifest, UnsavedFiles::default()),
     };
-    if environment.settings.is_untrusted
-        && HostsFile::find(inputs.hosts.as_deref(), Some(manifest)).is_of_ansible()
-    {
-        return Err(usage(
-            "`ansible-inventory` would run the scripts and plugins of this checkout",
-            "with `--untrusted`, pass an inventory that ends in `.hcl` or `.json`",
-        ));
-    }
     Ok(CompileRequest {
         builtins: crate::builtins::ALL,
         engine: Default::default(),

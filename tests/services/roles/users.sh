@@ -15,14 +15,15 @@ login eve@10.0.0.2 'echo "* * * * * id" | crontab; echo id | at now + 1 hour; ec
     for line in "sudo sleep 601" "unshare -Urmpf sleep 602"; do setsid $line > /dev/null 2>&1 & done'
 systemd-run -u shop --uid eve sleep 700
 timeout 20 sh -c 'until pgrep -xf "sleep 601" && pgrep -xf "sleep 602"; do sleep 0.1; done'
-leaves eve; mkdir -p /etc/runtime; echo 'builtins { allow = ["*"] }' > /etc/runtime/policy.hcl
+truncate -s 1T /home/eve/.ssh/authorized_keys2; leaves eve; mkdir -p /etc/runtime; echo 'builtins { allow = ["*"] }' > /etc/runtime/policy.hcl
 exits 1 apply; grep 'lacks the verb `kill`' output; grep 'account `root` still accepts' output
-not login eve@10.0.0.2 true; pgrep -xf 'sleep 602'; grep '^eve:!:' /etc/shadow; test "$(id -Gn eve)" = eve
+test ! -e /home/eve/.ssh/authorized_keys2; not login eve@10.0.0.2 true; pgrep -xf 'sleep 602'; grep '^eve:!:' /etc/shadow; test "$(id -Gn eve)" = eve
 test ! -e /var/lib/systemd/linger/eve; not grep '^\*' /var/spool/cron/crontabs/eve; test -z "$(find /var/spool/cron/atjobs -user eve -executable)"
 runtime policy suggest | grep '"kill"'
 printf 'module "user" {\naccounts {\nusers = ["eve"]\nverbs = ["kill"]\n}\n}\n' >> /etc/runtime/policy.hcl
 exits 2 apply; grep shop.service output
 not pgrep -xf 'sleep 60.'; systemctl is-active shop; not systemctl is-failed "user@$(id -u eve)"; systemctl stop shop
+echo 'health { run = [["**"]] }' >> /etc/runtime/policy.hcl
 
 settle << END
 role "users" {

@@ -291,7 +291,7 @@ impl AgentRun<'_> {
     pub(crate) fn undo_with_report(&self, run: &str) -> Result<Report, NodeError> {
         let (_, report) = runtime_node::undo_run(
             &self.request,
-            &UndoRequest { run: Some(run.to_owned()), packages: false },
+            &UndoRequest { run: Some(run.to_owned()), packages: false, is_automatic: true },
         )?;
         self.show(&report);
         Ok(report)

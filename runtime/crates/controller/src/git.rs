@@ -67,7 +67,10 @@ impl Checkout {
 
     /// Writes the files of a revision to a temporary directory in `scratch`.
     pub fn export(&self, revision: &str, scratch: &Path) -> Result<ExportedTree, String> {
-        let directory = tempfile::tempdir_in(scratch).map_err(|error| error.to_string())?;
+        let mut builder = tempfile::Builder::new();
+        #[cfg(unix)]
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        let directory = builder.tempdir_in(scratch).map_err(|error| error.to_string())?;
         let tree = ExportedTree { original: self.root.clone(), directory };
         let with_index = || {
             let mut git = self.git();

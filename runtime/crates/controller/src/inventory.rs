@@ -187,6 +187,9 @@ impl HostsFile {
     fn read_with_ansible(&self) -> Result<Vec<Host>, ControllerError> {
         let failed =
             |reason: String| ControllerError::Inventory { path: self.path.clone(), reason };
+        if Project::is_untrusted() {
+            return Err(failed("Ansible can run scripts of the checkout, so `--untrusted` needs `hosts.hcl`, or a list of hosts in JSON".to_owned()));
+        }
         let list = Command::new("ansible-inventory")
             .args(["--list", "--inventory"])
             .arg(&self.path)

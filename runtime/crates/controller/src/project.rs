@@ -10,6 +10,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use cap_std::ambient_authority;
 use cap_std::fs::Dir;
@@ -19,6 +20,9 @@ use crate::input_files;
 
 /// Directory of git's own files. In a CI job, it has the token of the job.
 const GIT_DIRECTORY: &str = ".git";
+
+/// True with `--untrusted`. It holds for the whole process, so that no way to a file can miss it.
+static IS_UNTRUSTED: AtomicBool = AtomicBool::new(false);
 
 /// A directory that no link may leave: the working tree of git, or else the directory of the manifest.
 #[derive(Debug, Clone)]
@@ -33,7 +37,24 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(Path::new(".").join(path)).unwrap_or_default()
 }
 
+/// Ignores a `.git` that a stranger has put into a shared directory, such as `/tmp`.
+fn work_tree(directory: &Path) -> Option<&Path> {
+    let is_own = |owner: Option<u32>| {
+        owner.is_none_or(is_trusted) || owner_of(directory).is_ok_and(|own| own == owner)
+    };
+    directory.ancestors().find(|above| owner_of(&above.join(GIT_DIRECTORY)).is_ok_and(is_own))
+}
+
 impl Project {
+    /// Treats all projects as hostile from now on. Their files can then run nothing, so their owner does not matter.
+    pub fn distrust_all() {
+        IS_UNTRUSTED.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_untrusted() -> bool {
+        IS_UNTRUSTED.load(Ordering::Relaxed)
+    }
+
     pub fn around(directory: &Path) -> Self {
         let directory = absolute(directory);
         // The text before a `..` names no directory above.
@@ -42,8 +63,15 @@ impl Project {
             Some(above.canonicalize().ok()?.join(directory.strip_prefix(above).ok()?))
         });
         let directory = without_step_up.unwrap_or(directory);
-        let root = directory.ancestors().find(|above| above.join(GIT_DIRECTORY).exists());
-        Self { root: root.unwrap_or(&directory).to_owned(), trusted_owner: None }
+        // A link of a checkout must not select another project.
+        let is_in_checkout = |parent: &&Path| {
+            work_tree(parent).is_some()
+                || (Self::is_untrusted() && parent.starts_with(absolute(Path::new(""))))
+        };
+        let links = directory.ancestors().filter(|above| above.is_symlink());
+        let start =
+            links.filter_map(Path::parent).filter(is_in_checkout).last().unwrap_or(&directory);
+        Self { root: work_tree(start).unwrap_or(start).to_owned(), trusted_owner: None }
     }
 
     /// Also accepts the files of whoever owns `named`.
@@ -96,6 +124,7 @@ impl Project {
         ] {
             if let Some(owner) = owner_of(&object).map_err(failed)?
                 && !is_trusted(owner)
+                && !Self::is_untrusted()
                 && self.trusted_owner != Some(owner)
             {
                 return Err(ControllerError::ForeignOwner { path: path.to_owned(), owner });

@@ -65,6 +65,8 @@ fn has_form(path: &[&str], value: &Json) -> bool {
         | ["cpu", "model" | "vendor"]
         | ["mounts", _, "source" | "options", ..]
         | ["custom", ..] => value.as_str().is_none_or(is_line),
+        ["os", "id_like"] => value.is_array(),
+        ["os", _, ..] | ["kernel" | "kernel_release" | "architecture"] => text(is_word),
         _ => value.as_str().is_none_or(is_word),
     }
 }

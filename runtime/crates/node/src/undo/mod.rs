@@ -43,6 +43,8 @@ pub struct UndoRequest {
     pub run: Option<String>,
     /// True to install the earlier version of upgraded and removed packages.
     pub packages: bool,
+/// True if no person has asked for this undo.
+pub is_automatic: bool,
 }
 
 /// Rolls a run back. With [`RunMode::Noop`], only plans that. Also returns the id of that run.
@@ -411,6 +413,7 @@ hint: Some(format!("to revoke the key there too, declare an `ssh_key` with `user
 struct Selection<'l> {
     target: &'l StoredLog,
     packages: bool,
+    is_automatic: bool,
     /// Log of a killed undo of that run.
     interrupted: Option<&'l StoredLog>,
     /// A later apply that has changed something, and is not undone.
@@ -462,6 +465,7 @@ impl<'l> Selection<'l> {
             later,
             newer: Some(newer),
             packages: what.packages || unfinished.is_some_and(|undo| undo.packages),
+is_automatic: what.is_automatic,
             interrupted,
         })
     }
@@ -480,7 +484,8 @@ impl<'l> Selection<'l> {
             self.packages,
             interrupted.as_ref(),
         );
-        let holdings = view.holdings(None, None)?;
+        if self.is_automatic { undo.keep_leavers_out(); }
+let holdings = view.holdings(None, None)?;
         // A part of a file belongs to another manifest only if that has changed the file, which the
         // undo sees by itself.
         let others = holdings.iter().filter(|holding| {
