@@ -137,32 +137,28 @@ fn drift_is_reported_and_repaired() {
     node.run(&["apply", "site.wasm.tar"]).success();
     node.write("root/srv/note", "one\nthree\n");
     let before = snapshot(&node);
-    assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode", "--reveal"]), @"
+    assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]), @"
     exit 2
     --- stdout
     plan of site
 
       ~ file.note will be updated (drift: changed since the last run)
           content:
-            @@ -2 +2 @@
-            -three
-            +two
+            only its owner may read the old content; `--reveal` shows the difference
 
       > file.gated is skipped: `control { if }` is false on this node
 
     plan: 1 to update, 1 skipped, 1 unchanged
     ");
     assert_eq!(snapshot(&node), before);
-    assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--reveal"]), @"
+    assert_snapshot!(node.run(&["apply", "site.wasm.tar"]), @"
     exit 0
     --- stdout
     apply of site
 
       ~ file.note updated (drift: changed since the last run)
           content:
-            @@ -2 +2 @@
-            -three
-            +two
+            only its owner may read the old content; `--reveal` shows the difference
 
       > file.gated is skipped: `control { if }` is false on this node
 

@@ -106,9 +106,14 @@ fn no_variable_file_is_ignored() {
         let output = node.run(&["validate", "site.hcl", "--on=all"]).to_string();
         assert!(output.starts_with("exit 65") && output.contains(error), "{name}: {output}");
     }
-let node = layered();
-node.write("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256");
-assert!(node.run(&["compile", "site.hcl", "--host=web1"]).exits_with(65).stderr.contains("ANSIBLE_VAULT_PASSWORD_FILE"));
+    let node = layered();
+    node.write("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256");
+    assert!(
+        node.run(&["compile", "site.hcl", "--host=web1", "-o=a"])
+            .exits_with(65)
+            .stderr
+            .contains("ANSIBLE_VAULT_PASSWORD_FILE")
+    );
 }
 
 #[test]

@@ -90,14 +90,19 @@ fn link_inside_the_repository_and_named_file_are_read() {
 
 #[test]
 fn untrusted_checkout_reaches_neither_ansible_nor_another_repository() {
-let other = "mkdir $PRIVATE/.git; touch $PRIVATE/site.hcl; rm site.hcl; ln -s $PRIVATE site.hcl";
-for (attack, check, error) in [
-(r#"echo '{"all":{"hosts":{"a":{}}}}' > ../hosts.json"#, format!("{} --on all --hosts hosts.json", CHECKS[1]), "Ansible can run scripts"),
-(other, CHECKS[1].to_owned(), "project"),
-] {
-let (has_passed, output) = run(&job(attack), &format!("{check} --untrusted"));
-assert!(!has_passed && output.contains(error), "{output}");
-}
+    let other =
+        "mkdir $PRIVATE/.git; touch $PRIVATE/site.hcl; rm site.hcl; ln -s $PRIVATE site.hcl";
+    for (attack, check, error) in [
+        (
+            r#"echo '{"all":{"hosts":{"a":{}}}}' > ../hosts.json"#,
+            format!("{} --on all --hosts hosts.json", CHECKS[2]),
+            "Ansible can run scripts",
+        ),
+        (other, CHECKS[2].to_owned(), "project"),
+    ] {
+        let (has_passed, output) = run(&job(attack), &format!("{check} --untrusted"));
+        assert!(!has_passed && output.contains(error), "{output}");
+    }
 }
 
 #[test]
@@ -134,7 +139,7 @@ fn checkout_chooses_no_program_and_no_image() {
         (
             "touch inventory",
             "validate infra --untrusted --hosts infra/inventory",
-            "would run the scripts",
+            "can run scripts",
         ),
         (":", "plan infra --untrusted", "is not safe"),
     ] {

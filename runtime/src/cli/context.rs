@@ -9,11 +9,11 @@ use runtime_bundle::BundleFile;
 use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
 use runtime_command::output::OutputOptions;
+use runtime_controller::Decryption;
 use runtime_controller::git::Checkout;
 use runtime_controller::{
     CompileRequest, ComponentDescription, TargetFacts, UnsavedFiles, manifest_directory,
 };
-use runtime_controller::Decryption;
 use runtime_distribution::{Address, Registry};
 use runtime_model::author::RunAuthor;
 use runtime_model::digest::ComponentDigest;

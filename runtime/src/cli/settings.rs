@@ -59,14 +59,19 @@ pub(super) fn read(
     overrides: &[(String, String)],
     is_untrusted: bool,
 ) -> Result<Settings, CommandError> {
-    if is_untrusted { runtime_controller::Project::distrust_all(); }
-let mut settings = Settings::default();
+    if is_untrusted {
+        runtime_controller::Project::distrust_all();
+    }
+    let mut settings = Settings::default();
     if let Some(directory) = directory.filter(|directory| directory.join(FILE_NAME).exists()) {
         let path = directory.join(FILE_NAME);
         let invalid = |reason| CommandError::InvalidFile { path: path.clone(), reason };
         #[cfg(unix)]
-        if !is_untrusted && directory.join(".").metadata()
-            .is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o002 != 0)
+        if !is_untrusted
+            && directory
+                .join(".")
+                .metadata()
+                .is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o002 != 0)
         {
             return Err(invalid("every user can write to its directory; move your project, or run `chmod o-w` on it".into()));
         }

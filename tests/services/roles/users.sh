@@ -30,7 +30,7 @@ role "users" {
   people = {
     "ada.l" = { keys = ["$(cat /root/key.pub)"], sudo = true, groups = ["adm"] }
     bob     = { keys = ["$(cat /root/other.pub)"] }
-    carl    = { keys = [], uid = 2000, comment = "a\"b;c", password_hash = sensitive("\$6\$salt\$IFnjQHjNWjYTGLbkEPW0nyR9IGUKJqkn\";") }
+    carl    = { keys = [], uid = 2000, comment = "a\"b;c" }
   }
   leavers = ["eve", "never"]
 }
@@ -39,7 +39,7 @@ test "$(login ada.l@10.0.0.2 'sudo whoami; echo $SHELL')" = "root
 /bin/bash"
 not login bob@10.0.0.2 true; not login eve@10.0.0.2 true
 test "$(id -Gn bob)" = bob; test "$(stat -c %U /home/eve/notes)" = eve; not id never
-test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'; getent shadow carl | grep 'Jqkn";:'
+test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'
 
 # She returns, hides her keys behind a link, and leaves again. A lock by hand stays.
 sed 1,4d site.hcl > without; sed -i 's/"eve", //' site.hcl; usermod -e 1 carl
@@ -56,3 +56,6 @@ log_out ada.l; remove
 not login ada.l@10.0.0.2 true; not login -i /root/other bob@10.0.0.2 true
 
 id eve
+
+echo 'role "users" { people = { dan = { keys = [], password_hash = sensitive("$6$salt$IFnjQHjNWjYTGLbkEPW0nyR9IGUKJqkn\";") } } }' > site.hcl
+exits 1 apply --allow-removals; not grep Jqkn /etc/shadow

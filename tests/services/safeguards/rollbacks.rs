@@ -49,9 +49,14 @@ fn leaver_stays_out_if_the_run_fails() {
     assert_prints(&hosts, "undo --on web1", 3, "its earlier keys log in again");
     assert!(logs_in(&hosts, "bob"));
 
-hosts.write("site.hcl", lock_out() + r#"role "users" { leavers = ["bob"] }"#);
-assert_prints(&hosts, "apply --on web1 --confirm 3s --allow-removals", 1, "the login works again");
-assert!(!logs_in(&hosts, "bob"));
+    hosts.write("site.hcl", lock_out() + r#"role "users" { leavers = ["bob"] }"#);
+    assert_prints(
+        &hosts,
+        "apply --on web1 --confirm 5s --allow-removals",
+        1,
+        "the login works again",
+    );
+    assert!(!logs_in(&hosts, "bob"));
 }
 
 #[test]

@@ -401,15 +401,22 @@ impl<'r> Convergence<'r> {
         } else if self.has_only_repaired(id, report)? {
             ("it has only corrected drift".to_owned(), "correct the failure, and apply again")
         } else if self.has_changes {
-            let own = undo::UndoRequest { run: Some(id.to_string()), packages: false, is_automatic: true };
+            let own = undo::UndoRequest {
+                run: Some(id.to_string()),
+                packages: false,
+                is_automatic: true,
+            };
             let (_, undo) = undo::undo_in_session(session, &own, true)?;
             let Some(service) = self.service_broken_by(&undo, report) else {
                 let note = undo_note("the run has failed, so its changes are rolled back", &undo);
                 report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
                 return Ok(Some(run_ending(&undo)));
             };
-            let redo =
-                undo::UndoRequest { run: undo.run.map(|run| run.to_string()), packages: true, is_automatic: true };
+            let redo = undo::UndoRequest {
+                run: undo.run.map(|run| run.to_string()),
+                packages: true,
+                is_automatic: true,
+            };
             let (_, redo) = undo::undo_in_session(session, &redo, true)?;
             report.notes.push(undo_note("the rollback is itself rolled back", &redo));
             (

@@ -289,7 +289,10 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     let _ = fs::rename(&pending, &expired);
     let Some(PendingConfirmation { run, .. }) = read_json(&expired) else { return Ok(None) };
     let report = loop {
-        match undo_run(request, &UndoRequest { run: Some(run.to_string()), packages: false, is_automatic: true }) {
+        match undo_run(
+            request,
+            &UndoRequest { run: Some(run.to_string()), packages: false, is_automatic: true },
+        ) {
             Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL_INTERVAL),
             // The run was killed before its first change.
             Err(NodeError::NoLog { .. }) => break None,

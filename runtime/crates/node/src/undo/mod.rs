@@ -43,8 +43,8 @@ pub struct UndoRequest {
     pub run: Option<String>,
     /// True to install the earlier version of upgraded and removed packages.
     pub packages: bool,
-/// True if no person has asked for this undo.
-pub is_automatic: bool,
+    /// True if no person has asked for this undo.
+    pub is_automatic: bool,
 }
 
 /// Rolls a run back. With [`RunMode::Noop`], only plans that. Also returns the id of that run.
@@ -465,7 +465,7 @@ impl<'l> Selection<'l> {
             later,
             newer: Some(newer),
             packages: what.packages || unfinished.is_some_and(|undo| undo.packages),
-is_automatic: what.is_automatic,
+            is_automatic: what.is_automatic,
             interrupted,
         })
     }
@@ -484,8 +484,10 @@ is_automatic: what.is_automatic,
             self.packages,
             interrupted.as_ref(),
         );
-        if self.is_automatic { undo.keep_leavers_out(); }
-let holdings = view.holdings(None, None)?;
+        if self.is_automatic {
+            undo.keep_leavers_out();
+        }
+        let holdings = view.holdings(None, None)?;
         // A part of a file belongs to another manifest only if that has changed the file, which the
         // undo sees by itself.
         let others = holdings.iter().filter(|holding| {
