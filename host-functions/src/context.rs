@@ -1,6 +1,7 @@
 //! State that the host keeps for an *attempt*, which is one instance of a module that works on one
 //! resource: permissions, phase, handles, and what its calls did.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -77,6 +78,8 @@ pub struct HostContext {
     pub refresh_causes: Option<Vec<String>>,
     /// True once the guest has named the command that rolls its change back.
     pub(crate) has_undo_command: bool,
+    /// Paths that unconfined programs write, each with the objects that it had at first.
+    pub(crate) program_outputs: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
     /// Last error of a host call, which can be shown although the messages of the guest are
     /// withheld.
     pub last_error: Option<String>,
@@ -130,6 +133,7 @@ impl HostContext {
             secret_usage: SecretUsage::default(),
             refresh_causes: None,
             has_undo_command: false,
+            program_outputs: BTreeMap::new(),
             last_error: None,
             is_of_host: false,
             restored_moved_secret: None,
@@ -155,6 +159,14 @@ impl HostContext {
     pub(crate) fn set_undo_resource(&mut self, resource: &str, secret_limit: Option<SecretLimit>) {
         resource.clone_into(&mut self.permissions.resource);
         self.permissions.secret_limit = secret_limit;
+    }
+
+    /// Returns a context of the host with the grant of a module, for a program or request that this module has named for an undo.
+    pub(crate) fn with_grant(&self, grant: &host_access::Grant) -> Self {
+        let mut context = Self::of_host(&self.node, &[], self.deadline);
+        context.permissions.resource.clone_from(&self.permissions.resource);
+        context.permissions.grant = Arc::new(grant.clone());
+        context
     }
 
     /// Extends the effects to the real home of a user, if they ask for that. Trees around it then

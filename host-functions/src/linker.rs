@@ -28,6 +28,9 @@ pub fn add_to_linker<T: HostView + Send + 'static>(linker: &mut Linker<T>) -> wa
     unstable::upgrades::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::backups::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::checks::add_to_linker::<T, Data>(linker, T::host)?;
+    unstable::containers::add_to_linker::<T, Data>(linker, T::host)?;
+    unstable::tools::add_to_linker::<T, Data>(linker, T::host)?;
+    unstable::user_units::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::logins::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::permissions::add_to_linker::<T, Data>(linker, T::host)?;
     host::results::add_to_linker::<T, Data>(linker, T::host)?;

@@ -5,6 +5,7 @@
 mod agent;
 mod beginners;
 mod blocks;
+mod builtin_programs;
 mod builtin_roles;
 mod bundle;
 mod cache;

@@ -292,6 +292,13 @@ fn effects(paths: &str) -> Vec<PermittedEffect> {
         Domain::Process | Domain::Http => "*",
         Domain::Parameter => "net.ipv4.ip_forward",
         Domain::Firewall => "filter",
+        Domain::UserUnit => "web/demo.service",
+        Domain::Container
+        | Domain::Image
+        | Domain::Port
+        | Domain::Volume
+        | Domain::Network
+        | Domain::Registry => "demo",
     };
     let objects = Domain::ALL.map(|domain| effect(domain.as_str(), named(domain), domain.verbs()));
     objects.into_iter().chain([effect("path", paths, &["read", "write"])]).collect()

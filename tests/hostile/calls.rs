@@ -221,7 +221,15 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn package_and_service_calls_follow_contract() {
-        try_interfaces(&["packages", "upgrades", "systemd", "openrc"]);
+        try_interfaces(&[
+            "packages",
+            "upgrades",
+            "systemd",
+            "openrc",
+            "containers",
+            "user-units",
+            "tools",
+        ]);
     }
 
     #[test]
@@ -248,6 +256,9 @@ mod root {
             "upgrades",
             "systemd",
             "openrc",
+            "containers",
+            "user-units",
+            "tools",
             "kernel",
             "assets",
             "facts",

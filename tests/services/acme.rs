@@ -73,6 +73,22 @@ fn one_apply_gives_nginx_a_public_certificate() {
     shell(
         "systemctl is-active certbot.timer; test -x /etc/letsencrypt/renewal-hooks/deploy/reload-www.test",
     );
+
+    // Files from an old server stay in use until their successor exists.
+    shell("cd /etc/letsencrypt; cp -rL live copy; rm -r live archive renewal; mv copy live");
+    let copied = served();
+    node.compile(&site(r#"["unknown.test"]"#));
+    let _ = node.site("apply").exits_with(1);
+    shell("nginx -t");
+    let _ = node.converges(&site(r#"["www.test", "shop.test"]"#));
+    assert!(served() != copied && is_valid("shop.test"));
+    assert_eq!(
+        shell("certbot certificates | grep 'Certificate Name'").trim(),
+        "Certificate Name: www.test"
+    );
+    assert_contains(&node.manifest("plan", &site("null")), "loses shop.test");
+    let _ = node.run(&["undo", "--yes"]).success();
+    assert_eq!(served(), copied);
 }
 
 #[test]
@@ -107,10 +123,30 @@ curl -sd "{\"host\": \"_acme-challenge.$CERTBOT_DOMAIN.\", \"value\": \"$CERTBOT
             "cd /etc/letsencrypt/live; for name in all www.test; do openssl verify -CAfile /root/root.pem -untrusted $name/chain.pem $name/cert.pem || true; done",
         )
     };
+    let policy = crate::services::container_rights::suggest_policy(&node, &site);
+    let with_hook = site.replace("webroot", "options = [\"--pre-hook=id\"]\nwebroot");
+    assert_contains(&node.manifest("apply", &with_hook).exits_with(4), "--pre-hook");
+    shell("chown daemon /srv/www; runuser -u daemon -- ln -s /root /srv/www/.well-known");
+    assert_contains(&node.manifest("plan", &site).exits_with(1), ".well-known");
+    shell("rm /srv/www/.well-known");
     node.settles(&site);
     assert_eq!(verified(), "all/cert.pem: OK\nwww.test/cert.pem: OK\n");
     shell("rm -r /etc/letsencrypt/live/www.test");
     let _ = node.converges(&site);
+    node.machine.write(
+        "/etc/runtime/policy.hcl",
+        format!("{policy}deny {{ files = [\"/etc/letsencrypt/archive/**\"] }}\n"),
+    );
+    assert_contains(
+        &node
+            .manifest(
+                "apply",
+                &resource("acme_certificate", "all", r#"name = "all"; ensure = "absent""#),
+            )
+            .exits_with(4),
+        "denies",
+    );
+    node.machine.write("/etc/runtime/policy.hcl", policy);
     let _ = node.converges(DELETING);
     assert_eq!(
         shell("ls /etc/letsencrypt/renewal /etc/letsencrypt/archive | grep -c 'all\\|www' || true"),

@@ -3,7 +3,7 @@
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
 pub(super) const DOCKER: &str = "docker.io docker-cli docker-compose";
-const PODMAN: &str = "podman aardvark-dns nftables passt uidmap";
+pub(super) const PODMAN: &str = "podman aardvark-dns nftables passt uidmap";
 
 pub(super) const DELETING: &str = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n\
     resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = \"a\"\n}\n\
@@ -27,7 +27,7 @@ pub(super) const REGISTRY: &str = r#"htpasswd -Bbc /etc/docker/registry/users an
     docker rmi localhost:5000/web:1; rm -r /root/.docker"#;
 
 /// The machine has no controller for the number of processes, and no overlay can lie on its overlay.
-const PODMAN_SETTINGS: &str = "printf '[containers]\\npids_limit = 0\\n' > /etc/containers/containers.conf
+pub(super) const PODMAN_SETTINGS: &str = "printf '[containers]\\npids_limit = 0\\n' > /etc/containers/containers.conf
     printf '[storage]\\ndriver = \"vfs\"\\nrunroot = \"/run/containers/storage\"\\ngraphroot = \"/var/lib/containers/storage\"\\n' > /etc/containers/storage.conf";
 
 fn undo(node: &ServiceTestMachine) {
@@ -178,10 +178,9 @@ fn compose_takes_over_project_that_somebody_has_started() {
         )
     };
     let state = || (shell("docker ps -q | wc -l"), node.neighbour("10.0.0.2:8080/cgi-bin/show"));
-    let _ = node.converges(&site(""));
-    assert_eq!(state(), ("1\n".to_owned(), "kept".to_owned()));
-    undo(&node);
-    assert_eq!(state().0, "2\n");
+    node.compile(&site(""));
+    let _ = node.site("apply").success();
+    assert_eq!(state(), ("2\n".to_owned(), "kept".to_owned()));
     let _ = node.converges(&site(r#"ensure = "absent""#));
     undo(&node);
     assert_eq!(state(), ("2\n".to_owned(), "kept".to_owned()));
@@ -190,6 +189,52 @@ fn compose_takes_over_project_that_somebody_has_started() {
     assert_eq!(state().1, "kept");
     undo(&node);
     assert_eq!(state().0, "0\n");
+
+    // Whoever can change one of these files can become root.
+    shell("useradd eve; cd /srv/app; mkdir more; touch .env more/env; echo 'include: [more/a.yaml]' >> compose.yaml
+    echo 'services: { a: { image: web, env_file: env } }' > more/a.yaml");
+    for path in ["", "/compose.override.yaml", "/.env", "/more/a.yaml", "/more/env"] {
+        shell(&format!("chown -R root /srv/app; chown eve /srv/app{path}"));
+        assert_contains(
+            &node.site("apply").exits_with(1),
+            &format!("another user can change `/srv/app{path}`"),
+        );
+    }
+    shell("usermod -aG docker eve");
+    let _ = node.site("plan").exits_with(2);
+    assert_contains(
+        &node.manifest("plan", &site("").replace("name = \"app", "name = \"new")),
+        "is not declared",
+    );
+    node.machine.write("/srv/app/.env", "A=\"first\"second half\"\n");
+    assert!(!node.site("apply").exits_with(1).to_string().contains("half"));
+    shell("rm /srv/app/.env");
+
+    let built = |version: &str| {
+        let file = |name: &str, content: &str| {
+            resource(
+                "file",
+                name,
+                &format!(r#"path = "/srv/built/{name}"; parents = true; content = "{content}""#),
+            )
+        };
+        "manifest { name = \"built\" }\n".to_owned()
+            + &file("Dockerfile", &format!(r"FROM web\nENV GREETING={version}"))
+            + &file(
+                "project",
+                &format!(
+                    "services: {{ a: {{ build: ., ports: ['8081:80'], labels: [{version}] }} }}"
+                ),
+            )
+            + &resource(
+                "compose",
+                "a",
+                r#"name = "built"; path = "/srv/built/project"; meta { subscribe = [file.Dockerfile] }"#,
+            )
+    };
+    let _ = (node.converges(&built("one")), node.converges(&built("two")));
+    undo(&node);
+    assert_eq!(node.neighbour("10.0.0.2:8081/cgi-bin/show"), "one");
 
     shell("sed -i s/image/imag/ /srv/app/compose.yaml");
     node.compile(&site(""));
@@ -200,7 +245,9 @@ fn compose_takes_over_project_that_somebody_has_started() {
 fn compose_pulls_with_login_and_follows_its_files() {
     let node = ServiceTestMachine::debian_13(&format!("{DOCKER} docker-registry apache2-utils"));
     let shell = |script: &str| node.machine.shell(script);
-    shell(&format!("{IMAGE}; import docker localhost:5000/web:1; {REGISTRY}; mkdir /srv/app"));
+    shell(&format!(
+        "{IMAGE}; import docker localhost:5000/web:1; {REGISTRY}; mkdir /srv/app /root/.docker; echo '{{\"psFormat\": \"kept\"}}' > /root/.docker/config.json"
+    ));
     let site = |greeting: &str| {
         let services = r#"{ web = { image = "localhost:5000/web:1", ports = ["8080:80"], env_file = "web.env" }, job = { image = "localhost:5000/web:1", command = ["true"], restart = "no" } }"#;
         [
@@ -214,6 +261,10 @@ fn compose_pulls_with_login_and_follows_its_files() {
     };
     let show = || node.neighbour("10.0.0.2:8080/cgi-bin/show");
     assert!(!node.settles(&site("one")).contains("s3cret"));
+    assert_eq!(
+        shell("cd /root/.docker; grep -q kept config.json; stat -c %a config.json"),
+        "600\n"
+    );
     shell("docker exec app-web-1 sh -c 'echo kept > /data/note'; systemctl stop docker-registry");
     assert_eq!(show(), "one kept");
 
@@ -294,14 +345,14 @@ fn quadlets_run_for_system_and_user() {
     assert_eq!(show(), ["two", "two"]);
     undo(&node);
     assert_eq!(show(), ["one", "one"]);
-    node.machine.shell("cd /run/user/$(id -u app); mv bus hidden");
+    node.machine.shell("cd /run/user/$(id -u app); mv bus hidden; mv systemd/private .");
     node.compile(&resource(
         "user_service",
         "web",
         r#"name = "web"; user = "app"; ensure = "absent""#,
     ));
     assert_contains(&node.site("plan"), "does not answer");
-    node.machine.shell("cd /run/user/$(id -u app); mv hidden bus");
+    node.machine.shell("cd /run/user/$(id -u app); mv hidden bus; mv private systemd");
     node.machine.shell("systemctl --user -M app@ stop web");
     let _ = node.converges(&site("one"));
     node.compile(DELETING);

@@ -12,6 +12,8 @@ mod attacks;
 mod boot;
 mod builtin_types;
 mod certificates;
+mod confined_undo;
+mod container_rights;
 mod containers;
 mod downloads;
 mod everyday;

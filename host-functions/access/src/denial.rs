@@ -309,17 +309,16 @@ fn would_allow_running_writable_program(grant: &Grant, rule: &DenialRule) -> boo
 fn object_rule(domain: Domain, verb: &str, name: &str) -> Option<String> {
     let name = as_policy_literal(name.as_bytes())?;
     let list = match domain {
-        Domain::Package => "names",
-        Domain::Unit => "units",
-        Domain::User => "users",
-        Domain::Group => "groups",
-        Domain::Parameter => "parameters",
-        Domain::Firewall => "tables",
+        _ if domain.interface() == crate::HostInterface::Containers => {
+            let list = if verb == crate::objects::PRIVILEGED { verb } else { domain.policy_list() };
+            return Some(format!("containers {{ {list} = [\"{name}\"] }}"));
+        }
         Domain::Http => return None,
         Domain::Process if verb == CONNECT => {
             return Some(format!("processes {{ {verb} = [\"{name}\"] }}"));
         }
         Domain::Process => return Some(format!("processes {{ {verb} = [[\"{name}\", \"**\"]] }}")),
+        _ => domain.policy_list(),
     };
     let interface = domain.interface().as_str();
     Some(format!("{interface} {{\n    {list} = [\"{name}\"]\n    verbs = [\"{verb}\"]\n  }}"))

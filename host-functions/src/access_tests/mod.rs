@@ -29,7 +29,7 @@ use crate::bindings::runtime::unstable::{
     kernel, openrc,
     permissions::{self, Host as _},
 };
-use crate::bindings::runtime::unstable::{logins, upgrades};
+use crate::bindings::runtime::unstable::{containers, logins, tools, upgrades, user_units};
 use crate::error::HostCallError;
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
 
@@ -250,6 +250,34 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("processes#query", is_denied(processes::Host::query(context, program()))),
         ("processes#after-undo", is_denied(processes::Host::after_undo(context, program()))),
         ("processes#capture", is_denied(processes::Host::capture(context, program()))),
+        ("containers#inspect", is_denied(containers::Host::inspect(context, container()))),
+        (
+            "containers#change",
+            is_denied(containers::Host::change(context, container(), containers::Action::Stop, 0)),
+        ),
+        (
+            "containers#check-login",
+            is_denied(containers::Host::check_login(
+                context,
+                "a".into(),
+                "a".into(),
+                containers::Text { parts: Vec::new() },
+            )),
+        ),
+        ("user-units#status", is_denied(user_units::Host::status(context, "web/a.service".into()))),
+        (
+            "user-units#change",
+            is_denied(user_units::Host::change(
+                context,
+                "web/a.service".into(),
+                user_units::Action::Stop,
+            )),
+        ),
+        (
+            "tools#declare-path",
+            is_denied(tools::Host::declare_path(context, "/a".into(), tools::PathUse::Data)),
+        ),
+        ("tools#offer-undo", is_denied(tools::Host::offer_undo(context, Vec::new()))),
         ("logins#protection", is_denied(logins::Host::protection(context, "web".into()))),
         ("logins#read", is_denied(logins::Host::read(context, "web".into()))),
         ("logins#revoke", is_denied(logins::Host::revoke(context, "web".into()))),
@@ -439,6 +467,13 @@ fn refusals(permissions: Permissions, phase: Phase) -> BTreeSet<String> {
         .collect()
 }
 
+fn container() -> containers::Declaration {
+    containers::Declaration {
+        settings: r#"{"name":"web","restart":"no"}"#.into(),
+        values: Vec::new(),
+    }
+}
+
 fn all_packages() -> upgrades::Selection {
     upgrades::Selection { security_only: false, exclude: Vec::new() }
 }
@@ -457,6 +492,7 @@ mod root {
         expected.remove("log#panic");
         expected.remove("processes#pause");
         expected.remove("secrets#join");
+        expected.remove("tools#offer-undo");
         expected.remove("kernel#local-time");
         assert_eq!(
             refusals(no_rights(), Phase::Recover),

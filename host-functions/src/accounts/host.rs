@@ -115,6 +115,10 @@ impl accounts::Host for HostContext {
         let request = requests::delete_user(&name);
         self.authorize(&request)?;
         self.refuse_superusers_account(&request, AccountKind::User, &name)?;
+        // The systemd of a lingering user is a process, which would keep the account from being deleted.
+        if self.node().user(&name)?.is_some() {
+            self.set_lingering(&name, false)?;
+        }
         self.record_user(&name)?;
         self.with_change_mark(|context| {
             let (node, deadline) = (context.node(), context.deadline());

@@ -131,6 +131,14 @@ impl HostContext {
         if let Some(what) = self.node().protected().find_path(real_path, object_impact(request)) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
+        if !self.may_read_secret(real_path)
+            && self
+                .secret_engine_directories()
+                .iter()
+                .any(|directory| host_access::is_beneath(real_path, directory))
+        {
+            return Err(self.deny(request, DenialRule::SecretFile { path: real_path.to_vec() }));
+        }
         let denied =
             self.denied_objects().real_patterns.iter().find(|pattern| pattern.matches(real_path));
         denied

@@ -48,6 +48,7 @@ pub use inspect::{InspectedObject, inspect};
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;
 pub use object::{ContentName, Detail, FileContent, FileHandle, FileKind, Observation, Obstacles};
+pub(crate) use secret_files::has_private_key;
 pub use staged::Staged;
 
 pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};

@@ -24,7 +24,7 @@ use crate::tree::secret_files::SecretFile;
 
 /// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or
 /// in a JSON string.
-pub(super) fn has_private_key(content: &[u8]) -> bool {
+pub(crate) fn has_private_key(content: &[u8]) -> bool {
     let has_header = |line: &[u8]| {
         let Some(start) = memchr::memmem::find(line, b"-----BEGIN ") else { return false };
         let (before, header) = line.split_at(start);

@@ -52,7 +52,7 @@ impl wit::Host for HostContext {
         let access = requests::change(&request);
         self.authorize(&access)?;
         let agent = self.http_agent(&access, "change", &request)?;
-        self.record_action(UndoAction::Irreversible(format!("it has sent `{}`", access.subject)))?;
+        self.record_action(UndoAction::has_sent(&access.subject))?;
         self.mark_change();
         self.send(&agent, &request)
     }

@@ -3,7 +3,8 @@
 
 mod host;
 pub(crate) mod requests;
-mod transport;
+pub(crate) mod transport;
+pub(crate) mod undo;
 
 use std::fs::File;
 use std::io::{ErrorKind, Read as _};

@@ -17,11 +17,11 @@ use ureq::unversioned::transport::{
 
 /// Resolver that returns the same addresses for any name.
 #[derive(Debug)]
-pub(super) struct FixedAddresses(pub(super) Vec<SocketAddr>);
+pub(crate) struct FixedAddresses(pub(crate) Vec<SocketAddr>);
 
 impl FixedAddresses {
     /// Returns the resolver for a connector that needs no address.
-    pub(super) fn unused() -> Self {
+    pub(crate) fn unused() -> Self {
         Self(vec![SocketAddr::from(([0, 0, 0, 0], 0))])
     }
 }
@@ -36,7 +36,7 @@ impl Resolver for FixedAddresses {
 
 /// Connects to the local socket that it holds open.
 #[derive(Debug)]
-pub(super) struct UnixConnector(pub(super) OwnedFd);
+pub(crate) struct UnixConnector(pub(crate) OwnedFd);
 
 impl Connector for UnixConnector {
     type Out = UnixTransport;
@@ -61,7 +61,7 @@ impl Connector for UnixConnector {
 }
 
 #[derive(Debug)]
-pub(super) struct UnixTransport {
+pub(crate) struct UnixTransport {
     stream: UnixStream,
     buffers: LazyBuffers,
 }

@@ -99,10 +99,15 @@ impl kernel::Host for HostContext {
 
     fn firewall_declarations(&mut self, table: String) -> Result<Vec<String>, HostCallError> {
         firewall::check_name(&table)?;
-        self.authorize(&host_access::AccessRequest {
+        let mut request = host_access::AccessRequest {
             function: "kernel.firewall-declarations",
             ..requests::read_firewall(&table)
-        })?;
+        };
+        // The answer comes from the manifest, and not from the kernel.
+        if self.permissions().grant.builtin {
+            request.permissions.clear();
+        }
+        self.authorize(&request)?;
         Ok(if self.permissions().grant.builtin {
             self.node().firewall_declarations()
         } else {

@@ -30,7 +30,13 @@ impl wit::Host for HostContext {
         let is_watched = !self.permissions().grant.builtin;
         let report = self.report_of_query("processes.query", &command, is_watched)?;
         self.require_answer(&report, &command)?;
-        self.query_result(&report, &command)
+        let mut result = self.query_result(&report, &command)?;
+        // A sensitive value such as `postgres` may be in any answer. The type needs that answer, and the report is masked.
+        if report.ended == ProcessStatus::Exited(0) && !reads_secret(&report, &command) {
+            (result.stdout, result.stderr) = (report.stdout.to_vec(), report.stderr.to_vec());
+            (result.cut, result.withheld) = (report.cut, false);
+        }
+        Ok(result)
     }
 
     fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -41,6 +47,7 @@ impl wit::Host for HostContext {
         let report = self.run_program(&command);
         // The program may have changed any package.
         self.node().packages().invalidate();
+        self.record_new_outputs()?;
         self.guest_result(&report?, &command, true)
     }
 
@@ -149,12 +156,13 @@ impl HostContext {
         action: fn(RecordedCommand) -> UndoAction,
     ) -> Result<(), HostCallError> {
         let command = self.command(command)?;
-        if command.writes.is_some() {
-            return Err(HostCallError::invalid("an undo cannot confine its program"));
-        }
         let request = requests::for_undo(function, &command, self.inputs_of_run(&command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, &command)?;
+        // The host cannot tell whether the program would delete the data. The undo then keeps the change.
+        if command.writes.is_some() && self.permissions().holds_data {
+            return Ok(());
+        }
         self.has_undo_command = true;
         self.record_action(action(self.recorded_command(&command)?))
     }

@@ -15,6 +15,7 @@ pub(crate) mod requests;
 mod reveal;
 mod sandbox;
 mod start;
+mod tools;
 mod validate;
 mod writable_tree;
 

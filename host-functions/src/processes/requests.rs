@@ -25,7 +25,9 @@ pub(crate) fn for_undo(
     command: &Command,
     inputs: ProgramInputs,
 ) -> AccessRequest {
-    command_request(function, Operation::Change, "run", command, inputs)
+    command_request(function, Operation::Change, "run", command, inputs).needs_all(
+        command.writes.iter().flatten().flat_map(|path| write_directory(path).permissions),
+    )
 }
 
 /// A confined program can do anything to the files in a directory that it writes.

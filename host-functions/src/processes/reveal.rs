@@ -40,12 +40,22 @@ impl RevealedOutput {
 impl HostContext {
     /// Shows the operator the output that the guest and the report do not get, if the operator has asked for that.
     pub(crate) fn reveal(&self, command: &Command, report: &ProcessReport) {
-        let Some(revealed) = self.node().revealed() else { return };
-        let mut text =
+        let text =
             String::from_utf8_lossy(&[&*report.stdout, &*report.stderr].concat()).into_owned();
+        self.reveal_text(&command.program.to_string(), text, command.slots());
+    }
+
+    /// The same for the output of a program or container that has got the values in these `slots`.
+    pub(crate) fn reveal_text<'s>(
+        &self,
+        source: &str,
+        mut text: String,
+        slots: impl IntoIterator<Item = &'s str>,
+    ) {
+        let Some(revealed) = self.node().revealed() else { return };
         self.node().known_secrets().mask(&mut text);
         // The known values lack hashes, and short values.
-        let values = command.slots().filter_map(|slot| self.assets().secret(slot));
+        let values = slots.into_iter().filter_map(|slot| self.assets().secret(slot));
         for value in values.filter(|value| !value.trim_ascii().is_empty()) {
             text = text.replace(&*String::from_utf8_lossy(value.trim_ascii()), MASK);
         }
@@ -53,11 +63,7 @@ impl HostContext {
         if !lines.is_empty() {
             let (resource, last) =
                 (&self.permissions().resource, &lines[lines.len().saturating_sub(MAX_LINES)..]);
-            revealed.add(&format!(
-                "output of `{}` for {resource}:\n{}",
-                command.program,
-                last.concat()
-            ));
+            revealed.add(&format!("output of `{source}` for {resource}:\n{}", last.concat()));
         }
     }
 }

@@ -74,7 +74,7 @@ const FOREIGN_MEMORY_BYTES: u64 = 512 << 20;
 
 impl HostContext {
     /// Returns the sandbox for an authorized command. Its program cannot pass a secret file to the guest.
-    pub(super) fn private_copy(&mut self, command: &Command) -> Result<PrivateCopy, HostCallError> {
+    pub(crate) fn private_copy(&mut self, command: &Command) -> Result<PrivateCopy, HostCallError> {
         let grant = Arc::clone(&self.permissions().grant);
         let mut secret_files = self.node().secret_files().existing(self.node().root());
         secret_files.retain(|path| !self.may_read_secret(path.as_os_str().as_bytes()));
@@ -100,6 +100,7 @@ impl HostContext {
         // Withheld output is not enough here: the module could learn the content from exit codes.
         view.hidden.extend(secret_files.into_iter().map(PathBuf::into_os_string));
         view.hidden.extend(self.private_system_paths(command, &view));
+        view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));
         view.requires_open_watch = view.known_secret_files.is_some() && self.has_movable_secret();
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
         view.visible = Some(self.visible_patterns(command, &view));
@@ -197,7 +198,7 @@ impl HostContext {
                     inputs,
                     missing: None,
                 };
-                let request = requests::query(command, self.inputs(command)?);
+                let request = self.request_of(command)?;
                 return Err(self.deny(&request, rule));
             }
             sockets.push(path.into());
@@ -205,11 +206,16 @@ impl HostContext {
         Ok(sockets)
     }
 
+    fn request_of(&self, command: &Command) -> Result<host_access::AccessRequest, HostCallError> {
+        let request = if command.writes.is_some() { requests::run } else { requests::query };
+        Ok(request(command, self.inputs(command)?))
+    }
+
     /// Finds the addresses of the TCP servers that `command` names.
     fn resolved_servers(&mut self, command: &Command) -> Result<Vec<RelayedServer>, HostCallError> {
         let mut servers = Vec::new();
         for server in &command.servers {
-            let request = requests::query(command, self.inputs(command)?);
+            let request = self.request_of(command)?;
             let may_be_local =
                 self.permissions().grant.objects.grants_local_server(&server.to_string());
             let addresses = self.resolve_server(&request, server, may_be_local)?;

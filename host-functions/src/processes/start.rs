@@ -211,8 +211,8 @@ impl HostContext {
                 self.record_object(ObjectName::Mount(path), Extent::Whole).map(drop)
             });
         }
-        // An undo would repeat a confined program without its confinement.
-        let can_repeat = !command.withholds_output() && command.writes.is_none();
+        let can_repeat = !command.withholds_output()
+            && (command.writes.is_none() || !self.permissions().holds_data);
         match (self.has_undo_command, self.refresh_causes.is_some() && can_repeat) {
             (true, _) => Ok(()),
             (false, true) => {
@@ -222,26 +222,44 @@ impl HostContext {
         }
     }
 
+    pub(crate) fn recorded_module(&self) -> RecordedModule {
+        let Permissions { module, grant, .. } = self.permissions();
+        RecordedModule {
+            name: module.name.clone(),
+            digest: module.digest.clone(),
+            is_builtin: grant.builtin,
+            signer: grant.signer.clone(),
+        }
+    }
+
+    /// Returns the names of the node's secrets that a program or request may have.
+    pub(crate) fn recorded_secrets(&self, has_sensitive_value: bool) -> Vec<String> {
+        match &self.permissions().secret_limit {
+            Some(limit) if has_sensitive_value => limit.paths.keys().cloned().collect(),
+            _ => Vec::new(),
+        }
+    }
+
     pub(super) fn recorded_command(
         &self,
         command: &Command,
     ) -> Result<RecordedCommand, HostCallError> {
-        let Permissions { module, grant, secret_limit, .. } = self.permissions();
-        let limits = secret_limit.iter().filter(|_| command.slots().next().is_some());
+        // Version 0.2.0 knows no `confined`. With this isolation, it runs the program without an effect, and not with all rights.
+        let isolation = if command.writes.is_some() {
+            ProcessIsolation::Confined(PrivateCopy::default())
+        } else {
+            ProcessIsolation::Free
+        };
         Ok(RecordedCommand {
             shown: command.display_line(),
             has_secret: command.withholds_output(),
-            spec: self.spec(command, ProcessIsolation::Free)?.into(),
-            module: RecordedModule {
-                name: module.name.clone(),
-                digest: module.digest.clone(),
-                is_builtin: grant.builtin,
-                signer: grant.signer.clone(),
-            },
+            spec: self.spec(command, isolation)?.into(),
+            confined: command.writes.is_some().then(|| command.clone().into()),
+            module: self.recorded_module(),
             causes: self.refresh_causes.clone().unwrap_or_default(),
             line: command.line(),
             inputs: self.inputs_of_run(command)?.into(),
-            secrets: limits.flat_map(|limit| limit.paths.keys().cloned()).collect(),
+            secrets: self.recorded_secrets(command.slots().next().is_some()),
         })
     }
 

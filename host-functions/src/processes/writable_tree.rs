@@ -113,7 +113,7 @@ impl HostContext {
         }
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::Symlink => return Ok(()),
-            FileType::RegularFile => return self.check_file(entry, path, &stat, links),
+            FileType::RegularFile => return self.check_file(entry, path, &stat, depth == 1, links),
             FileType::Directory if depth < MAX_DEPTH => {}
             FileType::Directory => return Err(refusal(path, "is nested too deeply")),
             _ => return Err(refusal(path, "is a socket, pipe or device")),
@@ -141,6 +141,7 @@ impl HostContext {
         entry: &ResolvedPath,
         path: &[u8],
         stat: &Stat,
+        is_at_top: bool,
         links: &mut HardLinks,
     ) -> Result<(), HostCallError> {
         let by_descriptor = format!("/proc/self/fd/{}/", entry.parent.as_raw_fd());
@@ -150,9 +151,20 @@ impl HostContext {
         if has_rights && !self.permissions().grant.files.setuid {
             return Err(refusal(path, "has a set-ID bit or capabilities"));
         }
-        if self.find_secret_mark(entry, stat).is_some_and(|mark| !self.may_read_secret(&mark.path))
+        // The sandbox hides a secret at its own path. But the program can open its directory to others, or rename a subdirectory.
+        let stays_hidden = stat.st_mode & 0o004 == 0
+            && stat.st_nlink == 1
+            && is_at_top
+            && self.node().secret_files().at(self.node().root(), entry).is_some();
+        if !stays_hidden
+            && self
+                .find_secret_mark(entry, stat)
+                .is_some_and(|mark| !self.may_read_secret(&mark.path))
         {
-            return Err(refusal(path, "holds a secret that the module may not read"));
+            return Err(refusal(
+                path,
+                "holds a secret that the module may not read; give it the mode 0600 at the top of the directory, or move it out",
+            ));
         }
         if stat.st_nlink > 1 {
             let names = (path.to_vec(), u64::from(stat.st_nlink));

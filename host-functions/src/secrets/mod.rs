@@ -28,6 +28,14 @@ const MAX_DERIVED_SLOTS: usize = 16;
 pub(crate) struct SecretUsage {
     comparisons: usize,
     derived_slots: usize,
+    comparisons_of_variables: usize,
+}
+
+impl SecretUsage {
+    /// Each comparison with the variables of a container tests a guess.
+    pub(crate) fn count_comparison_of_variables(&mut self) -> Result<(), HostCallError> {
+        count_use(&mut self.comparisons_of_variables, 16, "comparisons of variables")
+    }
 }
 
 /// Assets with one more sensitive value.

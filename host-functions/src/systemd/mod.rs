@@ -16,6 +16,7 @@ pub(crate) mod requests;
 mod tools;
 pub(crate) mod undo;
 mod unit;
+mod user_units;
 mod wait;
 
 use std::collections::BTreeSet;

@@ -237,7 +237,7 @@ impl HostContext {
         )
     }
 
-    fn finish_job(&self, job: SystemdJob, name: &UnitName) -> Result<(), HostCallError> {
+    pub(super) fn finish_job(&self, job: SystemdJob, name: &UnitName) -> Result<(), HostCallError> {
         let systemd = self.node().systemd();
         // The run may have used up the limit of starts.
         let _ = systemd.reset_failed(name, self.deadline());

@@ -23,7 +23,9 @@ use crate::files::labels::Label;
 use crate::files::resolved_path::ResolvedPath;
 
 /// Files in which programs of the system keep passwords or their hashes, by directory and name.
-const PASSWORD_FILES: [(&[u8], &[u8]); 6] = [
+const PASSWORD_FILES: [(&[u8], &[u8]); 8] = [
+    (b"/root/.docker/", b"config.json"),
+    (b"/run/containers/0/", b"auth.json"),
     (b"/etc/", b"shadow"),
     (b"/etc/", b"shadow-"),
     (b"/etc/", b"gshadow"),

@@ -63,12 +63,24 @@ pub(crate) enum UndoAction {
     Repeat(RecordedCommand),
     /// The module has named this command to roll its change back.
     Undo(RecordedCommand),
+    /// The same for a request to a server.
+    Send(crate::http::undo::RecordedRequest),
     /// The run has done something of which there is no record. The text says what.
     Irreversible(String),
 }
 
 impl UndoAction {
     pub(super) const HAS_RUN: &str = "it has run";
+    pub(super) const HAS_SENT: &str = "it has sent";
+
+    pub(crate) fn has_sent(request: impl std::fmt::Display) -> Self {
+        Self::Irreversible(format!("{} `{request}`", Self::HAS_SENT))
+    }
+
+    /// Returns true if a module has named the action to roll its change back.
+    pub(super) fn is_inverse(&self) -> bool {
+        matches!(self, Self::Undo(_) | Self::Send(_))
+    }
 
     /// Returns the record of a program whose changes are unknown.
     pub(crate) fn has_run(program: impl std::fmt::Display) -> Self {
@@ -83,6 +95,9 @@ pub(crate) struct RecordedCommand {
     pub(crate) shown: String,
     pub(crate) has_secret: bool,
     pub(crate) spec: Box<ProcessSpec>,
+    /// For a confined program. An undo makes its sandbox anew, from the node and the policy of that day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) confined: Option<Box<crate::processes::Command>>,
     pub(crate) module: RecordedModule,
     /// Resources whose changes have made a refresh run it.
     pub(crate) causes: Vec<String>,

@@ -1,11 +1,11 @@
 //! Compares the log of a run with the node, and decides what an undo does.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::objects::pattern::words;
-use host_access::{ObjectGrant, SecretLimit, join};
+use host_access::{Grant, ObjectGrant, SecretLimit, join};
 
 use super::access;
 use super::log::{ChangedObject, Log, RecordedCommand, UndoAction};
@@ -73,6 +73,8 @@ pub struct Undo {
     pub(super) log: Log,
     /// Has the names that the policy denies.
     pub(super) denied: ObjectGrant,
+    /// Today's grant of the module that has named an action, by the index of that action.
+    pub(super) grants: BTreeMap<usize, Grant>,
     /// Paths that a killed attempt at this undo was changing.
     pub(super) interrupted_paths: Vec<Vec<u8>>,
     /// Steps for the objects, newest first, and then those for actions.
@@ -110,7 +112,15 @@ impl Undo {
             steps.extend(planner.step(index, object, half_restored.contains(&object.name)));
         }
         keep_occupied_directories(&context, &log, &mut steps);
+        let mut grants = BTreeMap::new();
         for (index, (_, resource, action)) in log.actions.iter().enumerate() {
+            let mut if_granted = |checked: Result<Grant, String>| match checked {
+                Ok(grant) => {
+                    grants.insert(index, grant);
+                    StepEffect::Run
+                }
+                Err(reason) => StepEffect::Keep(reason),
+            };
             let (subject, effect) = match action {
                 _ if is_undone_by_later_command(&log, index) => continue,
                 UndoAction::Refresh { service, .. } if !was_active(&context, &log, service) => {
@@ -126,11 +136,12 @@ impl Undo {
                 UndoAction::Repeat(command) if needs_deleted_file(command, &steps) => continue,
                 UndoAction::Repeat(command) | UndoAction::Undo(command) => {
                     let checked = policy::check_command(&context, policy, resource, command);
-                    (
-                        command.shown.clone(),
-                        checked.map_or_else(StepEffect::Keep, |()| StepEffect::Run),
-                    )
+                    (command.shown.clone(), if_granted(checked))
                 }
+                UndoAction::Send(request) => (
+                    request.target.to_string(),
+                    if_granted(policy::check_request(policy, resource, request)),
+                ),
                 UndoAction::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
             };
             let step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
@@ -138,7 +149,8 @@ impl Undo {
                 (&other.resource, &other.subject, &other.effect)
                     == (resource, &step.subject, &step.effect)
             };
-            if !steps.iter().any(is_same) {
+            // Two steps with the same line can differ in their input.
+            if action.is_inverse() || !steps.iter().any(is_same) {
                 steps.push(step);
             }
         }
@@ -147,7 +159,7 @@ impl Undo {
             _ => None,
         };
         let interrupted_paths = half_restored.into_iter().filter_map(path).collect();
-        Self { context, log, denied, interrupted_paths, steps }
+        Self { context, log, denied, grants, interrupted_paths, steps }
     }
 
     /// Keeps the accounts of leavers disabled. A leaver could otherwise block the new login that must confirm the run.
@@ -169,7 +181,7 @@ impl Undo {
     /// Returns true if only refreshes have failed, or nothing. Another undo of the run could do no more.
     pub fn has_restored_all(&self) -> bool {
         let is_refresh = |step: &UndoStep| match step.source {
-            LogPosition::Action(index) => !matches!(self.log.actions[index].2, UndoAction::Undo(_)),
+            LogPosition::Action(index) => !self.log.actions[index].2.is_inverse(),
             LogPosition::Object(_) => false,
         };
         self.steps
@@ -217,14 +229,16 @@ fn needs_deleted_file(command: &RecordedCommand, steps: &[UndoStep]) -> bool {
 fn is_undone_by_later_command(log: &Log, index: usize) -> bool {
     let (_, resource, action) = &log.actions[index];
     let is_program = match action {
-        UndoAction::Irreversible(what) => what.starts_with(UndoAction::HAS_RUN),
+        UndoAction::Irreversible(what) => {
+            [UndoAction::HAS_RUN, UndoAction::HAS_SENT].iter().any(|start| what.starts_with(start))
+        }
         UndoAction::Repeat(command) => !command.causes.is_empty(),
         _ => false,
     };
     is_program
         && log.actions[index..]
             .iter()
-            .any(|(_, other, later)| other == resource && matches!(later, UndoAction::Undo(_)))
+            .any(|(_, other, later)| other == resource && later.is_inverse())
 }
 
 fn was_active(context: &HostContext, log: &Log, service: &ObjectName) -> bool {
@@ -235,7 +249,11 @@ fn was_active(context: &HostContext, log: &Log, service: &ObjectName) -> bool {
         .map(|object| object.before.clone());
     let before = before
         .or_else(|| context.state_of(service, super::Extent::Whole, ContentCopy::Nothing).ok());
-    matches!(before, Some(ObjectState::Service(state)) if state.is_active)
+    match before {
+        Some(ObjectState::Service(state)) => state.is_active,
+        Some(ObjectState::Container(state)) => state.is_started,
+        _ => false,
+    }
 }
 
 struct Planner<'p> {
@@ -290,6 +308,11 @@ impl Planner<'_> {
                 present.boot == after.boot
                     || matches!(before, ObjectState::Service(before) if before.boot == present.boot)
             }
+            // A container may have crashed since, and somebody may have removed it then.
+            (ObjectState::Container(present), Some(ObjectState::Container(after))) => {
+                present.origin == after.origin
+            }
+            (ObjectState::Absent, Some(ObjectState::Container(_))) => true,
             (ObjectState::Groups(_), _) | (_, None) => true,
             (present, Some(after)) => present.matches(after),
         };

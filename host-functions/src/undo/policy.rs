@@ -24,21 +24,45 @@ pub trait UndoPolicy {
     fn allows_secret(&self, secret: &str, resource: &str) -> bool;
 }
 
-/// Returns the reason why the policy refuses a command of `resource`.
+/// Returns the grant under which a command of `resource` runs, or the reason why the policy refuses it.
 pub(super) fn check_command(
     context: &HostContext,
     policy: &dyn UndoPolicy,
     resource: &str,
     command: &RecordedCommand,
-) -> Result<(), String> {
+) -> Result<Grant, String> {
     let grant = policy.grant(&command.module)?;
     let line = Vec::from_iter(command.line.iter().map(Option::as_deref));
-    if grant.objects.check_command("run", &line, &command.inputs).is_err()
+    let mut servers = command.confined.iter().flat_map(|confined| &confined.servers);
+    if servers.any(|server| {
+        !grant.objects.grants_command(host_access::CONNECT, &[Some(&server.to_string())])
+    }) || grant.objects.check_command("run", &line, &command.inputs).is_err()
         || context.is_denied_program(&grant, command.spec.program.as_bytes())
     {
         return Err(format!("the policy no longer lets `{}` run it", command.module.name));
     }
-    match command.secrets.iter().find(|secret| !policy.allows_secret(secret, resource)) {
+    check_secrets(policy, resource, &command.secrets).map(|()| grant)
+}
+
+/// The same for a request.
+pub(super) fn check_request(
+    policy: &dyn UndoPolicy,
+    resource: &str,
+    request: &crate::http::undo::RecordedRequest,
+) -> Result<Grant, String> {
+    let grant = policy.grant(&request.module)?;
+    if !grant.objects.grants_request("change", &request.target, false) {
+        return Err(format!("the policy no longer lets `{}` send it", request.module.name));
+    }
+    check_secrets(policy, resource, &request.secrets).map(|()| grant)
+}
+
+fn check_secrets(
+    policy: &dyn UndoPolicy,
+    resource: &str,
+    secrets: &[String],
+) -> Result<(), String> {
+    match secrets.iter().find(|secret| !policy.allows_secret(secret, resource)) {
         Some(secret) => Err(format!("the policy no longer gives it the secret `{secret}`")),
         None => Ok(()),
     }
@@ -48,7 +72,9 @@ pub(super) fn check_command(
 pub(super) fn is_denied(denied: &ObjectGrant, object: &ObjectName) -> bool {
     let (domain, name) = match object {
         ObjectName::OpenrcService(name) => (Domain::Unit, format!("{name}.service")),
-        ObjectName::Memberships(user) => (Domain::User, user.clone()),
+        ObjectName::Memberships(user) | ObjectName::Lingering(user) => (Domain::User, user.clone()),
+        ObjectName::UserUnit(name) => (Domain::UserUnit, name.clone()),
+        ObjectName::Container(_, name) => (Domain::Container, name.clone()),
         _ => match object.claim().and_then(|(domain, name)| Some((Domain::parse(domain)?, name))) {
             Some(claim) => claim,
             None => return false,
@@ -70,6 +96,10 @@ pub(super) fn check_object(
     let has_denied_part = match (object, present, earlier) {
         (ObjectName::Path(TextOrBytes(path)), ..) => context.is_denied(path),
         (ObjectName::Mount(path), ..) => context.is_denied(path.as_bytes()),
+        (.., ObjectState::Container(earlier)) => earlier.mounted_paths.iter().any(|path| {
+            let real = context.node().real_directory(path.as_bytes());
+            real.is_none_or(|real| context.pattern_that_denies(&real).is_some())
+        }),
         (_, ObjectState::Groups(present), ObjectState::Groups(earlier)) => present
             .symmetric_difference(earlier)
             .any(|group| denied.denies(Domain::Group, group).is_some()),

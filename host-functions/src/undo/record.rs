@@ -8,6 +8,7 @@ use super::recorder::recording_error;
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, TextOrBytes};
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
+use crate::engines::EngineApi;
 use crate::error::HostCallError;
 use crate::log::Level;
 use crate::systemd::is_read_at_reload;
@@ -34,6 +35,17 @@ impl HostContext {
             }
             ObjectName::Unit(name) => self.unit_state(name).map(ObjectState::Service),
             ObjectName::OpenrcService(name) => self.openrc_state(name).map(ObjectState::Service),
+            ObjectName::UserUnit(name) => self.user_unit_state(name).map(ObjectState::Service),
+            ObjectName::Lingering(user) => {
+                let is_active = self.lingers(user)?;
+                Ok(ObjectState::Service(super::ServiceState {
+                    is_active,
+                    boot: is_active.then(|| "enabled".to_owned()).into_iter().collect(),
+                }))
+            }
+            ObjectName::Container(engine, name) => Ok(EngineApi::new(self, *engine)
+                .state(name)?
+                .map_or(ObjectState::Absent, |state| ObjectState::Container(state.into()))),
             ObjectName::User(name) => self.account_state(AccountKind::User, name),
             ObjectName::Group(name) => self.account_state(AccountKind::Group, name),
             ObjectName::Memberships(user) => self.groups_of(user).map(ObjectState::Groups),
@@ -192,6 +204,7 @@ impl HostContext {
         /// Time for the states that a program or systemd must tell, also after the deadline of the
         /// resource.
         const STATE_QUERY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
+        self.mark_new_keys();
         let (node, deadline) = (Arc::clone(self.node()), self.deadline());
         let changing = node
             .recorder()

@@ -10,6 +10,7 @@ use super::log::{ChangedObject, RecordedCommand, UndoAction};
 use super::plan::{LogPosition, STEP_TIMEOUT, StepEffect, Undo};
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::accounts::AccountKind;
+use crate::engines::EngineApi;
 use crate::error::HostCallError;
 use crate::packages::{PackageChange, PackageManager, PackageVerb};
 use crate::processes::native::{ProcessIsolation, ProcessSpec, ProcessStatus};
@@ -58,10 +59,19 @@ impl Undo {
     fn step_indices(&self, stage: UndoStage) -> Vec<usize> {
         let is_in_stage = |position: &usize| match self.steps[*position].source {
             LogPosition::Action(index) => match self.log.actions[index].2 {
-                UndoAction::Undo(_) => stage == UndoStage::UndoCommands,
+                UndoAction::Undo(_) | UndoAction::Send(_) => stage == UndoStage::UndoCommands,
                 _ => stage == UndoStage::Refreshes,
             },
             LogPosition::Object(index) => match &self.log.objects[index] {
+                // A new container needs its engine to go, and an old one needs its files to return.
+                ChangedObject { name: ObjectName::Container(..), before, .. } => {
+                    stage
+                        == if *before == ObjectState::Absent {
+                            UndoStage::StopServices
+                        } else {
+                            UndoStage::StartServices
+                        }
+                }
                 ChangedObject { before: ObjectState::Service(_), .. } => {
                     matches!(stage, UndoStage::StopServices | UndoStage::StartServices)
                 }
@@ -195,6 +205,22 @@ impl Undo {
             (ObjectName::OpenrcService(name), ObjectState::Service(state)) => {
                 context.restore_openrc_service(name, state, stage == UndoStage::StartServices)
             }
+            (ObjectName::UserUnit(name), ObjectState::Service(state)) => {
+                context.restore_user_unit(name, state, stage == UndoStage::StartServices)
+            }
+            (ObjectName::Lingering(user), ObjectState::Service(state)) => {
+                if state.is_active == (stage == UndoStage::StartServices) {
+                    context.set_lingering(user, state.is_active)
+                } else {
+                    Ok(())
+                }
+            }
+            (ObjectName::Container(engine, name), ObjectState::Container(state)) => {
+                EngineApi::new(context, *engine).restore(name, Some(state))
+            }
+            (ObjectName::Container(engine, name), ObjectState::Absent) => {
+                EngineApi::new(context, *engine).restore(name, None)
+            }
             (ObjectName::User(name), _) => {
                 context.restore_account(AccountKind::User, name, &earlier)
             }
@@ -285,11 +311,17 @@ impl Undo {
 
     fn run_action(&mut self, index: usize) -> Result<(), HostCallError> {
         let (number, _, action) = self.log.actions[index].clone();
+        let unrecorded =
+            |error| HostCallError::Other(format!("recording that the step is done: {error}"));
         match &action {
             UndoAction::Refresh { service, is_reload } => {
                 self.context.record_object(service.clone(), Extent::Whole)?;
                 self.context.record_action(action.clone())?;
                 match service {
+                    ObjectName::UserUnit(name) => self.context.restart_user_unit(name),
+                    ObjectName::Container(engine, name) => {
+                        EngineApi::new(&self.context, *engine).restart(name)
+                    }
                     ObjectName::Unit(name) => self.context.refresh_unit(name, *is_reload),
                     ObjectName::OpenrcService(name) => {
                         self.context.refresh_openrc_service(name, *is_reload)
@@ -297,25 +329,43 @@ impl Undo {
                     _ => Ok(()),
                 }
             }
-            UndoAction::Repeat(command) => {
-                self.context.record_action(action.clone()).and_then(|()| self.run(command))
-            }
+            UndoAction::Repeat(command) => self
+                .context
+                .record_action(action.clone())
+                .and_then(|()| self.run(command, &self.grants[&index])),
             UndoAction::Undo(command) => {
                 self.context.record_action(UndoAction::has_run(&command.shown))?;
-                self.run(command)?;
-                self.log.mark_done(number).map_err(|error| {
-                    HostCallError::Other(format!("recording that the command has run: {error}"))
-                })
+                self.run(command, &self.grants[&index])?;
+                self.log.mark_done(number).map_err(unrecorded)
+            }
+            UndoAction::Send(request) => {
+                self.context.record_action(UndoAction::has_sent(&request.target))?;
+                self.context.send_recorded(request.clone(), &self.grants[&index])?;
+                self.log.mark_done(number).map_err(unrecorded)
             }
             UndoAction::Irreversible(_) => Ok(()),
         }
     }
 
-    fn run(&self, command: &RecordedCommand) -> Result<(), HostCallError> {
+    fn run(
+        &self,
+        command: &RecordedCommand,
+        grant: &host_access::Grant,
+    ) -> Result<(), HostCallError> {
+        let isolation = match &command.confined {
+            Some(confined) => {
+                ProcessIsolation::Confined(self.context.with_grant(grant).private_copy(confined)?)
+            }
+            None => ProcessIsolation::Free,
+        };
         let node = self.context.node();
         let ran =
             own_spec(node.root(), &[], STEP_TIMEOUT, ProcessIsolation::Free).and_then(|own| {
-                node.runner().run(&ProcessSpec { root: own.root, ..*command.spec.clone() })
+                node.runner().run(&ProcessSpec {
+                    root: own.root,
+                    isolation,
+                    ..*command.spec.clone()
+                })
             });
         let report = ran.map_err(|error| {
             HostCallError::Other(format!(

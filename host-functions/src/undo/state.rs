@@ -45,6 +45,11 @@ pub(crate) enum ObjectName {
     Path(TextOrBytes),
     Unit(String),
     OpenrcService(String),
+    /// `USER/UNIT`.
+    UserUnit(String),
+    /// The systemd of this user, as far as it runs without a login.
+    Lingering(String),
+    Container(container_settings::Engine, String),
     User(String),
     /// A group without its members.
     Group(String),
@@ -70,7 +75,12 @@ impl ObjectName {
             Self::Package(_, subject) | Self::Hold(_, subject) => {
                 Some((Domain::Package.as_str(), subject.name.clone()))
             }
-            Self::OpenrcService(_) | Self::Memberships(_) | Self::Mount(_) => None,
+            Self::OpenrcService(_)
+            | Self::Memberships(_)
+            | Self::Mount(_)
+            | Self::UserUnit(_)
+            | Self::Lingering(_)
+            | Self::Container(..) => None,
         }
     }
 }
@@ -79,7 +89,11 @@ impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (kind, name) = match self {
             Self::Path(TextOrBytes(path)) => return f.write_str(&escape_bytes(path)),
-            Self::Unit(name) | Self::OpenrcService(name) => ("service", name),
+            Self::Unit(name) | Self::OpenrcService(name) | Self::UserUnit(name) => {
+                ("service", name)
+            }
+            Self::Lingering(name) => ("lingering of", name),
+            Self::Container(_, name) => ("container", name),
             Self::User(name) => ("user", name),
             Self::Group(name) => ("group", name),
             Self::Memberships(name) => ("groups of", name),
@@ -110,6 +124,7 @@ pub(crate) enum ObjectState {
     Absent,
     Path(Box<PathState>),
     Service(ServiceState),
+    Container(Box<crate::engines::ContainerState>),
     /// Lines of an account, by the path of their file.
     Account(BTreeMap<String, Vec<TextOrBytes>>),
     Groups(BTreeSet<String>),
@@ -189,6 +204,9 @@ impl ObjectState {
 
     /// Returns true if both are equal in all that both describe.
     pub(super) fn matches(&self, other: &Self) -> bool {
+        if let (Self::Container(own), Self::Container(other)) = (self, other) {
+            return own.matches(other);
+        }
         let (Self::Path(own), Self::Path(other)) = (self, other) else { return self == other };
         let is_same_kind = match (&own.kind, &other.kind) {
             (PathKind::File(None), PathKind::File(_))
@@ -234,6 +252,7 @@ impl ObjectState {
                 // An old system has the hash in the second field.
                 escape_bytes(public.0.splitn(3, |byte| *byte == b':').nth(2)?)
             }
+            Self::Container(container) => container.summary(),
             Self::Groups(groups) => listed(groups),
             Self::Value(value) if value.trim().contains('\n') => {
                 format!("{} lines", value.lines().count())

@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use runtime_sdk::Facilities;
-use runtime_sdk::processes::Status;
+use runtime_sdk::files::{Attributes, Detail, Object};
+use runtime_sdk::processes::{Command, Status};
 use runtime_sdk::simple::*;
+use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
+use runtime_sdk::unstable::tools::{PathUse, declare_path};
+use runtime_sdk::{Effect, Facilities, HostError, log};
 
 const ENVIRONMENT: &[&str] =
     &["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin"];
@@ -17,25 +20,39 @@ const CERTBOT: Tool =
         .unconfined()
         .exclusive()
         .only_runs();
-const SHELL: Tool =
-    Tool::new(&["/bin/sh", "-es", "**"]).environment(ENVIRONMENT).stdin().unconfined();
+const VERSION: Tool =
+    Tool::new(&["/usr/bin/env", "certbot", "--version"]).environment(ENVIRONMENT).only_queries();
+const DESCRIBE: Tool = Tool::new(&[
+    "/usr/bin/openssl",
+    "x509",
+    "-noout",
+    "-ext",
+    "subjectAltName",
+    "-dates",
+    "-in",
+    "/etc/letsencrypt/live/*/fullchain.pem",
+])
+.only_queries();
+const OUTLASTS: Tool = Tool::new(&[
+    "/usr/bin/openssl",
+    "x509",
+    "-noout",
+    "-checkend",
+    "*",
+    "-in",
+    "/etc/letsencrypt/live/*/fullchain.pem",
+])
+.only_queries();
 
 const HOOKS: &str = "/etc/letsencrypt/renewal-hooks/deploy";
+const TIMERS: [&str; 2] = ["certbot.timer", "certbot-renew.timer"];
 
-/// Start of each script. `files` are all that certbot keeps of one certificate.
-const PRELUDE: &str = "name=$3; files=\"live/$name archive/$name renewal/$name.conf\"\n";
+/// Services that listen on port 80, which the plugin `standalone` needs.
+const WEB_SERVERS: [&str; 5] =
+    ["apache2.service", "caddy.service", "haproxy.service", "httpd.service", "nginx.service"];
 
-/// Prints the names of the certificate, the state of the timer, and `due` in the last fifth of its lifetime. certbot
-/// renews it in the last third.
-const READ: &str = r#"command -v certbot > /dev/null || exit 127
-path=/etc/letsencrypt/live/$name/fullchain.pem
-[ -s $path ] && [ -s ${path%/*}/privkey.pem ] && text=$(openssl x509 -noout -in $path -ext subjectAltName -startdate -enddate) || exit 0
-echo "$text" | grep -o 'DNS:[^, ]*'
-seconds() { date +%s -d "$(echo "$text" | sed -n "s/^$1=//p")"; }
-[ $(($(seconds notAfter) - $(date +%s))) -gt $((($(seconds notAfter) - $(seconds notBefore)) / 5)) ] || echo due
-for timer in certbot.timer certbot-renew.timer; do
-    if [ -e /usr/lib/systemd/system/$timer ] && [ ! -L /etc/systemd/system/timers.target.wants/$timer ]; then echo off $timer; fi
-done"#;
+/// Exit code of `env` if it does not find a program.
+const NOT_FOUND: u8 = 127;
 
 /// A certificate of Let's Encrypt or another ACME authority, in `/etc/letsencrypt/live/NAME`.
 #[derive(Resource, Clone)]
@@ -71,8 +88,113 @@ struct Lineage {
     /// Text of its file in `renewal`.
     settings: String,
     is_due: bool,
-    /// Timer of certbot that is not enabled.
-    idle_timer: Option<String>,
+}
+
+/// All that certbot keeps of one certificate.
+struct LineagePaths {
+    live: String,
+    archive: String,
+    renewal: String,
+}
+
+impl LineagePaths {
+    fn of(name: &str) -> Self {
+        let [live, archive, renewal] = ["live", "archive", "renewal"]
+            .map(|directory| format!("/etc/letsencrypt/{directory}/{name}"));
+        Self { live, archive, renewal: renewal + ".conf" }
+    }
+
+    fn all(&self) -> [&String; 3] {
+        [&self.archive, &self.live, &self.renewal]
+    }
+
+    fn exists(&self) -> Result<bool> {
+        Ok(list_directory(&self.live)?.or(list_directory(&self.archive)?).is_some()
+            || read_file(&self.renewal)?.is_some())
+    }
+
+    fn remove(&self) -> Result<()> {
+        remove_directory(&self.live)?;
+        remove_directory(&self.archive)?;
+        remove_file(&self.renewal)
+    }
+
+    /// Makes the certificate in `fresh` the next version of this one, as certbot does at a renewal.
+    fn take_over(&self, fresh: &Self) -> Result<()> {
+        let read = |path: &str| {
+            read_file(path)?.ok_or_else(|| Error::new(format!("certbot has not written `{path}`")))
+        };
+        let versions = list_directory(&self.archive)?.into_iter().flatten().flat_map(|name| {
+            name.trim_matches(|character: char| !character.is_ascii_digit()).parse::<u32>()
+        });
+        let version = versions.max().unwrap_or_default() + 1;
+        [&self.archive, &self.live]
+            .into_iter()
+            .try_for_each(|directory| make_directory(directory, "root"))?;
+        let files = [("cert", 0o644), ("chain", 0o644), ("fullchain", 0o644), ("privkey", 0o600)];
+        for (kind, mode) in files {
+            FileAccess { owner: "root", mode }.write(
+                &format!("{}/{kind}{version}.pem", self.archive),
+                read(&format!("{}/{kind}1.pem", fresh.archive))?,
+            )?;
+        }
+        for (kind, _) in files {
+            let link = Object::open(format!("{}/{kind}.pem", self.live).as_bytes())?;
+            link.observe(Detail::empty())?;
+            link.make_symlink(
+                format!(
+                    "{}/{kind}{version}.pem",
+                    self.archive.replace("/etc/letsencrypt", "../..")
+                )
+                .as_bytes(),
+                Attributes { owner: None, group: None, mode: None },
+            )?;
+        }
+        write_file(
+            &self.renewal,
+            read(&fresh.renewal)?
+                .replace(&fresh.archive, &self.archive)
+                .replace(&fresh.live, &self.live),
+        )?;
+        fresh.remove()
+    }
+}
+
+fn declare(path: &str, usage: &PathUse) -> Result<()> {
+    declare_path(path, usage).map_err(|error| Error::of_host("run certbot", &error))
+}
+
+/// Returns the number of the day in a date of openssl, such as `Jan  1 00:00:00 2027 GMT`.
+fn day_number(date: &str) -> Option<usize> {
+    let [month, day, _, year, _] = Vec::from_iter(date.split_whitespace())[..] else { return None };
+    // In a year that starts in March, the leap day comes last.
+    let month = "MarAprMayJunJulAugSepOctNovDecJanFeb".find(month)? / 3;
+    let year = year.parse::<usize>().ok()?.checked_sub(month / 10)?;
+    Some(year * 365 + year / 4 + (153 * month + 2) / 5 + day.parse::<usize>().ok()?)
+}
+
+/// Returns `None` on a node without systemd.
+fn unit_status(name: &str) -> Result<Option<systemd::Unit>> {
+    match systemd::status(name) {
+        Err(HostError::Unsupported(_)) => Ok(None),
+        status => Ok(Some(status?)),
+    }
+}
+
+fn is_active(unit: &str) -> Result<bool> {
+    Ok(unit_status(unit)?.is_some_and(|unit| matches!(unit.active_state, ActiveState::Active)))
+}
+
+/// Returns the timer of certbot, if it is not enabled.
+fn idle_timer() -> Result<Option<&'static str>> {
+    for timer in TIMERS {
+        if unit_status(timer)?.is_some_and(|unit| {
+            matches!(unit.file_state, Some(FileState::Disabled | FileState::Masked))
+        }) {
+            return Ok(Some(timer));
+        }
+    }
+    Ok(None)
 }
 
 impl Lineage {
@@ -112,10 +234,73 @@ impl Lineage {
 }
 
 impl Certificate {
-    fn script(&self, purpose: &str, body: impl Into<Text>) -> Call {
-        let mut text = Text::from(PRELUDE);
-        text.parts.extend(body.into().parts);
-        SHELL.with([purpose, "certificate", &self.name]).stdin(text)
+    /// Returns the name under which certbot requests the successor of files that it does not manage.
+    fn successor_name(&self) -> String {
+        format!("{}.successor", self.name)
+    }
+
+    fn reloaded_units(&self) -> impl Iterator<Item = String> {
+        self.reloaded()
+            .into_iter()
+            .map(|name| format!("{}.service", name.trim_end_matches(".service")))
+    }
+
+    /// Returns true if `options` has a hook that certbot has not stored for its renewals.
+    fn lacks_hook(&self, lineage: &Lineage) -> bool {
+        let stored = lineage.kept_options(&lineage.setting("authenticator").unwrap_or_default());
+        self.options.iter().flatten().any(|option| {
+            ["--pre-hook=", "--post-hook=", "--deploy-hook="]
+                .iter()
+                .any(|flag| option.starts_with(flag))
+                && !stored.contains(option)
+        })
+    }
+
+    fn declare_inputs(&self) -> Result<()> {
+        for path in ["/etc/letsencrypt/cli.ini", HOOKS, &LineagePaths::of(&self.name).renewal] {
+            declare(path, &PathUse::Configuration(None))?;
+        }
+        let programs = self
+            .dns_hook
+            .iter()
+            .chain(&self.dns_cleanup_hook)
+            .filter_map(|hook| hook.split(' ').next());
+        programs
+            .filter(|path| runtime_sdk::path::check(path).is_ok())
+            .try_for_each(|path| declare(path, &PathUse::Configuration(None)))?;
+        self.webroot.iter().try_for_each(|webroot| {
+            declare(
+                &format!("{}/.well-known/acme-challenge", webroot.trim_end_matches('/')),
+                &PathUse::Data,
+            )
+        })
+    }
+
+    fn warn_of_renewal(&self, lineage: Option<&Lineage>) -> Result<()> {
+        let has = |keys: &[&str]| {
+            lineage.is_some_and(|lineage| keys.iter().any(|key| lineage.setting(key).is_some()))
+                || self.options.iter().flatten().any(|option| option.contains("-hook"))
+        };
+        if self.reload.is_none()
+            && self.reloaded().is_empty()
+            && !has(&["renew_hook", "deploy_hook", "post_hook", "installer"])
+        {
+            log::warning(
+                "no service learns of a renewed certificate; list your services in `reload`, or write `reload = []`",
+            );
+        }
+        if self.plugin.as_deref() == Some("standalone")
+            && !has(&["pre_hook", "http01_port", "http01_address"])
+        {
+            for server in WEB_SERVERS {
+                if is_active(server)? {
+                    log::warning(&format!(
+                        "each renewal fails if `{server}` has port 80; use `webroot`, or stop that service with `--pre-hook=` in `options`"
+                    ));
+                }
+            }
+        }
+        Ok(())
     }
 
     fn host_names(&self) -> BTreeSet<String> {
@@ -147,24 +332,29 @@ impl Certificate {
         (!command.is_empty()).then(|| format!("#!/bin/sh\n[ \"$RENEWED_LINEAGE\" = /etc/letsencrypt/live/{name} ] || exit 0\n{command}"))
     }
 
+    /// Returns `None` unless certbot manages a whole certificate of this name.
     fn lineage(&self) -> Result<Option<Lineage>> {
-        let call = self.script("read", READ);
-        let finished = call.try_query()?;
-        if finished.status == Status::Exited(127) {
-            return Err(Error::NotReady(
-                "`certbot` is not installed yet; the manifest needs its package".to_owned(),
-            ));
-        }
-        let output = String::from_utf8_lossy(&call.require_success(finished)?.stdout).into_owned();
-        let names = BTreeSet::from_iter(
-            output.lines().filter_map(|line| Some(line.strip_prefix("DNS:")?.to_owned())),
-        );
-        let settings = read_file(&format!("/etc/letsencrypt/renewal/{}.conf", self.name))?;
-        Ok(settings.filter(|_| !names.is_empty()).map(|settings| Lineage {
+        let paths = LineagePaths::of(&self.name);
+        let has_key = list_directory(&paths.live)?
+            .is_some_and(|names| names.iter().any(|name| name == "privkey.pem"))
+            && list_directory(&paths.archive)?
+                .is_some_and(|names| names.iter().any(|name| name.starts_with("privkey")));
+        let (Some(settings), true) = (read_file(&paths.renewal)?, has_key) else { return Ok(None) };
+        let output =
+            String::from_utf8_lossy(&DESCRIBE.with([&self.name]).try_query()?.stdout).into_owned();
+        let names = output
+            .split([' ', ',', '\n'])
+            .filter_map(|word| Some(word.strip_prefix("DNS:")?.to_owned()))
+            .collect();
+        let day =
+            |field: &str| output.lines().find_map(|line| day_number(line.strip_prefix(field)?));
+        let Some((first, last)) = day("notBefore=").zip(day("notAfter=")) else { return Ok(None) };
+        // certbot renews in the last third of the lifetime, so its timer has failed by the last fifth.
+        let last_fifth = last.saturating_sub(first) as u64 * 86_400 / 5;
+        Ok(Some(Lineage {
             names,
             settings,
-            is_due: output.lines().any(|line| line == "due"),
-            idle_timer: output.lines().find_map(|line| Some(line.strip_prefix("off ")?.to_owned())),
+            is_due: OUTLASTS.with([&last_fifth.to_string(), &self.name]).exit_code()? != 0,
         }))
     }
 
@@ -195,7 +385,7 @@ impl Certificate {
         }
     }
 
-    fn request_arguments(&self, earlier: Option<&Lineage>) -> Vec<String> {
+    fn request_arguments(&self, name: &str, earlier: Option<&Lineage>) -> Vec<String> {
         let names = Vec::from_iter(self.host_names()).join(",");
         let authenticator = self.plugin.as_deref().unwrap_or(if self.webroot.is_some() {
             "webroot"
@@ -203,7 +393,7 @@ impl Certificate {
             "manual"
         });
         let values = [
-            ("cert-name", Some(self.name.as_str())),
+            ("cert-name", Some(name)),
             ("domains", Some(&names)),
             ("server", Some(&self.server)),
             ("authenticator", Some(authenticator)),
@@ -227,8 +417,12 @@ impl Certificate {
             .collect()
     }
 
-    fn request(&self, earlier: Option<&Lineage>) -> Result<()> {
-        let finished = CERTBOT.with(self.request_arguments(earlier)).try_run()?;
+    fn request(&self, name: &str, earlier: Option<&Lineage>) -> Result<()> {
+        LineagePaths::of(name)
+            .all()
+            .into_iter()
+            .try_for_each(|path| declare(path, &PathUse::Output))?;
+        let finished = CERTBOT.with(self.request_arguments(name, earlier)).try_run()?;
         if finished.status == Status::Exited(0) {
             return Ok(());
         }
@@ -262,29 +456,44 @@ impl Certificate {
             .into())
     }
 
-    /// The host keeps the files of the certificate, with its key, for an undo.
-    fn restore_on_undo(&self) -> Result<()> {
-        let save = "cd /etc/letsencrypt 2> /dev/null || exit 0; tar -czf - --ignore-failed-read $files 2> /dev/null | base64";
-        let saved = self.script("read", save).capture()?;
-        let restore =
-            Text::from("cd /etc/letsencrypt 2> /dev/null || exit 0; rm -rf $files; saved='")
-                .secret(&saved, Encoding::Raw)
-                .plain("'\n[ -z \"$saved\" ] || echo \"$saved\" | base64 -d | tar -xzpf -");
-        self.script("restore", restore).on_undo()
-    }
-
-    fn remove_files(&self) -> Result<()> {
-        self.script("remove", "cd /etc/letsencrypt 2> /dev/null || exit 0; rm -rf $files").run()
+    fn renew(&self, lineage: Option<&Lineage>) -> Result<()> {
+        let (own, successor) =
+            (LineagePaths::of(&self.name), LineagePaths::of(&self.successor_name()));
+        if !own.exists()? {
+            return self.request(&self.name, None);
+        }
+        if lineage.is_some() {
+            self.request(&self.name, lineage)?;
+        } else {
+            // certbot refuses a name with files that it does not manage, and a server may need these files until the request has succeeded.
+            successor.remove()?;
+            self.request(&self.successor_name(), None)?;
+            own.take_over(&successor)?;
+        }
+        for unit in self.reloaded_units() {
+            if is_active(&unit)? && !matches!(systemd::reload_or_restart(&unit)?, JobResult::Done) {
+                return Err(Diagnostic::new(format!(
+                    "`{unit}` has not loaded the new certificate"
+                ))
+                .hint(format!("read its log: `journalctl -u {unit}`"))
+                .into());
+            }
+        }
+        Ok(())
     }
 }
 
 impl Simple for Certificate {
     const NEEDS: &[Need] = &[
         CERTBOT.need(),
-        SHELL.need(),
+        VERSION.need(),
+        DESCRIBE.need(),
+        OUTLASTS.need(),
+        Need::objects("systemd", &["read", "restart"], "*"),
+        Need::objects("systemd", &["enable", "start"], "certbot*.timer"),
         Need::UNDO,
         Need::files_in(HOOKS),
-        Need::read("/etc/letsencrypt/renewal/**"),
+        Need::objects("files", &["read", "write"], "/etc/letsencrypt/**"),
     ];
     const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
@@ -376,8 +585,42 @@ impl Simple for Certificate {
         packages.chain(paths).chain([Order::after_all("firewall_rule")]).collect()
     }
 
+    fn uses(&self) -> Vec<Effect> {
+        let mut effects = Vec::from(TIMERS.map(|timer| Effect::unit(timer, &["enable", "start"])));
+        for paths in [&self.name, &self.successor_name()].map(|name| LineagePaths::of(name)) {
+            let trees = [&paths.live, &paths.archive].map(|directory| format!("{directory}/**"));
+            effects.extend(
+                paths.all().into_iter().chain(&trees).map(|path| Effect::write_path(path.as_str())),
+            );
+        }
+        effects.extend(self.reloaded_units().map(|unit| Effect::unit(&unit, &["restart"])));
+        if self.plugin.as_deref() == Some("standalone") {
+            effects.extend(WEB_SERVERS.map(|unit| Effect::unit(unit, &["read"])));
+        }
+        effects
+    }
+
+    /// A hook or an option can run any command as root, and certbot writes to the webroot. So a policy must list each of them.
+    fn commands(&self) -> Vec<Command> {
+        let values = [
+            ("manual-auth-hook", &self.dns_hook),
+            ("manual-cleanup-hook", &self.dns_cleanup_hook),
+            ("webroot-path", &self.webroot),
+        ];
+        let options = values
+            .into_iter()
+            .filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?)));
+        let options = Vec::from_iter(options.chain(self.options.iter().flatten().cloned()));
+        let start = Command::new("/usr/bin/env")
+            .argument("certbot")
+            .argument(format!("--cert-name={}", self.name));
+        Vec::from_iter(
+            (!options.is_empty()).then(|| options.into_iter().fold(start, Command::argument)),
+        )
+    }
+
     fn exists(&self) -> Result<bool> {
-        Ok(read_file(&format!("/etc/letsencrypt/renewal/{}.conf", self.name))?.is_some())
+        Ok(read_file(&LineagePaths::of(&self.name).renewal)?.is_some())
     }
 
     fn get(&self) -> Result<Option<Self>> {
@@ -386,42 +629,53 @@ impl Simple for Certificate {
             "plugin",
             "is needed for the challenge, or `webroot`, or `dns_hook`",
         )?;
-        let Some(lineage) = self.lineage()? else { return Ok(None) };
-        let mut found = self.of_lineage(&lineage);
-        // An attribute that the manifest leaves out is not compared, so `server` reports these.
+        self.declare_inputs()?;
+        let lineage = self.lineage()?;
+        self.warn_of_renewal(lineage.as_ref())?;
+        // The start of certbot takes a second, and its timer shows that it is installed.
+        if unit_status(TIMERS[0])?
+            .is_none_or(|timer| !matches!(timer.file_state, Some(FileState::Enabled)))
+            && VERSION.call().exit_code()? == NOT_FOUND
+        {
+            return Err(Error::NotReady(
+                "`certbot` is not installed yet; the manifest needs its package".to_owned(),
+            ));
+        }
+        Ok(lineage.map(|lineage| self.of_lineage(&lineage)))
+    }
+
+    fn problems(&self) -> Result<Vec<String>> {
+        let Some(lineage) = self.lineage()? else { return Ok(Vec::new()) };
+        let lost = Vec::from_iter(&lineage.names - &self.host_names()).join(" and ");
         let problems = [
-            (self.names.is_none() && found.names.is_some(), "has other names"),
+            (
+                self.names.is_none() && !lost.is_empty(),
+                &*format!("loses {lost}, unless `names` lists all names"),
+            ),
             (lineage.is_due, "expires soon, and was not renewed"),
-            (lineage.idle_timer.is_some(), "is not renewed, since the timer of certbot is off"),
+            (self.lacks_hook(&lineage), "is renewed without the hook in `options`"),
+            (idle_timer()?.is_some(), "is not renewed, since the timer of certbot is off"),
             (
                 read_file(&self.hook_path())? != self.hook(),
                 "reloads other services after a renewal",
             ),
         ];
-        if let Some((_, problem)) =
-            problems.into_iter().find(|(is_there, _)| *is_there && found.server == self.server)
-        {
-            found.server = format!("(the certificate {problem})");
-        }
-        Ok(Some(found))
+        Ok(problems
+            .into_iter()
+            .filter(|(is_there, _)| *is_there)
+            .map(|(_, problem)| problem.to_owned())
+            .collect())
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let lineage = self.lineage()?;
         let is_current = |lineage: &Lineage| {
-            !lineage.is_due && self.of_lineage(lineage).values().ok() == self.values().ok()
+            !lineage.is_due
+                && !self.lacks_hook(lineage)
+                && self.of_lineage(lineage).values().ok() == self.values().ok()
         };
         if !lineage.as_ref().is_some_and(is_current) {
-            self.restore_on_undo()?;
-            match lineage {
-                Some(_) => self.script("reload", self.reload_command()).after_undo()?,
-                // certbot would put the certificate beside the remains of an earlier one, as `NAME-0001`.
-                None => self.remove_files()?,
-            }
-            self.request(lineage.as_ref())?;
-            if lineage.is_some() {
-                self.script("reload", self.reload_command()).run()?;
-            }
+            self.renew(lineage.as_ref())?;
         }
         match self.hook() {
             hook if read_file(&self.hook_path())? == hook => {}
@@ -430,16 +684,15 @@ impl Simple for Certificate {
             }
             None => remove_file(&self.hook_path())?,
         }
-        if let Some(timer) = self.lineage()?.and_then(|lineage| lineage.idle_timer) {
-            self.script("stop-renewing", format!("systemctl disable --now {timer}")).on_undo()?;
-            self.script("renew", format!("systemctl enable --now {timer}")).run()?;
+        if let Some(timer) = idle_timer()? {
+            systemd::enable(timer)?;
+            systemd::start(timer)?;
         }
         Ok(())
     }
 
     fn delete(&self) -> Result<()> {
-        self.restore_on_undo()?;
-        self.remove_files()?;
+        LineagePaths::of(&self.name).remove()?;
         remove_file(&self.hook_path())
     }
 }

@@ -1,10 +1,13 @@
 //! Resource type `compose`: the containers of a project of Docker Compose.
 
+mod inputs;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use runtime_sdk::processes::{Status, pause};
 use runtime_sdk::simple::*;
+use runtime_sdk::unstable::tools::{PathUse, declare_path};
 use runtime_sdk::{Facilities, log};
 
 const ENVIRONMENT: &[&str] = &["HOME=/root", "PATH=/usr/local/bin:/usr/bin:/bin:/snap/bin"];
@@ -16,16 +19,9 @@ const DOCKER: Tool = Tool::new(&["/usr/bin/env", "docker", "**"])
     .stdin()
     .unconfined();
 
-/// The configuration has secrets. So this prints only the services with `restart: "no"`, and the line of an error.
-const JOBS: Tool = Tool::new(&[
-    "/bin/sh",
-    "-ec",
-    r#"config=$(docker "$@" config); printf '%s\n' "$config" | awk '/^  [^ ]/ { name = $1 } /^    restart: "no"$/ { print name }'"#,
-    "sh",
-    "**",
-])
-.environment(ENVIRONMENT)
-.only_queries();
+/// Starts of the errors of `docker compose config` that repeat no value. Other errors can quote a part of a secret.
+const ERRORS_WITHOUT_VALUES: [&str; 5] =
+    ["env file ", "open /", "stat /", "validating /", "yaml: line "];
 
 const EXISTS: Tool = Tool::new(&["/usr/bin/test", "-e", "*"]).only_queries();
 
@@ -47,7 +43,7 @@ struct Project {
     /// Absolute path of the project's file on the node.
     #[attribute(identity, role = NeededPath)]
     path: String,
-    /// Absolute paths of further files, which override the first. Default: `compose.override.yaml` for `compose.yaml`, if it exists.
+    /// Absolute paths of further files, which override the first. Default: the files with which the project was started.
     overrides: Option<Vec<String>>,
     /// Profiles to enable.
     profiles: Option<BTreeSet<String>>,
@@ -72,6 +68,29 @@ impl Member {
     }
 }
 
+/// The project as Compose reads it.
+struct Model {
+    files: Vec<String>,
+    /// The services of the enabled profiles, by name. They may have secrets.
+    services: Value,
+}
+
+impl Model {
+    /// Returns true for a service that may end.
+    fn is_job(&self, member: &Member) -> bool {
+        self.services[&member.service]["restart"] == "no"
+    }
+
+    fn has(&self, member: &Member) -> bool {
+        self.services.get(&member.service).is_some()
+    }
+}
+
+fn declare(path: &str, usage: &PathUse) -> Result<()> {
+    declare_path(&container_settings::syntax::normal_path(path), usage)
+        .map_err(|error| Error::of_host("run Compose", &error))
+}
+
 impl Project {
     fn arguments(&self, files: &[String], rest: &[&str]) -> Vec<String> {
         let start = ["compose", "--ansi", "never", "--project-name", &self.name];
@@ -90,33 +109,52 @@ impl Project {
         [&self.path].into_iter().chain(self.overrides.iter().flatten()).cloned().collect()
     }
 
-    /// Adds the file that `docker compose up` would read by itself.
-    fn files(&self) -> Result<Vec<String>> {
+    /// Returns the declared files, or those with which somebody has started the project. No other file is used.
+    fn files(&self, members: &[Member]) -> Result<Vec<String>> {
+        if self.overrides.is_some() {
+            return Ok(self.declared_files());
+        }
+        let exists = |path: &String| EXISTS.with([path]).exit_code().map(|code| code == 0);
         let mut files = self.declared_files();
-        let start = self.path.rsplit_once('.').map(|(start, _)| start);
-        if let Some(start) =
-            start.filter(|start| start.ends_with("compose") && self.overrides.is_none())
+        for path in members
+            .iter()
+            .map(Member::files)
+            .find(|files| files.first() == Some(&self.path))
+            .into_iter()
+            .flatten()
+            .skip(1)
+        {
+            if exists(&path)? {
+                files.push(path);
+            }
+        }
+        if let Some((start, _)) =
+            self.path.rsplit_once('.').filter(|(start, _)| start.ends_with("compose"))
         {
             for path in ["yml", "yaml"].map(|extension| format!("{start}.override.{extension}")) {
-                if files.len() == 1 && EXISTS.with([&path]).exit_code()? == 0 {
-                    files.push(path);
+                if files.len() == 1 && exists(&path)? {
+                    return Err(Diagnostic::new(format!("`{path}` exists, but is not declared"))
+                        .hint("list that file in `overrides`, or write `overrides = []`")
+                        .into());
                 }
             }
         }
         Ok(files)
     }
 
-    fn compose(&self, rest: &[&str]) -> Result<Call> {
-        Ok(DOCKER.with(self.arguments(&self.files()?, rest)))
+    fn compose(&self, model: &Model, rest: &[&str]) -> Call {
+        DOCKER.with(self.arguments(&model.files, rest))
     }
 
-    /// Returns the containers whose service is not in the files, or in no enabled profile.
-    fn orphans<'m>(&self, members: &'m [Member]) -> Result<Vec<&'m Member>> {
-        let services = self.compose(&["config", "--services"])?.offline().query()?;
-        Ok(members
-            .iter()
-            .filter(|member| !services.lines().any(|name| name == member.service))
-            .collect())
+    /// Returns the containers whose service is not in the files. Those of another profile are not this resource's business.
+    fn orphans<'m>(&self, model: &Model, members: &'m [Member]) -> Result<Vec<&'m Member>> {
+        let mut others = Vec::from_iter(members.iter().filter(|member| !model.has(member)));
+        if !others.is_empty() {
+            let services =
+                self.compose(model, &["--profile=*", "config", "--services"]).offline().query()?;
+            others.retain(|member| !services.lines().any(|name| name == member.service));
+        }
+        Ok(others)
     }
 
     fn members(&self) -> Result<Vec<Member>> {
@@ -149,32 +187,50 @@ impl Project {
         Ok(listed.lines().filter_map(member).collect())
     }
 
-    /// Returns the services that may end: those with `restart: "no"`. Fails if a file of the project is wrong.
-    fn jobs(&self) -> Result<Vec<String>> {
-        let finished = JOBS.with(self.arguments(&self.files()?, &[])).offline().try_query()?;
-        let error = finished.last_words(600).unwrap_or_default();
-        if finished.status == Status::Exited(0) {
-            return Ok(String::from_utf8_lossy(&finished.stdout)
-                .lines()
-                .map(|line| line.trim_matches([':', '"']).to_owned())
-                .collect());
-        }
-        Err(Error::NotReady(
-            match error.contains("unknown flag") || error.contains("not a docker command") {
-                true => "`docker compose` is not installed yet; the manifest needs its package"
-                    .to_owned(),
-                false => format!("`docker compose config` fails: {error}"),
-            },
-        ))
+    /// Reads the project. Fails if one of its files is wrong, or if another user can change one.
+    fn model(&self, members: &[Member]) -> Result<Model> {
+        let files = self.files(members)?;
+        inputs::declare_all(&files)?;
+        let call = DOCKER.with(self.arguments(&files, &["config", "--format=json"])).offline();
+        let finished = match call.try_query() {
+            Ok(finished) if finished.status == Status::Exited(0) => finished,
+            Err(denied @ Error::Denied(_)) => return Err(denied),
+            failed => {
+                let error = failed
+                    .map(|finished| String::from_utf8_lossy(&finished.stderr).into_owned())
+                    .unwrap_or_default();
+                if error.contains("unknown flag") || error.contains("not a docker command") {
+                    return Err(Error::NotReady(
+                        "`docker compose` is not installed yet; the manifest needs its package"
+                            .to_owned(),
+                    ));
+                }
+                let error = match error
+                    .lines()
+                    .find(|line| ERRORS_WITHOUT_VALUES.iter().any(|start| line.starts_with(start)))
+                {
+                    Some(line) => line,
+                    None => call
+                        .withhold()
+                        .exit_code()
+                        .map(|_| "its message may quote a secret, and `--reveal` shows it")?,
+                };
+                return Err(Error::NotReady(format!("`docker compose config` fails: {error}")));
+            }
+        };
+        let mut config: Value = serde_json::from_slice(&finished.stdout)
+            .map_err(|_| Error::new("`docker compose config` prints no JSON"))?;
+        inputs::mounted_paths(&config).try_for_each(|path| declare(path, &PathUse::Data))?;
+        Ok(Model { files, services: config["services"].take() })
     }
 
     /// Returns each container that neither runs well nor has done its job, with its status.
-    fn troubled(members: &[Member], jobs: &[String]) -> Vec<String> {
+    fn troubled(members: &[Member], model: &Model) -> Vec<String> {
         let is_job = |member: &Member| {
             let awaited = format!("{}:service_completed_successfully", member.service);
             let is_awaited =
                 |other: &Member| other.depends_on.split(',').any(|it| it.starts_with(&awaited));
-            jobs.contains(&member.service) || members.iter().any(is_awaited)
+            model.is_job(member) || members.iter().any(is_awaited)
         };
         let state =
             |member: &Member| match member.status.split_once(' ').unwrap_or((&member.status, "")) {
@@ -187,14 +243,17 @@ impl Project {
             };
         members
             .iter()
+            .filter(|member| model.has(member))
             .filter_map(|member| Some(format!("{} {}", member.name, state(member)?)))
             .collect()
     }
 
     /// Returns what `up` would do. Compose itself decides which containers are outdated.
     fn pending(&self, members: &[Member]) -> Result<BTreeSet<String>> {
-        let mut pending = BTreeSet::from_iter(Self::troubled(members, &self.jobs()?));
-        let call = self.compose(&["--dry-run", "create", "--no-build", "--pull=never"])?.offline();
+        let model = &self.model(members)?;
+        let mut pending = BTreeSet::from_iter(Self::troubled(members, model));
+        let call =
+            self.compose(model, &["--dry-run", "create", "--no-build", "--pull=never"]).offline();
         let finished = call.try_query()?;
         let output = String::from_utf8_lossy(&[&finished.stdout[..], &finished.stderr].concat())
             .into_owned();
@@ -212,24 +271,26 @@ impl Project {
             }
         }
         pending.extend(
-            self.orphans(members)?.iter().map(|member| format!("{} has no service", member.name)),
+            self.orphans(model, members)?
+                .iter()
+                .map(|member| format!("{} has no service", member.name)),
         );
-        let files = self.files()?;
+
         if !pending.is_empty() {
             let dropped =
-                members.iter().flat_map(Member::files).filter(|path| !files.contains(path));
+                members.iter().flat_map(Member::files).filter(|path| !model.files.contains(path));
             pending.extend(dropped.map(|path| format!("{path} is no longer used")));
         }
         Ok(pending)
     }
 
     /// Waits until all containers have been running and healthy for a second.
-    fn await_health(&self) -> Result<()> {
-        let (jobs, mut was_well) = (self.jobs()?, false);
+    fn await_health(&self, model: &Model) -> Result<()> {
+        let mut was_well = false;
         for _ in 0..=self.start_timeout.unwrap_or(120) {
             pause(1_000)?;
             let members = self.members()?;
-            if let [first, ..] = &Self::troubled(&members, &jobs)[..] {
+            if let [first, ..] = &Self::troubled(&members, model)[..] {
                 let hint = format!(
                     "read its log: `docker logs {}`; a service that is meant to end needs `restart: \"no\"`",
                     first.split(' ').next().unwrap_or_default()
@@ -238,9 +299,7 @@ impl Project {
             }
             let is_busy = |member: &Member| {
                 member.status.ends_with("(health: starting)")
-                    || (member.status.starts_with("Up")
-                        && jobs.contains(&member.service)
-                        && !was_well)
+                    || (member.status.starts_with("Up") && model.is_job(member) && !was_well)
             };
             if was_well && !members.iter().any(is_busy) {
                 return Ok(());
@@ -272,7 +331,12 @@ impl Project {
     }
 
     /// An undo restores the files first, and Compose then brings the containers in line with them.
-    fn restore_on_undo(&self, members: &[Member], removed: &[&Member]) -> Result<()> {
+    fn restore_on_undo(
+        &self,
+        members: &[Member],
+        removed: &[&Member],
+        options: &[&str],
+    ) -> Result<()> {
         let Some(member) = members.first() else { return self.down().on_undo() };
         let volumes = Self::volumes_to_reattach(removed)?;
         let files =
@@ -284,9 +348,29 @@ impl Project {
         let up = ["up", if was_stopped { "--no-start" } else { "--detach" }, "--remove-orphans"];
         // A service of a profile starts only if it is named.
         let services = BTreeSet::from_iter(members.iter().map(|member| member.service.as_str()));
-        let call =
-            DOCKER.with(self.arguments(&files, &Vec::from_iter(up.into_iter().chain(services))));
+        let call = DOCKER.with(self.arguments(
+            &files,
+            &Vec::from_iter(up.into_iter().chain(options.iter().copied()).chain(services)),
+        ));
         call.stdin(volumes.unwrap_or_default()).after_undo()
+    }
+
+    /// A build moves the tag of its image. An undo moves the tag back, before Compose looks at it.
+    fn keep_images_for_undo(model: &Model, members: &[Member]) -> Result<()> {
+        for member in
+            members.iter().filter(|member| model.services[&member.service].get("build").is_some())
+        {
+            let image = DOCKER
+                .with([
+                    "container",
+                    "inspect",
+                    "--format={{.Image}} {{.Config.Image}}",
+                    &member.name,
+                ])
+                .query()?;
+            DOCKER.with(["tag"].into_iter().chain(image.split(' '))).on_undo()?;
+        }
+        Ok(())
     }
 
     /// Needs no file, and keeps all volumes.
@@ -298,8 +382,8 @@ impl Project {
 impl Simple for Project {
     const NEEDS: &[Need] = &[
         DOCKER.need(),
-        JOBS.need(),
         EXISTS.need(),
+        inputs::PRINT.need(),
         Need::UNDO,
         Need::input("path"),
         Need::secret_files("/**"),
@@ -343,25 +427,21 @@ impl Simple for Project {
     }
 
     fn get(&self) -> Result<Option<Self>> {
-        let members = self.members()?;
-        if members.is_empty() {
-            return self.jobs().map(|_| None);
-        }
-        let pending = Vec::from_iter(self.pending(&members)?);
-        let path = if pending.is_empty() {
-            self.path.clone()
-        } else {
-            format!("({})", pending.join(", "))
-        };
-        Ok(Some(Self { path, ..self.clone() }))
+        if self.exists()? { Ok(Some(self.clone())) } else { self.model(&[]).map(|_| None) }
+    }
+
+    fn problems(&self) -> Result<Vec<String>> {
+        self.pending(&self.members()?).map(Vec::from_iter)
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let members = self.members()?;
-        let orphans = self.orphans(&members)?;
-        self.restore_on_undo(&members, &orphans)?;
+        let model = &self.model(&members)?;
+        Self::keep_images_for_undo(model, &members)?;
+        self.restore_on_undo(&members, &self.orphans(model, &members)?, &[])?;
         for member in members
             .iter()
+            .filter(|member| model.has(member))
             .filter(|it| it.status.ends_with("(Paused)") || it.status.ends_with("(unhealthy)"))
         {
             DOCKER
@@ -371,22 +451,26 @@ impl Simple for Project {
                 ])
                 .run()?;
         }
-        for member in orphans {
-            DOCKER.with(["stop", &member.name]).run()?;
-            DOCKER.with(["rm", &member.name]).run()?;
-        }
-        self.compose(&["up", "--detach", "--quiet-pull"])?.run()?;
-        self.await_health()
+        self.compose(model, &["up", "--detach", "--quiet-pull", "--remove-orphans"]).run()?;
+        self.await_health(model)
     }
 
     fn delete(&self) -> Result<()> {
         let members = self.members()?;
-        self.restore_on_undo(&members, &Vec::from_iter(&members))?;
+        // The removal needs no file, but its undo would obey them.
+        if members.iter().take(1).all(|member| inputs::declare_all(&member.files()).is_ok()) {
+            self.restore_on_undo(&members, &Vec::from_iter(&members), &[])?;
+        }
         self.down().run()
     }
 
     fn refresh(&self) -> Result<()> {
-        self.compose(&["up", "--detach", "--quiet-pull", "--build", "--force-recreate"])?.run()?;
-        self.await_health()
+        let members = self.members()?;
+        let model = &self.model(&members)?;
+        Self::keep_images_for_undo(model, &members)?;
+        self.restore_on_undo(&members, &[], &["--force-recreate"])?;
+        self.compose(model, &["up", "--detach", "--quiet-pull", "--build", "--force-recreate"])
+            .run()?;
+        self.await_health(model)
     }
 }

@@ -1,18 +1,15 @@
 //! Resource type `container`: a container of Docker or podman.
 
-mod engine;
-mod inspect;
-mod syntax;
-
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
-use engine::{Engine, SHELL, line};
-use inspect::{Declared, Inspection, LABEL};
-use runtime_sdk::processes::Status;
+use container_settings::syntax::{self, Mount, PortBinding};
+use container_settings::{Inspection, InvalidSetting, Settings};
+use firewalls::declared::DeclaredRule;
 use runtime_sdk::simple::*;
-use runtime_sdk::{Facilities, Sensitive, log};
-use syntax::Mount;
+use runtime_sdk::unstable::containers::{self, Action, Declaration};
+use runtime_sdk::{Effect, Facilities, Sensitive, log};
 
 /// A container of Docker or podman.
 #[derive(Resource, Clone)]
@@ -37,7 +34,7 @@ struct Container {
     user: String,
     /// Environment variables. Their values can be sensitive.
     #[attribute(sensitive = false, default = serde_json::Map::new())]
-    environment: BTreeMap<String, Sensitive<String>>,
+    environment: BTreeMap<String, Sensitive<VariableValue>>,
     /// Published ports, such as `127.0.0.1:8080:80` or `53:53/udp`.
     #[attribute(default = Vec::<String>::new())]
     ports: BTreeSet<String>,
@@ -66,6 +63,12 @@ struct Container {
 }
 
 #[derive(AttributeType, Clone, Copy, PartialEq)]
+enum Engine {
+    Docker,
+    Podman,
+}
+
+#[derive(AttributeType, Clone, Copy, PartialEq)]
 enum Restart {
     No,
     #[attribute(word = "on-failure")]
@@ -88,213 +91,213 @@ impl Restart {
     }
 }
 
-/// Appends a call of `function` with `NAME=VALUE` to a script.
-fn with_variable(script: Text, function: &str, name: &str, value: &Sensitive<String>) -> Text {
-    match value {
-        Sensitive::Plain(value) => {
-            script.plain(format!("{function} {}", shell_quoted(&format!("{name}={value}"))))
+/// A text. Manifests also write `PUID = 1000` and `DEBUG = true`.
+#[derive(Clone, serde::Serialize)]
+struct VariableValue(String);
+
+impl AttributeType for VariableValue {
+    fn attribute_type() -> runtime_sdk::Type {
+        runtime_sdk::Type::Any
+    }
+
+    fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
+        match value {
+            Value::Number(_) | Value::Bool(_) => Ok(Self(value.to_string())),
+            value => String::from_value(attribute, value).map(Self),
         }
-        Sensitive::Slot(slot) => script
-            .plain("decode '")
-            .secret(slot, Encoding::Base64)
-            .plain(format!("'; {function} {}=\"$value\"", shell_quoted(name))),
+    }
+}
+
+/// Returns the actions that give the `found` container the `wanted` settings.
+fn actions(wanted: &Settings, found: &Inspection) -> Vec<Action> {
+    let mut present = found.settings(wanted);
+    present.environment.extend(found.equal_variables.iter().cloned());
+    let has_settings = *wanted
+        == Settings { restart: wanted.restart.clone(), running: wanted.running, ..present.clone() };
+    if !has_settings || found.equal_variables != wanted.environment {
+        return vec![Action::Replace];
+    }
+    let mut actions =
+        Vec::from_iter((present.restart != wanted.restart).then_some(Action::SetRestartPolicy));
+    actions.extend(match (wanted.running, found.status().as_str()) {
+        _ if wanted.running == present.running => None,
+        (false, _) => Some(Action::Stop),
+        (true, "running" | "restarting") => Some(Action::Restart),
+        (true, _) => Some(Action::Start),
+    });
+    actions
+}
+
+/// Returns true if the rule should keep somebody from this port, which the engine opens to everybody.
+fn bypasses(port: &PortBinding, rule: &DeclaredRule) -> bool {
+    let has_port = || {
+        let ports = rule.ports.as_ref()?;
+        let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+        Some((first.parse::<u16>().ok()?..=last.parse().ok()?).contains(&port.outer.parse().ok()?))
+    };
+    let restricts =
+        rule.action != "allow" || !rule.sources.contains("any") || rule.interface.is_some();
+    restricts
+        && port.address.parse::<IpAddr>().ok().is_none_or(|address| address.is_unspecified())
+        && port.inner.ends_with(&rule.protocol)
+        && has_port() == Some(true)
+}
+
+fn warn_of_losses(wanted: &Settings, old: &Inspection) {
+    for volume in old.anonymous_volumes() {
+        let hides = |mount: Mount| {
+            mount.target == volume.target && mount.source.is_some() && mount.source != volume.source
+        };
+        if wanted.volumes.iter().filter_map(|text| Mount::parse(text)).any(hides) {
+            let (name, target) = (volume.source.unwrap_or_default(), volume.target);
+            log::warning(&format!(
+                "the present data of `{target}` is not copied to the new volume; to keep using it, write \"{name}:{target}\" in `volumes`"
+            ));
+        }
+    }
+    if old.declared_options().is_none() {
+        let flags = String::from_iter(
+            old.uncompared_options(wanted).iter().map(|flag| format!(", such as `{flag}`")),
+        );
+        log::warning(&format!(
+            "this container was started by hand, and loses each option that the manifest lacks{flags}; compare `{} inspect {}`",
+            wanted.engine.name(),
+            wanted.name
+        ));
     }
 }
 
 impl Container {
-    fn image_name(&self) -> &str {
-        self.image.as_deref().unwrap_or_default()
-    }
-
-    /// Returns the name of the container whose network or processes it shares.
-    fn namespace_owner(&self) -> Option<&str> {
-        self.options.iter().find_map(|option| Some(option.split_once("=container:")?.1))
-    }
-
-    fn script(&self, purpose: &str, body: impl Into<Text>) -> Call {
-        self.engine.script(&self.name, purpose, body)
-    }
-
-    /// Runs a script, and returns its output. `doing` completes the sentence "cannot …".
-    fn run(&self, doing: &str, body: impl Into<Text>) -> Result<String> {
-        let finished = self.script("change", body).try_run()?;
-        if finished.status == Status::Exited(0) {
-            return Ok(String::from_utf8_lossy(&finished.stdout).trim().to_owned());
-        }
-        let hidden = || "the answer may be sensitive, and `--reveal` shows it".to_owned();
-        Err(Error::new(format!(
-            "cannot {doing}: {}",
-            finished.last_words(600).unwrap_or_else(hidden)
-        )))
-    }
-
-    /// Returns the lines of a script that create the container from the image in `$image`. It takes over the anonymous
-    /// volumes of `old`.
-    fn creation(&self, restart: Restart, old: Option<&Inspection>) -> String {
-        let declared = Declared {
-            environment: self.environment.keys().cloned().collect(),
-            has_health: !self.health.is_empty(),
-            options: self.options.clone(),
-            volumes: self.volumes.clone(),
+    fn settings(&self) -> Settings {
+        let Self {
+            name,
+            engine,
+            image,
+            command,
+            entrypoint,
+            user,
+            environment,
+            ports,
+            volumes,
+            networks,
+            labels,
+            health,
+            options,
+            restart,
+            running,
+            ..
+        } = self.clone();
+        // After a reboot, podman starts only containers with `always`.
+        let default = if engine == Engine::Podman && running {
+            Restart::Always
+        } else {
+            Restart::UnlessStopped
         };
-        let mut volumes = BTreeMap::from_iter(
-            self.volumes.iter().filter_map(|text| Some((Mount::parse(text)?.target, text.clone()))),
-        );
-        for mount in old.into_iter().flat_map(Inspection::anonymous_volumes) {
-            if volumes.get(&mount.target).is_none_or(|text| !text.contains(':')) {
-                volumes.insert(mount.target.clone(), mount.text());
-            }
+        let restart = restart.unwrap_or(default).policy().to_owned();
+        let engine = match engine {
+            Engine::Docker => container_settings::Engine::Docker,
+            Engine::Podman => container_settings::Engine::Podman,
+        };
+        let environment = environment.into_keys().collect();
+        Settings {
+            name,
+            engine,
+            image,
+            command,
+            entrypoint,
+            user,
+            environment,
+            ports,
+            volumes,
+            networks,
+            labels,
+            health,
+            options,
+            restart,
+            running,
         }
-        let label =
-            format!("--label={LABEL}={}", serde_json::to_string(&declared).unwrap_or_default());
-        let mut words = vec![label, format!("--restart={}", restart.policy())];
-        let texts =
-            [("entrypoint", &self.entrypoint), ("user", &self.user), ("health-cmd", &self.health)];
-        words.extend(
-            texts
-                .iter()
-                .filter(|(_, value)| !value.is_empty())
-                .map(|(flag, value)| format!("--{flag}={value}")),
-        );
-        words.extend(self.ports.iter().map(|port| format!("--publish={port}")));
-        words.extend(volumes.values().map(|volume| format!("--volume={volume}")));
-        words.extend(self.labels.iter().map(|(name, value)| format!("--label={name}={value}")));
-        // Before version 25, Docker takes only one network here.
-        words.extend(self.networks.first().map(|network| format!("--network={network}")));
-        words.extend(self.options.iter().cloned());
-        let networks =
-            self.networks.iter().filter(|name| !["host", "none"].contains(&name.as_str()));
-        let connections = self
-            .networks
-            .iter()
-            .skip(1)
-            .map(|network| line("engine network connect", [network, &self.name]));
-        String::from_iter(networks.map(|network| line("need_network", [network])))
-            + &line(&format!("{} \"$image\"", line("create", words).trim_end()), &self.command)
-            + &String::from_iter(connections)
     }
 
-    /// Names the script with which an undo brings back the `old` container. Its variables stay with the host.
-    fn restore_on_undo(&self, old: &Inspection) -> Result<()> {
-        let earlier = old.attributes(&self.with_identity_only());
-        let names = Vec::from_iter(old.given_variables().map(|name| shell_quoted(name)));
-        let only_given = format!(
-            "calls=$(variables container \"$name\")\n\
-             variable() {{ case ${{1%%=*}} in ''{}) printf \"decode '%s'; variable \\\"\\$value\\\"\\n\" \"$(printf %s \"$1\" | base64)\" ;; esac; }}\n\
-             eval \"$calls\"",
-            String::from_iter(names.iter().map(|name| format!("|{name}")))
-        );
-        let variables = self.script("read", only_given).capture()?;
-        let (id, image, reference) = (old.id(), old.image_id(), shell_quoted(&old.reference()));
-        let script = Text::from(format!("bring_back\nif [ \"$(id_of \"$name\")\" != {id} ]; then\n"))
-            .secret(&variables, Encoding::Raw)
-            .plain(format!("image={reference}; [ \"$(image_id {reference})\" = {image} ] || image={image}\nput_aside\n"))
-            .plain(earlier.creation(earlier.restart.unwrap_or(Restart::No), Some(old)))
-            .plain(format!("remove \"$old\"\nfi\n{}", if earlier.running || old.is_unhealthy() { "start" } else { "" }));
-        self.script("restore", script).on_undo()
-    }
-
-    fn with_identity_only(&self) -> Self {
+    fn as_found(&self, found: &Inspection) -> Self {
+        let Settings {
+            image,
+            command,
+            entrypoint,
+            user,
+            environment,
+            ports,
+            volumes,
+            networks,
+            labels,
+            health,
+            options,
+            restart,
+            running,
+            ..
+        } = found.settings(&self.settings());
+        let hidden = environment
+            .into_iter()
+            .map(|name| (name, Sensitive::Plain(VariableValue("(not shown)".to_owned()))));
+        let equal = self
+            .environment
+            .clone()
+            .into_iter()
+            .filter(|(name, _)| found.equal_variables.contains(name));
+        let (environment, restart) =
+            (hidden.chain(equal).collect(), Some(Restart::of_policy(&restart)));
         Self {
-            command: Vec::new(),
-            entrypoint: String::new(),
-            user: String::new(),
-            ports: BTreeSet::new(),
-            volumes: BTreeSet::new(),
-            labels: BTreeMap::new(),
-            health: String::new(),
-            running: true,
+            image,
+            command,
+            entrypoint,
+            user,
+            environment,
+            ports,
+            volumes,
+            networks,
+            labels,
+            health,
+            options,
+            restart,
+            running,
             ..self.clone()
         }
     }
 
-    /// Starts the container with this script, and waits until it is healthy.
-    fn start(&self, script: &str) -> Result<()> {
-        let seconds = self.start_timeout.unwrap_or(120);
-        let problem = self.run("start the container", format!("{script}\nawait {seconds}"))?;
-        if problem.is_empty() {
-            return Ok(());
-        }
-        // The log of a container with secrets may repeat them in any form.
-        let has_secret = self.environment.values().any(|value| matches!(value, Sensitive::Slot(_)));
-        let log = self.script("read", "engine logs --tail 10 \"$name\" >&2; exit 1");
-        let log = if has_secret { log.withhold() } else { log }.try_run()?;
-        let words = log.last_words(600).unwrap_or_else(|| {
-            if log.withheld { "`--reveal` shows it" } else { "(empty)" }.to_owned()
-        });
-        Err(Error::new(format!("the container {problem}; its log: {words}")))
+    /// A removal and a recovery may lack the secrets.
+    fn without_variables(&self) -> Self {
+        Self { environment: BTreeMap::new(), ..self.clone() }
     }
 
-    /// Keeps the old container until the new one is healthy.
-    fn replace(&self, old: Option<&Inspection>, restart: Restart) -> Result<()> {
-        let image = shell_quoted(self.image_name());
-        self.run(
-            "pull the image",
-            format!("image_id {image} > /dev/null || engine pull --quiet -- {image}"),
-        )?;
-        let mut script = Text::from(format!("image={image}; put_aside\n"));
-        for (name, value) in &self.environment {
-            script = with_variable(script, "variable", name, value).plain("\n");
-        }
-        let replaced = self
-            .run("create the container", script.plain(self.creation(restart, old)))
-            .and_then(|_| match self.running {
-                true => self.start("stop_old; start"),
-                false => Ok(()),
-            });
-        match (replaced, old) {
-            (Ok(()), _) => self.run("remove the old container", "remove \"$old\"").map(drop),
-            (Err(Error::Failed(mut failure)), Some(old)) => {
-                let start = if old.status() == "running" { "start" } else { "" };
-                let script =
-                    format!("bring_back; [ \"$(id_of \"$name\")\" = {} ]; {start}", old.id());
-                failure = failure.hint(match self.run("bring back the old container", script) {
-                    Ok(_) => "the old container is back in its place",
-                    Err(_) => {
-                        "the old container does not run either; `runtime undo` creates it again"
-                    }
-                });
-                Err(failure.into())
-            }
-            (Err(error), _) => Err(error),
+    fn declaration(&self) -> Declaration {
+        let text = |value: &Sensitive<VariableValue>| match value {
+            Sensitive::Plain(value) => Text::from(value.0.as_str()),
+            Sensitive::Slot(slot) => Text::empty().secret(slot, Encoding::Raw),
+        };
+        Declaration {
+            settings: serde_json::json!(self.settings()).to_string(),
+            values: self.environment.values().map(text).collect(),
         }
     }
 
-    fn update(&self, old: &Inspection, found: &Self) -> Result<()> {
-        let set_policy =
-            |restart: Restart| format!("engine update --restart={} \"$name\"", restart.policy());
-        if let Some((earlier, wanted)) =
-            found.restart.zip(self.restart).filter(|(earlier, wanted)| earlier != wanted)
-        {
-            self.script("restore", set_policy(earlier)).on_undo()?;
-            self.run("change the restart policy", set_policy(wanted))?;
-        }
-        if self.running == found.running {
-            return Ok(());
-        }
-        let (purpose, undo) =
-            if old.status() == "running" { ("start", "start") } else { ("stop", "stop \"$name\"") };
-        self.script(purpose, undo).on_undo()?;
-        match (self.running, old.is_unhealthy()) {
-            (true, true) => self.refresh(),
-            (true, false) => self.start("start"),
-            (false, _) => self.run("stop the container", "stop \"$name\"").map(drop),
-        }
+    fn inspect(&self) -> Result<Option<Inspection>> {
+        let found = containers::inspect(&self.declaration())
+            .map_err(Error::unless_not_ready("inspect the container"))?;
+        found
+            .map(|json| serde_json::from_str(&json))
+            .transpose()
+            .map_err(|_| Error::new("the host describes the container in an unknown format"))
     }
 
-    fn needs_replacement(&self, found: &Self) -> bool {
-        let (wanted, found) =
-            (self.values().unwrap_or_default(), found.values().unwrap_or_default());
-        wanted
-            .iter()
-            .zip(&found)
-            .any(|(wanted, found)| Self::REPLACING.contains(&wanted.0) && wanted != found)
+    fn change(&self, action: Action) -> Result<()> {
+        containers::change(&self.declaration(), action, self.start_timeout.unwrap_or(120))
+            .map_err(Error::unless_not_ready("change the container"))
     }
 }
 
 impl Simple for Container {
     const NEEDS: &[Need] =
-        &[SHELL.need(), Need::UNDO, Need::PLAIN_SECRET, Need::secret_files("/root/.docker/*")];
+        &[Need::objects("containers", &["use", "privileged"], "*"), Need::PLAIN_SECRET];
+    const VOLATILE: &[&str] = &["running"];
     const TIMEOUT: Duration = Duration::from_secs(30 * 60);
     const ACCEPTS_REFRESH: bool = true;
     const REPLACING: &[&str] = &[
@@ -316,75 +319,20 @@ impl Simple for Container {
     }
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
-        require(
-            syntax::is_name(&self.name) && !self.name.ends_with(".previous"),
-            "name",
-            "must have only letters, digits and `_.-`, and not end in `.previous`",
-        )?;
-        let is_image = |image: &String| {
-            image.starts_with(|first: char| first.is_ascii_alphanumeric())
-                && !image.contains(char::is_whitespace)
-        };
-        require(
-            self.image.iter().all(is_image),
-            "image",
-            "must name an image, such as `docker.io/library/nginx:1.27`",
-        )?;
-        require(
-            self.ports.iter().all(|port| syntax::ports(port).is_some()),
-            "ports",
-            "must have the form `[[ADDRESS:]PORT:]CONTAINER_PORT[/udp]`",
-        )?;
-        let mounts = self
-            .volumes
-            .iter()
-            .map(|volume| Some(Mount::parse(volume)?.target))
-            .collect::<Option<BTreeSet<_>>>();
-        require(
-            mounts.is_some(),
-            "volumes",
-            "must have the form `NAME:/PATH` or `/PATH:/PATH`, and may end in `:ro`",
-        )?;
-        require(
-            mounts.is_none_or(|targets| targets.len() == self.volumes.len()),
-            "volumes",
-            "has two mounts for the same path in the container",
-        )?;
-        require(
-            self.networks.iter().all(|name| syntax::is_name(name)),
-            "networks",
-            "must be names of networks; to share that of a container, add `--network=container:NAME` to `options`",
-        )?;
-        let is_alone = self.networks.iter().any(|name| name == "host" || name == "none");
-        require(
-            !is_alone || (self.networks.len() == 1 && self.ports.is_empty()),
-            "networks",
-            "with `host` or `none` allows no other network, and no `ports`",
-        )?;
-        let is_key = |name: &String| {
-            !name.is_empty()
-                && !name.starts_with('#')
-                && !name.contains(|it: char| "=*".contains(it) || it.is_whitespace())
-        };
-        require(self.environment.keys().all(is_key), "environment", "has an invalid name")?;
-        require(
-            self.labels.keys().all(|name| !name.contains('=') && name != LABEL),
-            "labels",
-            "has an invalid name",
-        )?;
-        require(
-            self.options.iter().all(|option| option.starts_with("--")),
-            "options",
-            "must have the long form, with its value after `=`: `--memory=512m`",
-        )?;
-        match self.options.iter().find_map(|option| syntax::attribute_for(option)) {
-            Some(attribute) => require(
-                false,
-                "options",
-                &format!("has an option for which you must use the attribute `{attribute}`"),
-            ),
-            None => Ok(()),
-        }
+        self.settings()
+            .check()
+            .or_else(|InvalidSetting(attribute, rule)| require(false, attribute, &rule))
+    }
+
+    fn uses(&self) -> Vec<Effect> {
+        let settings = self.settings();
+        let verbs: &[&str] =
+            if settings.privileged_setting().is_some() { &["use", "privileged"] } else { &["use"] };
+        let objects = settings
+            .used_objects()
+            .into_iter()
+            .map(|(kind, name)| Effect::object(kind.domain(), &name, &["use"]));
+        objects.chain([Effect::object("container-name", &self.name, verbs)]).collect()
     }
 
     fn orders(&self) -> Vec<Order> {
@@ -393,14 +341,14 @@ impl Simple for Container {
             sources.filter(|source| source.starts_with('/')).map(|path| Order::after_path(&path));
         paths
             .chain([
-                Order::after("service", &[self.engine.unit().into()]),
+                Order::after("service", &[self.settings().engine.unit().into()]),
                 Order::after_all("registry_login"),
             ])
             .collect()
     }
 
     fn exists(&self) -> Result<bool> {
-        Ok(!self.engine.query(&self.name, "id_of \"$name\"")?.is_empty())
+        Ok(self.without_variables().inspect()?.is_some())
     }
 
     fn get(&self) -> Result<Option<Self>> {
@@ -409,65 +357,124 @@ impl Simple for Container {
             "image",
             "is needed, unless the container has `ensure = \"absent\"`",
         )?;
-        let Some(inspection) = Inspection::read(self)? else { return Ok(None) };
-        if inspection.is_unhealthy() {
+        let rules = DeclaredRule::all()?;
+        for port in &self.ports {
+            if syntax::bindings(port)
+                .iter()
+                .flatten()
+                .any(|binding| rules.iter().any(|rule| bypasses(binding, rule)))
+            {
+                log::warning(&format!(
+                    "\"{port}\" is open to everybody, since published ports bypass each `firewall_rule`; publish it on 127.0.0.1 or on a private address"
+                ));
+            }
+        }
+        let Some(found) = self.inspect()? else { return Ok(None) };
+        if found.is_unhealthy() {
             log::warning(
                 "the container runs, but fails its health check, or has lost the container whose network it shares",
             );
         }
-        let mut found = inspection.attributes(self);
-        found.environment.extend(inspect::equal_variables(self)?);
-        Ok(Some(found))
+        if actions(&self.settings(), &found) == [Action::Replace] {
+            warn_of_losses(&self.settings(), &found);
+        }
+        Ok(Some(self.as_found(&found)))
     }
 
-    fn set(&self, found: Option<&Self>) -> Result<()> {
-        let Some((found, old)) = found.zip(Inspection::read(self)?) else {
-            self.script("remove", "remove \"$name\"").on_undo()?;
-            // After a reboot, podman starts only containers with `always`.
-            let default = if self.engine == Engine::Podman && self.running {
-                Restart::Always
-            } else {
-                Restart::UnlessStopped
-            };
-            return self.replace(None, self.restart.unwrap_or(default));
-        };
-        if !self.needs_replacement(found) {
-            return self.update(&old, found);
-        }
-        if self.engine == Engine::Podman {
-            let dependents = self.engine.query(&self.name, "dependents")?;
-            let reason = format!(
-                "podman cannot replace this container while others share its network or processes: {}",
-                dependents.trim()
-            );
-            if !dependents.is_empty() {
-                return Err(Diagnostic::new(reason)
-                    .hint("remove them with `podman rm --force`, and apply again")
-                    .into());
-            }
-        }
-        self.restore_on_undo(&old)?;
-        self.replace(Some(&old), self.restart.or(found.restart).unwrap_or(Restart::No))
+    fn set(&self, _found: Option<&Self>) -> Result<()> {
+        let Some(found) = self.inspect()? else { return self.change(Action::Replace) };
+        let wanted =
+            Self { restart: self.restart.or(self.as_found(&found).restart), ..self.clone() };
+        actions(&wanted.settings(), &found).into_iter().try_for_each(|action| wanted.change(action))
     }
 
     fn delete(&self) -> Result<()> {
-        let Some(old) = Inspection::read(self)? else { return Ok(()) };
-        self.restore_on_undo(&old)?;
-        for mount in old.anonymous_volumes() {
+        let container = self.without_variables();
+        for mount in container.inspect()?.iter().flat_map(Inspection::anonymous_volumes) {
             log::info(&format!(
                 "the data of `{}` is kept in the volume {}",
                 mount.target,
                 mount.source.unwrap_or_default()
             ));
         }
-        self.run("remove the container", "remove \"$name\"").map(drop)
+        container.change(Action::Remove)
     }
 
     fn refresh(&self) -> Result<()> {
-        if self.running { self.start("engine restart \"$name\" > /dev/null") } else { Ok(()) }
+        if self.running { self.change(Action::Restart) } else { Ok(()) }
     }
 
     fn recover(&self) -> Result<()> {
-        self.run("bring back the old container", "bring_back").map(drop)
+        self.without_variables().change(Action::Recover)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_state_gets_the_least_action() {
+        let wanted = Settings {
+            image: Some("a".to_owned()),
+            restart: "no".to_owned(),
+            running: true,
+            ..Settings::default()
+        };
+        for (status, health, to_run, to_stop) in [
+            ("created", "", Some(Action::Start), None),
+            ("exited", "unhealthy", Some(Action::Start), None),
+            ("running", "", None, Some(Action::Stop)),
+            ("running", "unhealthy", Some(Action::Restart), Some(Action::Stop)),
+            ("restarting", "", Some(Action::Restart), Some(Action::Stop)),
+            ("paused", "", Some(Action::Start), Some(Action::Stop)),
+        ] {
+            let state = json!({ "Status": status, "Health": { "Status": health } });
+            let mut found = Inspection::new(
+                &json!({ "Image": "1", "State": state, "NetworkSettings": { "Networks": { "bridge": {} } } }),
+                &Value::Null,
+            );
+            assert_eq!(actions(&wanted, &found), [Action::Replace], "the node lacks the image");
+            found.declared_image = Some("1".to_owned());
+            assert_eq!(actions(&wanted, &found), to_run.as_slice(), "{status}");
+            assert_eq!(
+                actions(&Settings { running: false, ..wanted.clone() }, &found),
+                to_stop.as_slice(),
+                "{status}"
+            );
+            assert_eq!(
+                actions(&Settings { restart: "always".to_owned(), ..wanted.clone() }, &found)[0],
+                Action::SetRestartPolicy
+            );
+            assert_eq!(
+                actions(
+                    &Settings { environment: ["A".to_owned()].into(), ..wanted.clone() },
+                    &found
+                ),
+                [Action::Replace]
+            );
+        }
+    }
+
+    #[test]
+    fn only_port_on_all_addresses_bypasses_a_restriction() {
+        for (port, source, is_open) in [
+            ("81:80", "10.0.0.1", true),
+            ("81:80", "any", false),
+            ("127.0.0.1:81:80", "10.0.0.1", false),
+            ("81:80/udp", "10.0.0.1", false),
+            ("91:80", "10.0.0.1", false),
+        ] {
+            let rule = DeclaredRule {
+                action: "allow".into(),
+                ports: Some("80-90".into()),
+                protocol: "tcp".into(),
+                interface: None,
+                sources: [source.into()].into(),
+            };
+            assert_eq!(bypasses(&syntax::bindings(port).unwrap()[0], &rule), is_open, "{port}");
+        }
     }
 }

@@ -117,7 +117,7 @@ impl Declared {
         Ok(all)
     }
 
-    fn change(&self, verb: &str, found: Value) -> Result<()> {
+    fn variables(&self, found: &Value) -> Value {
         let mut variables = json!({ "self": self.visible(), "found": found });
         // An attribute that the manifest leaves out keeps its value.
         for attribute in outline()
@@ -127,10 +127,78 @@ impl Declared {
         {
             variables["self"][&attribute.name] = found[&attribute.name].clone();
         }
-        outline().steps(verb).try_for_each(|step| match step.applies(&variables)? {
-            true => step.run(self, &variables),
-            false => Ok(()),
-        })
+        variables
+    }
+
+    fn change(&self, action: Action, found: &Value) -> Result<()> {
+        let variables = self.variables(found);
+        let has_undo = self.why_no_undo(action).is_none() && !outline().holds_data;
+        // A deletion needs only the first `get`, but its undo needs all attributes.
+        let earlier = if has_undo && action == Action::Delete {
+            self.find(usize::MAX)
+        } else {
+            Ok(found.clone())
+        };
+        for step in outline().steps(verb(action)) {
+            if step.applies(&variables)? {
+                step.run(self, &variables)?;
+            }
+        }
+        if has_undo
+            && let Err(Error::Failed(failure)) =
+                earlier.and_then(|earlier| self.offer_undo(action, &earlier))
+        {
+            runtime_sdk::log::warning(&format!(
+                "an undo cannot roll this change back: {}",
+                failure.message
+            ));
+        }
+        Ok(())
+    }
+
+    /// Names the steps that lead from the present object to the `earlier` one.
+    fn offer_undo(&self, action: Action, earlier: &Value) -> Result<()> {
+        let present = if action == Action::Delete { Value::Null } else { self.find(usize::MAX)? };
+        let mut variables = self.variables(&present);
+        for attribute in outline()
+            .attributes
+            .iter()
+            .filter(|attribute| !attribute.identity && attribute.form.is_none())
+        {
+            if let Some(value) = earlier.get(&attribute.name) {
+                variables["self"][&attribute.name] = value.clone();
+            }
+        }
+        let mut steps = Vec::new();
+        for step in outline().steps(verb(inverse(action))) {
+            if step.applies(&variables)? {
+                steps.push(step.for_undo(self, &variables)?);
+            }
+        }
+        if runtime_sdk::unstable::tools::offer_undo(&steps)? {
+            Ok(())
+        } else {
+            Err(Error::new(format!(
+                "the policy does not allow the type's `{}`",
+                verb(inverse(action))
+            )))
+        }
+    }
+}
+
+fn verb(action: Action) -> &'static str {
+    match action {
+        Action::Create => "create",
+        Action::Update | Action::Replace => "update",
+        Action::Delete => "delete",
+    }
+}
+
+fn inverse(action: Action) -> Action {
+    match action {
+        Action::Create => Action::Delete,
+        Action::Delete => Action::Create,
+        update => update,
     }
 }
 
@@ -143,12 +211,27 @@ impl Simple for Declared {
     }
 
     fn needs_of(action: Action) -> Vec<Need> {
-        let verb = match action {
-            Action::Create => "create",
-            Action::Update | Action::Replace => "update",
-            Action::Delete => "delete",
+        outline().steps(verb(action)).flat_map(DeclaredStep::needs).collect()
+    }
+
+    fn why_no_undo(&self, action: Action) -> Option<String> {
+        let inverse = verb(inverse(action));
+        // A credential is the same before and after the change. Of any other secret, only the new value is known.
+        let is_part_of_object = |name: &&String| {
+            outline()
+                .attribute(name)
+                .is_some_and(|attribute| attribute.form.as_deref() != Some("header"))
         };
-        outline().steps(verb).flat_map(DeclaredStep::needs).collect()
+        match outline().steps(inverse).flat_map(|step| &step.secrets).find(is_part_of_object) {
+            Some(name) if action != Action::Create => {
+                Some(format!("nothing records the earlier `{name}`"))
+            }
+            _ => outline()
+                .steps(inverse)
+                .next()
+                .is_none()
+                .then(|| format!("the type has no `{inverse}`")),
+        }
     }
 
     fn amend(description: &mut Description) {
@@ -232,15 +315,15 @@ impl Simple for Declared {
 
     fn set(&self, found: Option<&Self>) -> Result<()> {
         match found {
-            None => self.change("create", Value::Null),
+            None => self.change(Action::Create, &Value::Null),
             Some(_) if outline().steps("update").next().is_none() => {
                 Err(Error::new("the object differs, and its type has no `update`"))
             }
-            Some(_) => self.change("update", self.find(usize::MAX)?),
+            Some(_) => self.change(Action::Update, &self.find(usize::MAX)?),
         }
     }
 
     fn delete(&self) -> Result<()> {
-        self.change("delete", self.find(1)?)
+        self.change(Action::Delete, &self.find(1)?)
     }
 }

@@ -72,7 +72,7 @@ pub struct ProgramStep {
     pub connect: Option<String>,
     pub unreachable: Option<String>,
     pub reads: Vec<String>,
-    pub writes: Option<WrittenDirectory>,
+    pub writes: Vec<WrittenDirectory>,
     pub others_may_write: bool,
     pub unconfined: bool,
 }

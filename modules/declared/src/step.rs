@@ -2,6 +2,7 @@
 
 use runtime_sdk::processes::Status;
 use runtime_sdk::simple::*;
+use runtime_sdk::unstable::tools::Step;
 use serde_json::json;
 
 use crate::Declared;
@@ -136,6 +137,14 @@ impl ProgramStep {
         if self.unconfined { tool.unconfined() } else { tool }
     }
 
+    fn changing_call(&'static self, declared: &Declared, variables: &Value) -> Result<Call> {
+        let call = self.call(declared, variables)?;
+        let directories = if self.unconfined { &[] } else { &self.writes[..] };
+        let call =
+            directories.iter().fold(call, |call, directory| call.writes(directory.path(declared)));
+        Ok(if self.others_may_write { call.others_may_write() } else { call })
+    }
+
     fn call(&'static self, declared: &Declared, variables: &Value) -> Result<Call> {
         let mut words = Vec::new();
         for list in &self.lists {
@@ -223,10 +232,9 @@ impl DeclaredStep {
                 reads.chain([tool.need()]).collect()
             }
             (Some(program), _, false) => {
-                let directory = program.writes.as_ref().filter(|_| self.verb == "create");
+                let directory = program.writes.iter().filter(|_| self.verb == "create");
                 directory
                     .map(WrittenDirectory::need)
-                    .into_iter()
                     .chain([program.tool().only_runs().need()])
                     .collect()
             }
@@ -279,14 +287,25 @@ impl DeclaredStep {
     }
 
     pub fn run(&'static self, declared: &Declared, variables: &Value) -> Result<()> {
-        if let Some(program) = &self.program {
-            let directory = program.writes.iter().filter(|_| !program.unconfined);
-            let call = directory.fold(program.call(declared, variables)?, |call, it| {
-                call.writes(it.path(declared))
-            });
-            if program.others_may_write { call.others_may_write() } else { call }.run()?;
-        }
+        self.program
+            .iter()
+            .try_for_each(|program| program.changing_call(declared, variables)?.run())?;
         self.request.iter().try_for_each(|request| request.request(declared, variables)?.change())
+    }
+
+    pub fn for_undo(&'static self, declared: &Declared, variables: &Value) -> Result<Step> {
+        Ok(match &self.program {
+            Some(program) => {
+                Step::Program(program.changing_call(declared, variables)?.into_command())
+            }
+            None => Step::Request(
+                self.request
+                    .as_ref()
+                    .expect("a step has a program or a request")
+                    .request(declared, variables)?
+                    .into_raw(),
+            ),
+        })
     }
 }
 

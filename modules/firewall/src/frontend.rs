@@ -128,6 +128,7 @@ impl Frontend {
     }
 
     fn apply_ufw(&self, desired: &Desired) -> Result<()> {
+        ufw::declare_files()?;
         if desired.is_present() && !self.is_on {
             ufw::add_first_rules()?;
         }

@@ -156,6 +156,7 @@ fn join(mut entries: Vec<Entry>, has_v6: bool) -> Vec<Entry> {
 
 impl Rules {
     pub fn read(rule: &Rule) -> Result<Self> {
+        firewalls::ufw::declare_files()?;
         let has_v6 = families()?.len() == 2;
         require(
             has_v6 || !rule.from.iter().any(|source| source.contains(':')),

@@ -2,6 +2,7 @@
 
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::kernel;
+use runtime_sdk::unstable::tools::{PathUse, declare_path};
 
 const PATH: &[&str] = &["PATH=/usr/sbin:/usr/bin:/sbin:/bin"];
 
@@ -28,6 +29,18 @@ fn setting(path: &str, name: &str) -> Result<String> {
     let value =
         text.lines().rev().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
     Ok(value.unwrap_or_default().trim_matches(['"', '\'']).to_lowercase())
+}
+
+/// Tells the host which files ufw obeys, as root.
+///
+/// They get no copies: an undo adds or deletes single rules, so that it keeps those of others, such as the bans of fail2ban.
+pub fn declare_files() -> Result<()> {
+    let names = ["ufw.conf", "user.rules", "user6.rules", "before.init", "after.init"]
+        .map(|name| format!("/etc/ufw/{name}"));
+    names.iter().map(String::as_str).chain(["/etc/default/ufw"]).try_for_each(|path| {
+        declare_path(path, &PathUse::Configuration(None))
+            .map_err(|error| runtime_sdk::simple::Error::of_host("run ufw", &error))
+    })
 }
 
 /// Returns true if ufw is installed.

@@ -87,8 +87,7 @@ impl Checkout {
     }
 
     fn online(&self, call: Call) -> Call {
-        let servers = server_of_url(&self.url).into_iter().chain(self.servers.iter().cloned());
-        servers.fold(call, |call, server| call.connect(&server))
+        self.servers().into_iter().fold(call, |call, server| call.connect(&server))
     }
 
     /// Returns the output of a query, or `None` if it exits with 1.
@@ -183,6 +182,10 @@ impl Simple for Checkout {
             "must be an absolute path, without `'` and `%`",
         )?;
         self.servers.iter().try_for_each(|server| Server::check_tcp("servers", server))
+    }
+
+    fn servers(&self) -> Vec<String> {
+        server_of_url(&self.url).into_iter().chain(self.servers.iter().cloned()).collect()
     }
 
     fn orders(&self) -> Vec<Order> {

@@ -66,7 +66,7 @@ impl Definition for Mount {
                 "/**",
                 "to change `/etc/fstab`, and to create mount points",
             ),
-            Capability::new("processes", "run", "*", "to run `mount` and `umount`"),
+            Capability::new("processes", "run", "/usr/bin/*mount", "to run `mount` and `umount`"),
         ]
     }
 

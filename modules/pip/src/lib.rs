@@ -83,10 +83,9 @@ impl Environment {
             false => vec!["install", "--index-url", &self.index],
         };
         source.extend(self.upgrade.then_some("--upgrade"));
-        let files = (self.index == PYPI).then(|| "tcp:files.pythonhosted.org:443".to_owned());
-        let servers =
-            server_of_url(&self.index).into_iter().chain(files).chain(self.servers.clone());
-        servers.fold(self.pip(&[&source, arguments].concat()), |call, it| call.connect(&it))
+        self.servers()
+            .into_iter()
+            .fold(self.pip(&[&source, arguments].concat()), |call, it| call.connect(&it))
     }
 
     fn is_environment(&self) -> Result<bool> {
@@ -153,6 +152,11 @@ impl Simple for Environment {
             || (self.index.starts_with("http") && server_of_url(&self.index).is_some());
         require(is_index, "index", "must be an absolute path, or an address without a password")?;
         self.servers.iter().try_for_each(|server| Server::check_tcp("servers", server))
+    }
+
+    fn servers(&self) -> Vec<String> {
+        let files = (self.index == PYPI).then(|| "tcp:files.pythonhosted.org:443".to_owned());
+        server_of_url(&self.index).into_iter().chain(files).chain(self.servers.clone()).collect()
     }
 
     fn orders(&self) -> Vec<Order> {

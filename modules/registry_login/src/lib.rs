@@ -1,30 +1,19 @@
 //! Resource type `registry_login`: the login with which root pulls images from a private registry.
 
-use runtime_sdk::Facilities;
-use runtime_sdk::processes::Status;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use runtime_sdk::simple::*;
+use runtime_sdk::unstable::containers;
+use runtime_sdk::{Effect, Facilities, assets};
+use serde_json::json;
 
-const SHELL: Tool = Tool::new(&["/bin/sh", "-es", "**"])
-    .environment(&["HOME=/root", "PATH=/usr/local/bin:/usr/bin:/bin:/snap/bin"])
-    .stdin()
-    .unconfined();
+/// podman reads this file too.
+const LOGINS: &str = "/root/.docker/config.json";
 
-/// podman reads this file too. Its own is lost at each reboot.
-const FUNCTIONS: &str = r#"file=/root/.docker/config.json registry=$2
-[ "$registry" = docker.io ] && key=https://index.docker.io/v1/ || key=$registry
-has() {
-    [ -e $file ] || return 1
-    case $(tr -d ' \t\n' < $file) in *"\"$key\":{$1"* | *"\"$registry\":{$1"*) ;; *) return 1 ;; esac
-}
-# Any entry, also with a scheme, or in the file of `podman login`.
-has_any() {
-    has || grep -qsF -e "\"$registry\"" -e "://$registry\"" -e "://$registry/" $file /run/containers/0/auth.json
-}
-client() {
-    verb=$1; shift
-    if command -v docker > /dev/null; then docker $verb "$@"; else podman $verb --authfile $file "$@"; fi
-}
-"#;
+/// File of `podman login`, which podman prefers. It is lost at each reboot.
+const LOGINS_OF_PODMAN: &str = "/run/containers/0/auth.json";
+
+const PRIVATE: FileAccess = FileAccess { owner: "root", mode: 0o600 };
+const MAX_PASSWORD_BYTES: u32 = 1 << 20;
 
 /// The login with which Docker and podman pull images from a private registry.
 #[derive(Resource, Clone)]
@@ -39,45 +28,68 @@ struct Login {
     password: Option<Secret>,
 }
 
+fn read_logins(path: &str) -> Result<Value> {
+    let Some(text) = read_file(path)?.filter(|text| !text.trim().is_empty()) else {
+        return Ok(json!({}));
+    };
+    let is_valid = |logins: &Value| {
+        logins.is_object() && (logins["auths"].is_object() || logins["auths"].is_null())
+    };
+    serde_json::from_str(&text)
+        .ok()
+        .filter(is_valid)
+        .ok_or_else(|| Error::NotReady(format!("`{path}` is not valid; mend or delete that file")))
+}
+
 impl Login {
-    fn script(&self, purpose: &str, body: Text) -> Call {
-        let mut text = Text::from(FUNCTIONS);
-        text.parts.extend(body.parts);
-        SHELL.with([purpose, &self.registry]).stdin(text)
+    fn key(&self) -> &str {
+        if self.registry == "docker.io" { "https://index.docker.io/v1/" } else { &self.registry }
     }
 
-    fn holds(&self, condition: Text) -> Result<bool> {
-        Ok(self.script("read", condition).exit_code()? == 0)
-    }
-
-    fn is_stored(&self, username: &str, password: &Secret) -> Result<bool> {
-        self.holds(
-            Text::from("has '\"auth\":\"").secret(password, Encoding::Basic(username)).plain("\"'"),
-        )
+    /// Takes the entries of the registry out, also those with a scheme. Returns true if there was one.
+    fn remove_from(&self, logins: &mut Value) -> bool {
+        let Some(entries) = logins["auths"].as_object_mut() else { return false };
+        let count = entries.len();
+        entries.retain(|key, _| {
+            key != self.key()
+                && key.split_once("://").and_then(|(_, rest)| rest.split('/').next()).unwrap_or(key)
+                    != self.registry
+        });
+        entries.len() < count
     }
 
     fn account(&self) -> Result<(&String, &Secret)> {
-        let missing = || Diagnostic::new("a login needs `username` and `password`").into();
-        self.username.as_ref().zip(self.password.as_ref()).ok_or_else(missing)
+        self.username
+            .as_ref()
+            .zip(self.password.as_ref())
+            .ok_or_else(|| Error::NotReady("a login needs `username` and `password`".to_owned()))
     }
 
-    fn restore_on_undo(&self) -> Result<()> {
-        let earlier = self.script("read", "[ ! -e $file ] || base64 $file".into()).capture()?;
-        let script = Text::from("umask 077; echo '")
-            .secret(&earlier, Encoding::Raw)
-            .plain("' | base64 -d > $file; [ -s $file ] || rm $file");
-        self.script("restore-login", script).on_undo()
+    fn entry(&self) -> Result<Value> {
+        let (username, password) = self.account()?;
+        let password =
+            assets::read(&format!("secret:{}", password.as_ref()), 0, MAX_PASSWORD_BYTES)?;
+        Ok(
+            json!({ "auth": BASE64_STANDARD.encode([username.as_bytes(), b":", &password].concat()) }),
+        )
     }
 }
 
 impl Simple for Login {
     const NEEDS: &[Need] = &[
-        SHELL.need(),
-        Need::UNDO,
+        Need::objects("containers", &["use"], "*"),
+        Need::objects("files", &["read", "write"], LOGINS_OF_PODMAN),
         Need::PLAIN_SECRET,
         Need::shared_directory("/root/.docker"),
         Need::secret_files("/root/.docker/*"),
     ];
+
+    fn uses(&self) -> Vec<Effect> {
+        vec![
+            Effect::object("container-registry", &self.registry, &["use"]),
+            Effect::write_path(LOGINS_OF_PODMAN),
+        ]
+    }
 
     fn facilities(&self) -> Facilities {
         Facilities::NETWORK
@@ -94,44 +106,57 @@ impl Simple for Login {
     }
 
     fn exists(&self) -> Result<bool> {
-        self.holds("has_any".into())
+        let mut logins = read_logins(LOGINS)?;
+        if [&logins["credsStore"], &logins["credHelpers"][self.key()]]
+            .iter()
+            .any(|helper| helper.as_str().is_some_and(|name| !name.is_empty()))
+        {
+            return Err(Error::NotReady(format!(
+                "a credential helper has this login; remove `credsStore` and `credHelpers` from `{LOGINS}`"
+            )));
+        }
+        Ok(self.remove_from(&mut logins) || self.remove_from(&mut read_logins(LOGINS_OF_PODMAN)?))
     }
 
     fn get(&self) -> Result<Option<Self>> {
+        if !self.exists()? {
+            return self.account().map(|_| None);
+        }
         // A removal compares the login without its password.
-        let Ok((username, password)) = self.account() else {
-            return Ok(self.exists()?.then(|| self.clone()));
-        };
-        if self.is_stored(username, password)? {
-            return Ok(Some(self.clone()));
-        }
-        if !self.holds("command -v docker || command -v podman".into())? {
-            return Err(Error::NotReady("neither `docker` nor `podman` is installed".to_owned()));
-        }
-        Ok(self.exists()?.then(|| Self { password: None, ..self.clone() }))
+        let is_stored = self.account().is_err()
+            || read_logins(LOGINS)?["auths"][self.key()]["auth"] == self.entry()?["auth"];
+        Ok(Some(if is_stored { self.clone() } else { Self { password: None, ..self.clone() } }))
+    }
+
+    fn problems(&self) -> Result<Vec<String>> {
+        Ok(Vec::from_iter(
+            (self.account().is_ok() && PRIVATE.holds_for(LOGINS)? == Some(false))
+                .then(|| "its file lacks the mode 0600".to_owned()),
+        ))
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let (username, password) = self.account()?;
-        self.restore_on_undo()?;
-        let script = Text::from("printf %s '").secret(password, Encoding::Base64).plain(format!(
-            "' | base64 -d | client login --username {} --password-stdin \"$registry\"",
-            shell_quoted(username)
-        ));
-        if self.script("login", script).try_run()?.status == Status::Exited(0) {
-            let hint = "remove `credsStore` and `credHelpers` from /root/.docker/config.json, and a line break from the end of the password with `chomp`";
-            let other =
-                Diagnostic::new("the login works, but is not stored as declared").hint(hint);
-            return if self.is_stored(username, password)? { Ok(()) } else { Err(other.into()) };
-        }
-        Err(Diagnostic::new("the registry refuses the login, or cannot be reached")
-            .hint("`--reveal` shows its answer")
-            .into())
+        containers::check_login(
+            &self.registry,
+            username,
+            &Text::empty().secret(password, Encoding::Raw),
+        )
+        .map_err(|error| Error::of_host("log in", &error))?;
+        let mut logins = read_logins(LOGINS)?;
+        self.remove_from(&mut logins);
+        logins["auths"][self.key()] = self.entry()?;
+        make_directory("/root/.docker", "root")?;
+        PRIVATE.write(LOGINS, format!("{logins:#}\n"))
     }
 
     fn delete(&self) -> Result<()> {
-        self.restore_on_undo()?;
-        let script = "! command -v podman || podman logout \"$registry\" || true\n! has_any || client logout \"$registry\"";
-        self.script("logout", script.into()).run()
+        for path in [LOGINS_OF_PODMAN, LOGINS] {
+            let mut logins = read_logins(path)?;
+            if self.remove_from(&mut logins) {
+                PRIVATE.write(path, format!("{logins:#}\n"))?;
+            }
+        }
+        Ok(())
     }
 }

@@ -207,6 +207,10 @@ impl Attribute {
         self
     }
 
+    pub(crate) fn names_needed_user(&self) -> bool {
+        matches!(self.role, Some(crate::Role::NeededUser))
+    }
+
     /// Marks the attribute as able to destroy data that no resource declares. Error messages never
     /// suggest it as a correction for a misspelled name.
     pub fn destructive(self) -> Self {

@@ -379,6 +379,11 @@ impl Effect {
         Self::on("secret", form, &["read"])
     }
 
+    /// Allows `actions` on an object of any domain that the contract describes.
+    pub fn object(domain: &str, name: &str, actions: &[&str]) -> Self {
+        Self::on(domain, name, actions)
+    }
+
     fn path(path: impl Into<Vec<u8>>, actions: &[&str]) -> Self {
         Self::on("path", path, actions)
     }

@@ -156,13 +156,14 @@ impl Definition for Swap {
                 "/**",
                 "to create and remove the swap file, and to change `/etc/fstab`",
             ),
-            Capability::new("processes", "query", "*", "to list the swap files in use"),
+            Capability::new("processes", "query", "/bin/cat", "to list the swap files in use"),
             Capability::new(
                 "processes",
                 "run",
-                "*",
-                "to run `fallocate`, `mkswap`, `swapon` and `swapoff`",
+                "/sbin/*swap*",
+                "to run `mkswap`, `swapon` and `swapoff`",
             ),
+            Capability::new("processes", "run", "/usr/bin/fallocate", "to allocate the swap file"),
         ]
     }
 

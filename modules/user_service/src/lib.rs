@@ -1,18 +1,11 @@
 //! Resource type `user_service`: a unit of the systemd that belongs to a user.
 
-use runtime_sdk::processes::{Status, pause};
+use runtime_sdk::Effect;
+use runtime_sdk::processes::pause;
 use runtime_sdk::simple::*;
+use runtime_sdk::unstable::user_units::{self, Action};
 
-/// The sandbox hides the id of systemd's process, without which `systemctl` distrusts its private socket.
-const SYSTEMCTL: Tool = Tool::new(&["/usr/bin/systemctl", "--user", "**"])
-    .environment(&["SYSTEMCTL_FORCE_BUS=1", "XDG_RUNTIME_DIR=/run/user/*"])
-    .user("*")
-    .connect("/run/user/**")
-    .unconfined();
-const LOGINCTL: Tool = Tool::new(&["/usr/bin/loginctl", "*", "*"]).unconfined().only_runs();
-const START_MANAGER: Tool =
-    Tool::new(&["/usr/bin/systemctl", "start", "user@*"]).unconfined().only_runs();
-const USER_ID: Tool = Tool::new(&["/usr/bin/id", "-u", "*"]).only_queries();
+const VERBS: &[&str] = &["read", "start", "stop", "restart", "enable", "disable"];
 
 /// A unit of a user's own systemd, such as a rootless quadlet. It also runs while the user is not logged in.
 #[derive(Resource, Clone)]
@@ -31,93 +24,41 @@ struct Unit {
     running: bool,
 }
 
-/// The systemd of one user.
-struct Manager<'u> {
-    unit: &'u Unit,
-    user_id: String,
-}
-
-impl Manager<'_> {
-    fn systemctl(&self, arguments: &[&str]) -> Call {
-        let directory = format!("/run/user/{}", self.user_id);
-        SYSTEMCTL
-            .with(arguments)
-            .user(&self.unit.user)
-            .connect(&format!("{directory}/bus"))
-            .variable("XDG_RUNTIME_DIR", directory)
-    }
-
-    fn on_unit(&self, verb: &str) -> Call {
-        self.systemctl(&[verb, "--", &self.unit.name])
-    }
-
-    /// Returns if the unit runs, and if it is enabled. Both are false while the manager does not run.
-    fn state(&self) -> Result<(bool, bool)> {
-        let shown = self
-            .systemctl(&["show", "--property=ActiveState,UnitFileState", "--", &self.unit.name])
-            .offline()
-            .try_query()?;
-        // logind keeps this file for as long as the manager of the user may run.
-        if shown.status != Status::Exited(0)
-            && read_file(&format!("/run/systemd/users/{}", self.user_id))?
-                .is_some_and(|state| !state.contains("STATE=closing"))
-        {
-            let hint = format!(
-                "install `dbus-user-session`, and run `systemctl restart user@{}`",
-                self.user_id
-            );
-            return Err(Diagnostic::new(
-                "the systemd of the user does not answer, so the unit may be running",
-            )
-            .hint(hint)
-            .into());
-        }
-        let has = |line: &str| String::from_utf8_lossy(&shown.stdout).lines().any(|it| it == line);
-        Ok((has("ActiveState=active"), has("UnitFileState=enabled")))
-    }
-
-    fn change(&self, verb: &str, opposite: &str) -> Result<()> {
-        self.on_unit(opposite).on_undo()?;
-        self.on_unit(verb).run()
-    }
-
-    fn require_running(&self) -> Result<()> {
-        pause(1_000)?;
-        let hint = format!("read its log: `journalctl _UID={}`", self.user_id);
-        if self.state()?.0 {
-            Ok(())
-        } else {
-            Err(Diagnostic::new("the unit does not keep running").hint(hint).into())
-        }
-    }
+/// A unit that keeps restarting is not stopped either.
+fn is_stopped(status: &user_units::Unit) -> bool {
+    ["inactive", "failed"].contains(&status.active_state.as_str())
 }
 
 impl Unit {
-    fn manager(&self) -> Result<Manager<'_>> {
-        match USER_ID.with([&self.user]).try_query()? {
-            finished if finished.status == Status::Exited(0) => Ok(Manager {
-                unit: self,
-                user_id: String::from_utf8_lossy(&finished.stdout).trim().to_owned(),
-            }),
-            _ => Err(Error::NotReady(format!("the user `{}` does not exist", self.user))),
-        }
+    fn full_name(&self) -> String {
+        let has_type = [".automount", ".mount", ".path", ".slice", ".socket", ".target", ".timer"]
+            .iter()
+            .any(|suffix| self.name.ends_with(suffix));
+        format!("{}/{}{}", self.user, self.name, if has_type { "" } else { ".service" })
     }
 
-    fn lingers(&self) -> Result<bool> {
-        Ok(read_file(&format!("/var/lib/systemd/linger/{}", self.user))?.is_some())
+    fn status(&self) -> Result<user_units::Unit> {
+        user_units::status(&self.full_name()).map_err(Error::unless_not_ready("read the unit"))
+    }
+
+    fn change(&self, action: Action) -> Result<()> {
+        user_units::change(&self.full_name(), action)
+            .map_err(Error::unless_not_ready("change the unit"))?;
+        if matches!(action, Action::Start | Action::Restart) {
+            pause(1_000)?;
+            if self.status()?.active_state != "active" {
+                return Err(Diagnostic::new("the unit does not keep running")
+                    .hint(format!("read its log: `journalctl _UID=$(id -u {})`", self.user))
+                    .into());
+            }
+        }
+        Ok(())
     }
 }
 
 impl Simple for Unit {
-    const NEEDS: &[Need] = &[
-        SYSTEMCTL.need(),
-        LOGINCTL.need(),
-        START_MANAGER.need(),
-        USER_ID.need(),
-        Need::UNDO,
-        Need::read("/var/lib/systemd/linger/**"),
-        Need::read("/run/systemd/users/**"),
-    ];
+    const NEEDS: &[Need] = &[Need::objects("user_units", VERBS, "*")];
+    const VOLATILE: &[&str] = &["running"];
     const ACCEPTS_REFRESH: bool = true;
 
     fn normalize(attribute: &str, value: Value) -> Value {
@@ -142,73 +83,54 @@ impl Simple for Unit {
         vec![Order::after("user", &[self.user.as_str().into()])]
     }
 
+    fn uses(&self) -> Vec<Effect> {
+        vec![Effect::object("user-unit", &self.full_name(), VERBS)]
+    }
+
     fn exists(&self) -> Result<bool> {
-        match self.manager() {
+        match self.status() {
             Err(Error::NotReady(_)) => Ok(false),
-            manager => Ok(manager?.state()? != (false, false)),
+            status => status.map(|status| status.enabled || !is_stopped(&status)),
         }
     }
 
     fn get(&self) -> Result<Option<Self>> {
-        let (running, enabled) = self.manager()?.state()?;
-        let is_wanted = self.running || self.enabled == Some(true);
+        let status = self.status()?;
         // Without lingering, the unit ends with the last session of the user.
-        let lasts = !is_wanted || self.lingers()?;
-        Ok((running || enabled || !is_wanted).then(|| Self {
-            running: running && lasts,
-            enabled: Some(enabled && lasts),
+        let running = if self.running {
+            status.active_state == "active" && status.lingers
+        } else {
+            !is_stopped(&status)
+        };
+        let enabled = Some(status.enabled && (status.lingers || self.enabled != Some(true)));
+        let is_wanted = self.running || self.enabled == Some(true);
+        Ok((!is_stopped(&status) || status.enabled || !is_wanted).then(|| Self {
+            running,
+            enabled,
             ..self.clone()
         }))
     }
 
-    fn set(&self, _found: Option<&Self>) -> Result<()> {
-        let manager = self.manager()?;
-        if !self.lingers()? {
-            LOGINCTL.with(["disable-linger", &self.user]).on_undo()?;
-            LOGINCTL.with(["enable-linger", &self.user]).run()?;
-        }
-        // Neither of the next two steps needs an undo, and the host must know that first.
-        START_MANAGER.with([&manager.user_id]).on_undo()?;
-        START_MANAGER.with([&manager.user_id]).run()?;
-        manager.systemctl(&["daemon-reload"]).run()?;
-        let (is_running, is_enabled) = manager.state()?;
+    fn set(&self, found: Option<&Self>) -> Result<()> {
         match self.enabled {
-            Some(true) if !is_enabled => manager.change("enable", "disable")?,
-            Some(false) if is_enabled => manager.change("disable", "enable")?,
+            Some(enabled) if enabled != found.is_some_and(|found| found.enabled == Some(true)) => {
+                self.change(if enabled { Action::Enable } else { Action::Disable })?
+            }
             _ => {}
         }
-        match (self.running, is_running) {
-            (true, false) => {
-                manager.change("start", "stop").and_then(|()| manager.require_running())
-            }
-            (false, true) => manager.change("stop", "start"),
-            _ => Ok(()),
+        // Lingering may just have started the unit.
+        if self.running == self.get()?.is_some_and(|found| found.running) {
+            return Ok(());
         }
+        self.change(if self.running { Action::Start } else { Action::Stop })
     }
 
     fn delete(&self) -> Result<()> {
-        let manager = self.manager()?;
-        let (is_running, is_enabled) = manager.state()?;
-        // The file of the unit may go in the same run, and return with the undo.
-        manager.systemctl(&["daemon-reload"]).after_undo()?;
-        for (is_due, verb, opposite) in
-            [(is_enabled, "disable", "enable"), (is_running, "stop", "start")]
-        {
-            if is_due {
-                manager.on_unit(opposite).after_undo()?;
-                manager.on_unit(verb).run()?;
-            }
-        }
-        Ok(())
+        Self { enabled: Some(false), running: false, ..self.clone() }
+            .set(Some(&Self { enabled: Some(self.status()?.enabled), ..self.clone() }))
     }
 
     fn refresh(&self) -> Result<()> {
-        let manager = self.manager()?;
-        manager.systemctl(&["daemon-reload"]).run()?;
-        if self.running {
-            manager.on_unit("restart").run().and_then(|()| manager.require_running())
-        } else {
-            Ok(())
-        }
+        if self.running { self.change(Action::Restart) } else { Ok(()) }
     }
 }

@@ -71,6 +71,9 @@ impl ObjectGrant {
 
     /// Returns the pattern in `deny` that matches `name`.
     pub fn denies(&self, domain: Domain, name: &str) -> Option<&NamePattern> {
+        if let (Domain::UserUnit, Some((user, unit))) = (domain, name.split_once('/')) {
+            return self.denies(Domain::User, user).or(self.denies(Domain::Unit, unit));
+        }
         let aliases = PARAMETER_ALIASES
             .iter()
             .filter(|names| domain == Domain::Parameter && names.contains(&name))
@@ -88,7 +91,12 @@ impl ObjectGrant {
         }
         let matches = |pattern: &NamePattern| match super::needs_exact_pattern(domain, name) {
             true => pattern.as_str() == name,
-            false => pattern.matches(name),
+            // A volume that may be written may also be mounted read-only.
+            false => {
+                pattern.matches(name)
+                    || (domain == Domain::Volume
+                        && name.strip_suffix(":ro").is_some_and(|name| pattern.matches(name)))
+            }
         };
         let has_verb = |rule: &ObjectRule| verb == "read" || rule.verbs.contains(verb);
         let rule = |rule: &ObjectRule| {

@@ -29,7 +29,7 @@ pub enum HttpTargetError {
 }
 
 /// Method and URL of a request.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct HttpTarget {
     /// Method in upper case.
     pub method: String,

@@ -170,7 +170,7 @@ fn consists_of(value: &str, signs: &str) -> bool {
 
 impl InputGrant {
     /// Returns the first input that is not allowed, in words.
-    pub(crate) fn missing(&self, inputs: &ProgramInputs) -> Option<String> {
+    pub fn missing(&self, inputs: &ProgramInputs) -> Option<String> {
         let is_allowed = |variable: &&EnvironmentVariable| {
             self.environment.iter().any(|pattern| variable.is_allowed_by(pattern))
         };

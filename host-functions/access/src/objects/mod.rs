@@ -39,17 +39,23 @@ pub enum HostInterface {
     Kernel,
     /// `http`.
     Http,
+    /// `containers`.
+    Containers,
+    /// `user-units`.
+    UserUnits,
 }
 
 impl HostInterface {
     /// All interfaces.
-    pub const ALL: [HostInterface; 6] = [
+    pub const ALL: [HostInterface; 8] = [
         HostInterface::Packages,
         HostInterface::Systemd,
         HostInterface::Accounts,
         HostInterface::Processes,
         HostInterface::Kernel,
         HostInterface::Http,
+        HostInterface::Containers,
+        HostInterface::UserUnits,
     ];
 
     /// Returns the name used in the WIT, in policy and in requested capabilities.
@@ -61,6 +67,8 @@ impl HostInterface {
             HostInterface::Processes => "processes",
             HostInterface::Kernel => "kernel",
             HostInterface::Http => "http",
+            HostInterface::Containers => "containers",
+            HostInterface::UserUnits => "user_units",
         }
     }
 
@@ -91,6 +99,8 @@ impl HostInterface {
             HostInterface::Processes => &["query", "run", CONNECT, CHECK],
             HostInterface::Kernel => &["read", "write"],
             HostInterface::Http => &["read", "change"],
+            HostInterface::Containers => &[USE, PRIVILEGED],
+            HostInterface::UserUnits => &["read", "start", "stop", "restart", "enable", "disable"],
         }
     }
 
@@ -103,7 +113,9 @@ impl HostInterface {
             HostInterface::Accounts
             | HostInterface::Processes
             | HostInterface::Kernel
-            | HostInterface::Http => &[],
+            | HostInterface::Http
+            | HostInterface::Containers
+            | HostInterface::UserUnits => &[],
         }
     }
 
@@ -138,11 +150,25 @@ pub enum Domain {
     Firewall,
     /// HTTP server, by its origin. `*` is any server.
     Http,
+    /// Container of Docker or podman, by name.
+    Container,
+    /// Image of a container, without its tag and digest.
+    Image,
+    /// Address and port of the node on which a container is published, such as `127.0.0.1:8080`.
+    Port,
+    /// Volume or path of the node that a container mounts. A read-only one ends in `:ro`.
+    Volume,
+    /// Network of containers.
+    Network,
+    /// Registry of images, by its host name.
+    Registry,
+    /// Unit of a user's own systemd, as `USER/UNIT`.
+    UserUnit,
 }
 
 impl Domain {
     /// All domains.
-    pub const ALL: [Domain; 8] = [
+    pub const ALL: [Domain; 15] = [
         Domain::Package,
         Domain::Unit,
         Domain::User,
@@ -151,6 +177,13 @@ impl Domain {
         Domain::Parameter,
         Domain::Firewall,
         Domain::Http,
+        Domain::Container,
+        Domain::Image,
+        Domain::Port,
+        Domain::Volume,
+        Domain::Network,
+        Domain::Registry,
+        Domain::UserUnit,
     ];
 
     /// Returns the name used in effects and claims.
@@ -164,12 +197,40 @@ impl Domain {
             Domain::Parameter => "parameter",
             Domain::Firewall => "firewall",
             Domain::Http => "http",
+            Domain::Container => "container-name",
+            Domain::Image => "container-image",
+            Domain::Port => "container-port",
+            Domain::Volume => "container-volume",
+            Domain::Network => "container-network",
+            Domain::Registry => "container-registry",
+            Domain::UserUnit => "user-unit",
         }
     }
 
     /// Returns the domain with this name.
     pub fn parse(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|domain| domain.as_str() == word)
+    }
+
+    /// Returns the attribute that lists such objects, in the policy's block for their interface.
+    pub const fn policy_list(self) -> &'static str {
+        match self {
+            Domain::Package
+            | Domain::Container
+            | Domain::UserUnit
+            | Domain::Process
+            | Domain::Http => "names",
+            Domain::Unit => "units",
+            Domain::User => "users",
+            Domain::Group => "groups",
+            Domain::Parameter => "parameters",
+            Domain::Firewall => "tables",
+            Domain::Image => "images",
+            Domain::Port => "ports",
+            Domain::Volume => "volumes",
+            Domain::Network => "networks",
+            Domain::Registry => "registries",
+        }
     }
 
     /// Returns the interface that acts on objects of this domain.
@@ -181,6 +242,13 @@ impl Domain {
             Domain::Process => HostInterface::Processes,
             Domain::Parameter | Domain::Firewall => HostInterface::Kernel,
             Domain::Http => HostInterface::Http,
+            Domain::Container
+            | Domain::Image
+            | Domain::Port
+            | Domain::Volume
+            | Domain::Network
+            | Domain::Registry => HostInterface::Containers,
+            Domain::UserUnit => HostInterface::UserUnits,
         }
     }
 
@@ -190,9 +258,16 @@ impl Domain {
     }
 
     /// Returns true if changing an object of this domain creates a claim. Programs and servers have
-    /// no claim, because several resources may use the same one.
+    /// no claim, because several resources may use the same one. The types for containers and for units of users
+    /// have claims of their own.
     pub const fn is_claimed(self) -> bool {
-        !matches!(self, Domain::Process | Domain::Http)
+        matches!(
+            self.interface(),
+            HostInterface::Packages
+                | HostInterface::Systemd
+                | HostInterface::Accounts
+                | HostInterface::Kernel
+        )
     }
 
     /// Returns true if `key` can name such an object in an effect.
@@ -202,14 +277,21 @@ impl Domain {
     /// names itself.
     pub fn is_name(self, key: &[u8]) -> bool {
         let Ok(text) = std::str::from_utf8(key) else { return false };
-        let sound = |c: char| !c.is_control() && (!c.is_whitespace() || self == Domain::Process);
+        let sound = |c: char| {
+            !c.is_control()
+                && (!c.is_whitespace() || matches!(self, Domain::Process | Domain::Volume))
+        };
         let shaped = match self {
             Domain::Process => text == ANY || text.starts_with('/') || text.starts_with(TCP),
             Domain::Http => {
                 let is_origin = http::parse_origin(text).is_some_and(|origin| origin == text);
                 text == ANY || (is_origin && !text.contains('*'))
             }
-            Domain::Parameter => !text.contains('*'),
+            Domain::Parameter
+            | Domain::Image
+            | Domain::Port
+            | Domain::Volume
+            | Domain::UserUnit => !text.contains('*'),
             _ => !text.starts_with('-') && !text.contains(['/', '*']),
         };
         !text.is_empty() && text.len() <= MAX_NAME && text.chars().all(sound) && shaped
@@ -243,6 +325,12 @@ pub const CHECK: &str = "check";
 
 /// Verb that ends the processes of a user.
 pub const KILL: &str = "kill";
+
+/// Verb for a container, and for all that it refers to.
+pub const USE: &str = "use";
+
+/// Verb that lets a container have settings which may give it the whole node.
+pub const PRIVILEGED: &str = "privileged";
 
 /// Start of the name of a TCP server.
 pub const TCP: &str = "tcp:";

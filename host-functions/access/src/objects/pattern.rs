@@ -223,6 +223,13 @@ impl ArgumentsPattern {
             arguments.len() == self.elements.len()
         };
         let fits = |(element, argument): (&NamePattern, &Option<&str>)| match argument {
+            // An owner reads `/etc/app/*` as "in that directory".
+            Some(text)
+                if element.as_str().starts_with('/')
+                    && steps_up(text) > steps_up(element.as_str()) =>
+            {
+                false
+            }
             Some(text) => element.matches(text),
             None => element.as_str() == "*",
         };
@@ -233,6 +240,10 @@ impl ArgumentsPattern {
     pub fn texts(&self) -> Vec<&str> {
         self.elements.iter().map(NamePattern::as_str).chain(self.rest.then_some("**")).collect()
     }
+}
+
+fn steps_up(path: &str) -> usize {
+    path.split('/').filter(|part| *part == "..").count()
 }
 
 /// Returns the texts that a program may take for paths: the argument itself, its words as a shell

@@ -97,6 +97,14 @@ impl Error {
         Self::Failed(Diagnostic::new(message))
     }
 
+    /// Like [`of_host`](Self::of_host), for a function that fails with `wrong-kind` while its server or user is missing.
+    pub fn unless_not_ready(doing: &str) -> impl FnOnce(HostError) -> Self {
+        move |error| match error {
+            HostError::WrongKind(reason) => Self::NotReady(reason),
+            error => Self::of_host(doing, &error),
+        }
+    }
+
     /// Converts the error of a host call. `doing` completes the sentence "cannot …".
     pub fn of_host(doing: &str, error: &HostError) -> Self {
         let diagnostic =
@@ -145,6 +153,9 @@ pub trait Simple: Resource {
     /// Attributes for whose change [`set`](Self::set) replaces the object. The plan then says so.
     const REPLACING: &[&str] = &[];
 
+    /// Attributes that change by themselves, as `running` does at a crash. A difference there does not stop a removal.
+    const VOLATILE: &[&str] = &[];
+
     /// True if a wrong change can lock the operator out. `--on` then confirms the run with a new login.
     const MAY_END_LOGIN: bool = false;
 
@@ -152,6 +163,34 @@ pub trait Simple: Resource {
     /// reports it as not rehearsed, and not as failed.
     fn facilities(&self) -> crate::Facilities {
         crate::Facilities::empty()
+    }
+
+    /// Returns the servers that this declaration passes to [`Call::connect`], such as `tcp:example.org:443`. The policy is
+    /// then checked before the run, and `policy suggest` lists only these servers. Pure: no host calls.
+    fn servers(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The same for the objects of [`Need::objects`].
+    fn uses(&self) -> Vec<crate::Effect> {
+        Vec::new()
+    }
+
+    /// Returns command lines that the policy must allow before the run.
+    #[doc(hidden)]
+    fn commands(&self) -> Vec<crate::processes::Command> {
+        Vec::new()
+    }
+
+    /// Returns what is wrong with the existing object beside its attributes, such as "expires soon". The plan lists each
+    /// problem, and the apply calls [`set`](Self::set).
+    fn problems(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the reason why a type with [`Need::UNDO`] cannot undo this change. The plan shows it.
+    fn why_no_undo(&self, _action: crate::Action) -> Option<String> {
+        None
     }
 
     /// Returns the object as it is, or `None` if it does not exist. Must not change anything, and

@@ -21,6 +21,7 @@ pub(super) enum NeedKind {
     Owners,
     SecretFiles { scope: &'static str },
     Undo,
+    Objects { interface: &'static str, actions: &'static [&'static str], scope: &'static str },
     Input { attribute: &'static str },
     Unit { name: &'static str },
     Firewall { table: &'static str, actions: &'static [&'static str] },
@@ -54,6 +55,15 @@ impl Need {
     /// resource that writes owns one rule of the table.
     pub const fn firewall(table: &'static str, actions: &'static [&'static str]) -> Self {
         Self::new(NeedKind::Firewall { table, actions })
+    }
+
+    /// Requests `actions` of a host interface for the names in `scope`. [`Simple::uses`](super::Simple::uses) lists those of one resource.
+    pub const fn objects(
+        interface: &'static str,
+        actions: &'static [&'static str],
+        scope: &'static str,
+    ) -> Self {
+        Self::new(NeedKind::Objects { interface, actions, scope })
     }
 
     pub(super) const fn new(kind: NeedKind) -> Self {
@@ -155,6 +165,12 @@ impl Need {
                 vec![Capability::new("files", "secrets", scope, "to use keys and credentials")]
             }
             NeedKind::Undo => Vec::new(),
+            NeedKind::Objects { interface, actions, scope } => actions
+                .iter()
+                .map(|action| {
+                    Capability::new(interface, action, scope, "for what the resource names")
+                })
+                .collect(),
             NeedKind::Input { .. } => {
                 vec![Capability::new("files", "read", "/**", "to read the object")]
             }
@@ -259,7 +275,10 @@ impl Need {
                 ]
             }
             NeedKind::Read { path } => vec![Effect::read_path(path)],
-            NeedKind::Owners | NeedKind::SecretFiles { .. } | NeedKind::Undo => Vec::new(),
+            NeedKind::Owners
+            | NeedKind::SecretFiles { .. }
+            | NeedKind::Undo
+            | NeedKind::Objects { .. } => Vec::new(),
             NeedKind::Input { attribute } => {
                 let path = text(attribute)?;
                 crate::path::check(path).map_err(|error| error.at(attribute))?;

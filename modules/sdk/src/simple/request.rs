@@ -98,6 +98,12 @@ impl Request {
         self.require_success(self.send(host::http::change)?).map(drop)
     }
 
+    /// Returns the request as a step for [`offer_undo`](crate::unstable::tools::offer_undo).
+    #[doc(hidden)]
+    pub fn into_raw(self) -> RawRequest {
+        self.0
+    }
+
     fn send(&self, send: fn(&RawRequest) -> host::HostResult<Response>) -> Result<Response> {
         send(&self.0).map_err(|error| match error {
             HostError::NotFound => Error::NotReady(format!("no server answers `{}`", self.line())),

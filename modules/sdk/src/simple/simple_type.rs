@@ -119,7 +119,23 @@ impl<T: Simple> Definition for SimpleType<T> {
         let flags: BTreeSet<&str> = T::needs().iter().flat_map(Need::flags).copied().collect();
         semantics.accepts_refresh = T::ACCEPTS_REFRESH;
         semantics.may_end_login |= T::MAY_END_LOGIN;
-        semantics.needs = with_parameters(desired, T::read)?.facilities();
+        let declared = with_parameters(desired, T::read)?;
+        (semantics.needs, semantics.runs) = (declared.facilities(), declared.commands());
+        let mut uses = declared.uses();
+        if !is_absent(desired) {
+            uses.extend(
+                declared
+                    .servers()
+                    .iter()
+                    .map(|server| crate::Effect::program(server, &["connect"])),
+            );
+        }
+        if !uses.is_empty() {
+            let as_json = |effect: &crate::Effect| serde_json::json!({ "domain": effect.domain, "key": String::from_utf8_lossy(&effect.key), "actions": effect.actions });
+            semantics
+                .more
+                .push(("uses".to_owned(), Value::from_iter(uses.iter().map(as_json)).to_string()));
+        }
         Ok(flags.into_iter().fold(semantics, Semantics::capability))
     }
 
@@ -188,7 +204,8 @@ fn declaration<T: Simple>(desired: &Values) -> Result<T> {
     with_parameters(desired, T::read).map_err(|_| Error::new("the desired state is invalid"))
 }
 
-fn compare<T: Simple>(desired: &Values) -> Result<Comparison<T>> {
+/// With `precedes_removal`, finds only what a person has changed.
+fn compare<T: Simple>(desired: &Values, precedes_removal: bool) -> Result<Comparison<T>> {
     let invalid = || Error::new("the object has a value that JSON cannot hold");
     let declared = declaration::<T>(desired)?;
     let found =
@@ -206,7 +223,8 @@ fn compare<T: Simple>(desired: &Values) -> Result<Comparison<T>> {
         attributes.iter().filter(|it| !it.is_identity() || T::UNNAMING.contains(&it.name()));
     let declared = declared.filter_map(|it| Some((it.name(), desired.get(it.name())?)));
     let (present, absent) = (Presence::Present.as_str().into(), Presence::Absent.as_str().into());
-    let changes = match (&values, is_absent(desired)) {
+    let declared = declared.filter(|(name, _)| !(precedes_removal && T::VOLATILE.contains(name)));
+    let mut changes = match (&values, is_absent(desired)) {
         (None, true) => Vec::new(),
         (Some(_), true) => vec![change("ensure", Some(&present), &absent, "the object exists")],
         (None, false) => declared
@@ -227,6 +245,17 @@ fn compare<T: Simple>(desired: &Values) -> Result<Comparison<T>> {
             })
             .collect(),
     };
+    if found.is_some() && !is_absent(desired) && !precedes_removal {
+        let problems = declaration::<T>(desired)?.problems()?.join(", ");
+        if !problems.is_empty() {
+            changes.push(change(
+                "condition",
+                Some(&problems.into()),
+                &"as declared".into(),
+                "the value differs",
+            ));
+        }
+    }
     let observed = masked(json::value(&values).map_err(|_| invalid())?);
     Ok(Comparison { found, observed, changes: changes.into_iter().collect::<Result<_>>()? })
 }
@@ -285,7 +314,10 @@ impl<T: Simple> ResourceType for SimpleType<T> {
 
     fn check(desired: &Values, context: &Context) -> NodeResult<CheckResult<SimpleWork<T>>> {
         IS_LIVE.set(context.live);
-        let Comparison { found, observed, changes } = match compare::<T>(desired) {
+        let Comparison { found, observed, changes } = match compare::<T>(
+            desired,
+            context.more.iter().any(|(key, _)| key == "precedes-removal"),
+        ) {
             Err(Error::NotReady(reason)) => return Ok(CheckResult::CannotPlan(reason)),
             Err(Error::Skipped(reason)) => return Ok(CheckResult::Skipped(reason)),
             compared => compared.map_err(before_change)?,
@@ -309,9 +341,22 @@ impl<T: Simple> ResourceType for SimpleType<T> {
         let is_new = T::ACCEPTS_REFRESH && matches!(action, Action::Create | Action::Replace);
         let mut requests = Vec::from_iter(T::needs_of(action).iter().flat_map(Need::capabilities));
         requests.retain(|request| matches!(request.action.as_str(), "run" | "change"));
+        // The plan then fails if the policy allows the program only for other users.
+        let user = T::attributes()
+            .iter()
+            .find(|attribute| attribute.names_needed_user())
+            .and_then(|attribute| desired.get(attribute.name())?.as_str());
+        for program in requests
+            .iter_mut()
+            .filter_map(|request| request.program.as_mut())
+            .filter(|program| program.user.as_deref() == Some("*"))
+        {
+            program.user = Some(user.unwrap_or("*").to_owned());
+        }
         Ok(CheckResult::NeedsApply(Needed {
             requests,
             handles_refresh: is_new,
+            irreversible: declaration::<T>(desired)?.why_no_undo(action),
             ..Needed::new(action, changes, SimpleWork { found, is_new })
         }))
     }
@@ -342,7 +387,7 @@ impl<T: Simple> ResourceType for SimpleType<T> {
         _: &Context,
     ) -> NodeResult<Verification> {
         let Comparison { observed, changes, .. } =
-            compare::<T>(desired).map_err(Error::during_change)?;
+            compare::<T>(desired, false).map_err(Error::during_change)?;
         Ok(match changes.is_empty() {
             true => Verification::Converged(Some(observed)),
             false => Verification::NotConverged(changes),

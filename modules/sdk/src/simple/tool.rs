@@ -14,6 +14,8 @@ const OUTPUT_LIMIT: u32 = 1 << 20;
 /// Number of bytes of a program's output in an error.
 const ERROR_OUTPUT_BYTES: usize = 600;
 
+const MAX_WRITTEN_DIRECTORIES: usize = 4;
+
 /// A program with the patterns of everything that it gets. A `*` is filled in for each [`Call`].
 ///
 /// The program is confined, also where it changes the node: it can write only what
@@ -27,7 +29,7 @@ pub struct Tool {
     unreachable: Option<&'static str>,
     server: Option<&'static str>,
     directories: Option<&'static str>,
-    writes: Option<&'static str>,
+    writes: [Option<&'static str>; MAX_WRITTEN_DIRECTORIES],
     has_stdin: bool,
     is_unconfined: bool,
     is_exclusive: bool,
@@ -45,7 +47,7 @@ impl Tool {
             server: None,
             unreachable: None,
             directories: None,
-            writes: None,
+            writes: [None; MAX_WRITTEN_DIRECTORIES],
             has_stdin: false,
             is_unconfined: false,
             is_exclusive: false,
@@ -86,10 +88,15 @@ impl Tool {
     }
 
     /// Lets calls write directories beneath this pattern, such as `/srv/**`. Each also needs
-    /// [`Need::directory`] or [`Need::shared_directory`].
+    /// [`Need::directory`] or [`Need::shared_directory`]. Call it again for a further pattern, four times at most.
     #[must_use]
-    pub const fn writes(self, pattern: &'static str) -> Self {
-        Self { writes: Some(pattern), ..self }
+    pub const fn writes(mut self, pattern: &'static str) -> Self {
+        let mut index = 0;
+        while self.writes[index].is_some() {
+            index += 1;
+        }
+        self.writes[index] = Some(pattern);
+        self
     }
 
     /// Lets calls give it text on standard input.
@@ -190,7 +197,13 @@ impl Tool {
                 directory: self.directories.map(str::to_owned),
                 user: self.user.map(str::to_owned),
                 stdin: self.has_stdin.then(Text::empty),
-                writes: self.writes.iter().filter(|_| is_run).map(|it| (*it).to_owned()).collect(),
+                writes: self
+                    .writes
+                    .iter()
+                    .flatten()
+                    .filter(|_| is_run)
+                    .map(|it| (*it).to_owned())
+                    .collect(),
                 confined: !(self.is_unconfined && is_run),
                 ..Command::new(self.line[0])
             };
@@ -384,8 +397,9 @@ impl Call {
         self.start(host::processes::run)
     }
 
-    /// Names this call as the one with which an undo takes the change back. Call it before [`run`](Self::run). An
-    /// undo makes such calls newest first. Needs [`Need::UNDO`], and an [unconfined](Tool::unconfined) tool.
+    /// Names this call as the one with which an undo takes the change back. Call it before [`run`](Self::run), or after its success. An
+    /// undo makes such calls newest first. Needs [`Need::UNDO`]. The call keeps its confinement.
+    /// For a type with `holds_data`, the host ignores a confined call.
     pub fn on_undo(&self) -> Result<()> {
         self.start(host::processes::on_undo)
     }
@@ -399,6 +413,12 @@ impl Call {
     /// [`on_undo`](Self::on_undo).
     pub fn capture(&self) -> Result<Secret> {
         self.start(host::processes::capture).map(|slot| Secret { slot })
+    }
+
+    /// Returns the call as a step for [`offer_undo`](crate::unstable::tools::offer_undo).
+    #[doc(hidden)]
+    pub fn into_command(self) -> Command {
+        self.command
     }
 
     fn start<T>(&self, start: fn(&Command) -> host::HostResult<T>) -> Result<T> {

@@ -31,7 +31,7 @@ pub struct FakeCall {
 }
 
 /// Returns the exit code or HTTP status of a call, and its output or body.
-type Server = Box<dyn FnMut(&FakeCall) -> (u16, String)>;
+type Server = Box<dyn FnMut(&FakeCall, &mut BTreeMap<String, String>) -> (u16, String)>;
 
 /// Files, programs and servers for the calls of [`simple`](crate::simple). Like the real host, it
 /// denies changes during a check. It knows no policy, and no other host functions.
@@ -52,7 +52,14 @@ pub struct FakeHost {
 impl FakeHost {
     /// Creates a host on which `server` answers all programs and requests. It returns the exit code
     /// or status, and the output or body.
-    pub fn with_server(server: impl FnMut(&FakeCall) -> (u16, String) + 'static) -> Self {
+    pub fn with_server(mut server: impl FnMut(&FakeCall) -> (u16, String) + 'static) -> Self {
+        Self::with_program(move |call, _| server(call))
+    }
+
+    /// The same for a program that also reads or writes the [`files`](Self::files).
+    pub fn with_program(
+        server: impl FnMut(&FakeCall, &mut BTreeMap<String, String>) -> (u16, String) + 'static,
+    ) -> Self {
         Self { server: Some(Box::new(server)), ..Self::default() }
     }
 
@@ -123,7 +130,8 @@ fn answer(line: String, input: Option<&Text>, changes: bool) -> HostResult<(u16,
     with_host(changes, |host| {
         let call =
             FakeCall { line, input: input.map(with_placeholders).unwrap_or_default(), changes };
-        let (code, output) = host.server.as_mut().ok_or(HostError::NotFound)?(&call);
+        let (code, output) =
+            host.server.as_mut().ok_or(HostError::NotFound)?(&call, &mut host.files);
         host.calls.push(call);
         Ok((code, output.into_bytes()))
     })

@@ -56,6 +56,7 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
         timeout_ms: 60_000,
         prerequisites: Vec::new(),
         programs: Vec::new(),
+        uses: Vec::new(),
     };
     Resource {
         id: format!("file.{name}").parse().unwrap(),

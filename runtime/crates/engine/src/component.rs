@@ -97,6 +97,8 @@ struct ComponentInner<K: ComponentWorld> {
     description: OnceLock<K::Description>,
     is_repeatable: bool,
     is_builtin: bool,
+    is_declared: bool,
+    unstable_imports: Vec<String>,
     definition: LinkedInterface<DefinitionState, K::Definition>,
     /// Set during loading. For a built-in component, set at its first attempt, since most runs need none.
     lifecycle: OnceLock<LinkedInterface<LifecycleState, K::Lifecycle>>,
@@ -205,6 +207,14 @@ impl<K: ComponentWorld> Component<K> {
             digest,
             definition_deadline: engine.definition_deadline,
             is_builtin,
+            is_declared: declared.is_some(),
+            unstable_imports: code
+                .component_type()
+                .imports(code.engine())
+                .filter_map(|(name, _)| {
+                    Some(name.strip_prefix("runtime:unstable/")?.split('@').next()?.to_owned())
+                })
+                .collect(),
             description: OnceLock::new(),
             is_repeatable: !code
                 .component_type()
@@ -229,6 +239,16 @@ impl<K: ComponentWorld> Component<K> {
 
     pub fn is_builtin(&self) -> bool {
         self.0.is_builtin
+    }
+
+    /// Returns true for a type that is declared in HCL.
+    pub fn is_declared(&self) -> bool {
+        self.0.is_declared
+    }
+
+    /// Returns the interfaces of `runtime:unstable` through which an upgrade of the program can break the module.
+    pub fn unstable_imports(&self) -> &[String] {
+        if self.0.is_builtin || self.0.is_declared { &[] } else { &self.0.unstable_imports }
     }
 
     pub fn digest(&self) -> ComponentDigest {

@@ -310,6 +310,7 @@ pub(super) fn validated(
             timeout_ms: from.timeout_ms,
             prerequisites: sorted(from.prerequisites),
             programs: programs.collect::<Result<_, _>>()?,
+            uses: uses(type_name, &from.more)?,
             needs: facilities(from.needs),
             access: from.access.map(access).transpose()?.map(Box::new),
             command_effect: from.command_effect.map(command_effect).transpose()?.map(Box::new),
@@ -317,6 +318,13 @@ pub(super) fn validated(
         },
         only_refreshed: from.only_refreshed,
     })
+}
+
+fn uses(type_name: &TypeName, more: &[(String, String)]) -> Result<Vec<Effect>, String> {
+    let Some((_, json)) = more.iter().find(|(key, _)| key == "uses") else { return Ok(Vec::new()) };
+    check_size("the used objects", std::iter::once(json))?;
+    let effects = serde_json::from_str(json).map_err(|_| "`uses` must be a list of effects")?;
+    Ok(crate::footprint::normalise(type_name, Vec::new(), effects, Vec::new())?.effects)
 }
 
 fn facilities(from: wit::Facilities) -> std::collections::BTreeSet<Facility> {

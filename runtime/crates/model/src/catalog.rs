@@ -478,6 +478,9 @@ pub struct Semantics {
     /// Programs that the resource may run, as far as the state names them.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "exact")]
     pub programs: Vec<DeclaredProgram>,
+    /// Further effects, which depend on the whole state and make no claims.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "exact")]
+    pub uses: Vec<Effect>,
     /// What the resource needs of a real machine.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub needs: BTreeSet<Facility>,
@@ -874,6 +877,7 @@ mod tests {
             timeout_ms: 1,
             prerequisites: vec![],
             programs: Vec::new(),
+            uses: Vec::new(),
         };
         let compiled = CatalogState::Compiled {
             desired: CanonicalJson::new(&serde_json::json!({"content": "hush"})).unwrap(),

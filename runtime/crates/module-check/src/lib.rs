@@ -135,6 +135,7 @@ fn run_checks(
     let authored = subjects.iter().filter(|subject| subject.sample.is_authored).count();
     CheckReport {
         component: module.digest(),
+        unstable_imports: module.unstable_imports().to_vec(),
         type_name: Some(module.type_name().clone()),
         authored,
         generated: subjects.len() - authored,
@@ -167,7 +168,14 @@ fn undescribed_report(component: ComponentDigest, rule: ContractRule, what: Stri
     }
     ledger.fail(rule, None, what);
     let rules = ledger.conclude("the component has no valid description");
-    CheckReport { component, type_name: None, authored: 0, generated: 0, rules }
+    CheckReport {
+        component,
+        type_name: None,
+        unstable_imports: Vec::new(),
+        authored: 0,
+        generated: 0,
+        rules,
+    }
 }
 
 #[cfg(test)]

@@ -190,6 +190,8 @@ fn write_provider(text: &mut String, provider: &ProviderDescription) {
 }
 
 fn write_permissions<'a>(text: &mut String, capabilities: impl Iterator<Item = &'a Capability>) {
+    let capabilities = Vec::from_iter(capabilities.cloned());
+    let reach = runtime_policy::Reach::of_builtin(&capabilities);
     let mut rows: Vec<String> = Vec::new();
     for capability in capabilities {
         let (interface, action) = (cell(&capability.interface), cell(&capability.action));
@@ -206,7 +208,7 @@ fn write_permissions<'a>(text: &mut String, capabilities: impl Iterator<Item = &
     if !rows.is_empty() {
         let _ = write!(
             text,
-            "\n## Requested permissions\n\n| permission | scope | reason |\n|---|---|---|\n{}",
+            "\n## Requested permissions\n\nReach without a policy: {reach}.\n\n| permission | scope | reason |\n|---|---|---|\n{}",
             rows.concat()
         );
     }

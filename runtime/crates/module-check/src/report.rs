@@ -99,6 +99,8 @@ pub struct CheckReport {
     pub component: ComponentDigest,
     /// Resource type of the component, if it describes itself.
     pub type_name: Option<TypeName>,
+    /// Interfaces of `runtime:unstable` that it imports.
+    pub unstable_imports: Vec<String>,
     /// Number of the author's declarations that were used.
     pub authored: usize,
     /// Number of generated declarations that were used.

@@ -124,7 +124,7 @@ impl RequiredAccess {
             };
             verbs.iter().map(|verb| Self::of_program(program, verb))
         });
-        programs.chain(flags).chain(actions)
+        programs.chain(flags).chain(actions).chain(semantics.uses.iter().flat_map(Self::of_effect))
     }
 
     fn of_program(program: &DeclaredProgram, verb: &'static str) -> Self {
@@ -176,8 +176,11 @@ impl RequiredAccess {
     pub(super) fn describe(&self) -> String {
         match self {
             Self::Path { access, path } => format!("to {} `{path}`", access.as_str()),
+            Self::Object { verb: host_access::objects::PRIVILEGED, name, .. } => {
+                format!("to give the container `{}` privileged settings", escape(name))
+            }
             Self::Object { domain, verb, name } => {
-                format!("to {verb} the {} `{}`", domain.as_str(), escape(name))
+                format!("to {verb} the {} `{}`", domain.as_str().replace('-', " "), escape(name))
             }
             Self::Hold { domain, name } => {
                 format!("to claim the {} `{}`", domain.as_str(), escape(name))
@@ -321,6 +324,7 @@ impl Policy {
         grant.accounts &= rules.iter().all(|rule| rule.accounts != Some(false));
         grant.facts &= rules.iter().all(|rule| rule.facts != Some(false));
         grant.limits = lowest_limits(&rules);
+        crate::old_rules::extend(module.name, &rules, &mut grant);
         for rule in rules {
             let comma = if by.is_empty() { "" } else { ", " };
             by += &format!("{comma}`module`, line {}", rule.line);
@@ -405,7 +409,13 @@ impl Policy {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
             let is_unmentioned = |interface: &HostInterface| {
-                !rules.iter().any(|rule| rule.objects.mentioned_interfaces.contains(interface))
+                // The work of these two once needed programs, and a rule that limits those must not allow more than it did.
+                let was_program =
+                    matches!(interface, HostInterface::Containers | HostInterface::UserUnits);
+                !rules.iter().flat_map(|rule| &rule.objects.mentioned_interfaces).any(|mentioned| {
+                    mentioned == interface
+                        || (was_program && *mentioned == HostInterface::Processes)
+                })
             };
             grant.is_without_policy = !self.is_from_file;
             grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
@@ -582,6 +592,15 @@ fn matching_deny_pattern(grant: &Grant, access: &RequiredAccess) -> Option<Strin
             .iter()
             .find(|pattern| touches(pattern, &path.0))
             .map(|pattern| pattern.as_str().to_owned()),
+        RequiredAccess::Object { domain: Domain::Volume, name, .. } if name.starts_with('/') => {
+            let path = name.trim_end_matches(":ro").as_bytes();
+            grant
+                .files
+                .deny
+                .iter()
+                .find(|pattern| pattern.matches(path) || pattern.covers_beneath(path))
+                .map(ToString::to_string)
+        }
         RequiredAccess::Object { domain, name, .. } | RequiredAccess::Hold { domain, name } => {
             grant.objects.denies(*domain, name).map(|pattern| pattern.as_str().to_owned())
         }

@@ -89,7 +89,9 @@ pub(super) fn write_run_conflict(
             RequiredAccess::Path { access: Access::Write, path } => {
                 new_writes.extend(pattern(&path.0).parse::<PathPattern>().ok())
             }
-            RequiredAccess::Object { domain: Domain::Process, name, .. } => {
+            RequiredAccess::Object { domain: Domain::Process, name, verb }
+                if *verb != host_access::CONNECT =>
+            {
                 new_programs.extend(name.parse::<NamePattern>().ok())
             }
             RequiredAccess::Program { line, .. } => {

@@ -83,8 +83,13 @@ impl Policy {
                     .to_owned(),
             );
         }
-        let grant = self.grant(&identity).ok().filter(|_| builtin.is_none());
-        let reach = grant.map(|(grant, _)| format!("  reach: {}\n", Reach::of(&grant)));
+        let grant = self.grant(&identity).ok().map(|(grant, _)| grant);
+        sentences.extend(grant.as_ref().and_then(|grant| crate::old_rules::advice(name, grant)));
+        let reach = grant.as_ref().map(Reach::of);
+        if signer.is_some() && reach.as_ref().is_some_and(|reach| !reach.is_contained()) {
+            sentences.push("warning: each later version from this signer has the same reach; `digest` allows only one version".to_owned());
+        }
+        let reach = reach.map(|reach| format!("  reach: {reach}\n"));
         format!("{head}\n{}{}", reach.unwrap_or_default(), format_sentences(&sentences))
     }
 
@@ -157,10 +162,16 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
     let mut sentences = Vec::new();
     let objects = &grant.objects;
     for rule in &objects.rules {
-        let verbs = rule.verbs.iter().copied().collect::<Vec<_>>().join(", ");
+        let verbs = rule
+            .verbs
+            .iter()
+            .copied()
+            .collect::<Vec<_>>()
+            .join(", ")
+            .replace(host_access::objects::PRIVILEGED, "give the whole node to");
         sentences.push(format!(
             "may {verbs} the {} {}",
-            rule.domain.as_str(),
+            rule.domain.as_str().replace("-name", "").replace('-', " "),
             quoted_list(&rule.names)
         ));
     }
@@ -289,6 +300,8 @@ fn describe_inputs(inputs: &InputGrant) -> String {
     }
     let users = if inputs.users.is_empty() {
         String::new()
+    } else if inputs.users.iter().any(|user| user.as_str() == "*") {
+        ", as any user, also root".to_owned()
     } else {
         format!(", only as the user {}", quoted_list(&inputs.users))
     };

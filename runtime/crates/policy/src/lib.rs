@@ -18,6 +18,7 @@ mod explain;
 mod health;
 #[cfg(unix)]
 mod load;
+mod old_rules;
 mod parse;
 mod providers;
 mod queries;

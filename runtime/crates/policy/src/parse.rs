@@ -47,6 +47,8 @@ const MODULE_NAMES: AllowedNames = AllowedNames {
         "processes",
         "http",
         "kernel",
+        "containers",
+        "user_units",
         "facts",
         "limits",
     ],
@@ -54,7 +56,7 @@ const MODULE_NAMES: AllowedNames = AllowedNames {
 };
 
 /// Attributes of `deny` that list names, with the type of object. `files` is parsed separately.
-const DENY_LIST_DOMAINS: [(&str, Domain); 7] = [
+const DENY_LIST_DOMAINS: [(&str, Domain); 8] = [
     ("packages", Domain::Package),
     ("units", Domain::Unit),
     ("users", Domain::User),
@@ -62,6 +64,7 @@ const DENY_LIST_DOMAINS: [(&str, Domain); 7] = [
     ("programs", Domain::Process),
     ("parameters", Domain::Parameter),
     ("tables", Domain::Firewall),
+    ("containers", Domain::Container),
 ];
 
 /// Hint for an incomplete `secret` rule.
@@ -196,6 +199,8 @@ impl PolicyParser<'_> {
             "packages" => self.packages(block, &mut rule.objects),
             "systemd" => self.systemd(block, &mut rule.objects),
             "kernel" => self.kernel(block, &mut rule.objects),
+            "containers" => self.containers(block, &mut rule.objects),
+            "user_units" => self.user_units(block, &mut rule.objects),
             "accounts" => self.accounts(block, &mut rule.accounts, &mut rule.objects),
             "processes" => self.processes(block, &mut rule.objects),
             "http" => self.http(block, &mut rule.objects),

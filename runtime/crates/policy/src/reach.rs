@@ -20,6 +20,8 @@ pub struct Reach {
     /// The right that makes the module as powerful as root, if it is not that of a program.
     cause: Option<String>,
     reads_secret_files: bool,
+    /// Further things that an owner would not expect of its first word.
+    remarks: Vec<&'static str>,
     changes_server: bool,
     /// True if a server decides whether a check changes it.
     can_change_server_in_plan: bool,
@@ -45,6 +47,11 @@ impl Reach {
         Ok(Self::of(&policy.grant(&module).map_err(|refusal| refusal.reason)?.0))
     }
 
+    /// The same for a built-in module, which may also run what it writes.
+    pub fn of_builtin(capabilities: &[Capability]) -> Self {
+        Self::of_requests(capabilities).unwrap_or_else(|_| Self::of(&Grant::requested(true)))
+    }
+
     /// Returns true if the module can act as no user, and read no file with a secret.
     pub fn is_contained(&self) -> bool {
         self.users.is_empty() && !self.reads_secret_files
@@ -67,9 +74,52 @@ impl Reach {
             users.extend((patterns.is_empty() || has_group).then(|| "root".to_owned()));
         }
         let changes_system = objects.rules.iter().any(|rule| {
-            !matches!(rule.domain, Domain::Process | Domain::Http)
-                && !rule.verbs.iter().all(|verb| is_read_only(verb))
+            rule.domain.is_claimed() && !rule.verbs.iter().all(|verb| is_read_only(verb))
         });
+        let names = |domain| {
+            objects
+                .rules
+                .iter()
+                .filter(move |rule| {
+                    rule.domain == domain && rule.verbs.iter().any(|verb| !is_read_only(verb))
+                })
+                .flat_map(|rule| &rule.names)
+                .map(|name| name.as_str())
+        };
+        users.extend(
+            names(Domain::UserUnit).filter_map(|name| Some(name.split('/').next()?.to_owned())),
+        );
+        let is_privileged = objects.rules.iter().any(|rule| {
+            rule.verbs.contains(host_access::objects::PRIVILEGED) && !rule.names.is_empty()
+        });
+        let mounts_code = names(Domain::Volume).any(|name| {
+            name.starts_with(['/', '*']) && !name.ends_with(":ro") && !is_for_data(name.as_bytes())
+        });
+        let remarks = [
+            (
+                objects
+                    .commands
+                    .values()
+                    .flatten()
+                    .flat_map(|command| &command.inputs().users)
+                    .any(|user| user.as_str() == "*")
+                    || users.contains("*"),
+                "runs programs as any user, also root",
+            ),
+            (
+                commands(CONNECT).any(|server| server.program().as_str().starts_with("tcp:*"))
+                    || objects
+                        .requests
+                        .values()
+                        .flatten()
+                        .any(|request| request.origin().as_str() == "*"),
+                "can send data to any server",
+            ),
+            (names(Domain::Image).next().is_some(), "runs containers"),
+        ];
+        let mut remarks = Vec::from_iter(
+            remarks.into_iter().filter(|(holds, _)| *holds).map(|(_, remark)| remark),
+        );
         // The host connects to a local socket as root.
         let has_http_socket = objects.requests.values().flatten().any(|request| {
             let origin = request.origin().as_str();
@@ -85,6 +135,17 @@ impl Reach {
                 "it writes `{}`, where a file may run as root",
                 escape(pattern.as_str())
             )),
+            None if is_privileged
+                || objects.everything.contains(&host_access::HostInterface::Containers) =>
+            {
+                Some("it can give a container the whole node".to_owned())
+            }
+            None if mounts_code => {
+                Some("its containers can write files that may run as root".to_owned())
+            }
+            None if !objects.everything.is_empty() => {
+                Some("no rule limits all that it requests".to_owned())
+            }
             None if changes_system => {
                 Some("it changes packages, units, accounts or the kernel".to_owned())
             }
@@ -99,14 +160,21 @@ impl Reach {
         {
             users = BTreeSet::from(["root".to_owned()]);
         }
+        if users.is_empty() && !files.write.is_empty() {
+            remarks.insert(0, "writes files that other programs may trust");
+        }
         let reads = objects.requests.get("read");
         let has_unsafe_read = reads.is_some_and(|reads| !reads.iter().all(|it| it.is_safe()));
         Self {
             users,
             cause,
+            remarks,
             reads_secret_files: !files.secrets.is_empty(),
-            changes_server: objects.requests.get("change").is_some_and(|it| !it.is_empty()),
-            can_change_server_in_plan: commands(CONNECT).next().is_some() || has_unsafe_read,
+            changes_server: commands(CONNECT).next().is_some()
+                || objects.requests.get("change").is_some_and(|it| !it.is_empty()),
+            can_change_server_in_plan: (commands(CONNECT).next().is_some()
+                && commands("query").next().is_some())
+                || has_unsafe_read,
         }
     }
 }
@@ -127,6 +195,7 @@ impl fmt::Display for Reach {
         if let Some(cause) = &self.cause {
             write!(f, ", because {cause}")?;
         }
+        self.remarks.iter().try_for_each(|remark| write!(f, "; {remark}"))?;
         if self.can_change_server_in_plan {
             f.write_str("; can change a server in a plan")?;
         } else if self.changes_server {

@@ -17,7 +17,25 @@ pub fn requested_rule(
     digest: ComponentDigest,
     capabilities: &[Capability],
 ) -> String {
-    format!("module \"{name}\" {{\n  digest = \"{digest}\"\n{}}}\n", blocks(capabilities))
+    format!(
+        "module \"{name}\" {{\n  digest = \"{digest}\"\n{}}}\n",
+        with_one_files_block(&blocks(capabilities))
+    )
+}
+
+fn with_one_files_block(blocks: &str) -> String {
+    fn setting(line: &str) -> Option<(&str, String)> {
+        let (name, value) =
+            line.strip_prefix("  files { ")?.strip_suffix(" }\n")?.split_once(" = ")?;
+        Some((name, value.to_owned()))
+    }
+    let lines = || blocks.split_inclusive('\n');
+    let settings = Vec::from_iter(lines().filter_map(setting));
+    if settings.len() <= 2 {
+        return blocks.to_owned();
+    }
+    aligned_block("files", &settings)
+        + &String::from_iter(lines().filter(|line| setting(line).is_none()))
 }
 
 /// Returns a refusal if `grant` allows no use at all of a program or request that a change needs. The
@@ -43,7 +61,20 @@ pub fn refuse_ungranted(
             }),
             (Some(HostInterface::Processes), Some(program)) => {
                 let mut granted = objects.commands.get(verb).into_iter().flatten();
-                granted.any(|granted| granted.may_overlap(&request.scope, &program.arguments))
+                let user = program.users.iter().find(|user| !user.contains('*') && *user != "root");
+                // A rule may also list the id of the user, which only the call compares.
+                let has_user = |users: &[host_access::NamePattern]| {
+                    user.is_none_or(|user| {
+                        user.parse::<u32>().is_ok()
+                            || users.iter().any(|listed| {
+                                listed.matches(user) || listed.as_str().parse::<u32>().is_ok()
+                            })
+                    })
+                };
+                granted.any(|granted| {
+                    granted.may_overlap(&request.scope, &program.arguments)
+                        && has_user(&granted.inputs().users)
+                })
             }
             _ => true,
         }
@@ -117,7 +148,14 @@ fn block(group: &[&Capability]) -> Option<String> {
         _ => match HostInterface::parse(interface).filter(|known| known.verb(action).is_some())? {
             known if known.is_public() && action == "read" => return None,
             known if known.maintenance().contains(&action) => with_verb(&[]),
-            HostInterface::Packages => with_verb(&["names"]),
+            HostInterface::Containers => {
+                let lists = crate::rule::container_lists().filter(|(.., verb)| *verb == action);
+                aligned_block(
+                    interface,
+                    &Vec::from_iter(lists.map(|(list, ..)| (list, names.clone()))),
+                )
+            }
+            HostInterface::Packages | HostInterface::UserUnits => with_verb(&["names"]),
             HostInterface::Systemd => with_verb(&["units"]),
             HostInterface::Accounts => with_verb(&["users", "groups"]),
             _ => with_verb(&["parameters", "tables"]),

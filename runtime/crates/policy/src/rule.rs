@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::objects::http::url;
+use host_access::objects::{PRIVILEGED, USE};
 use host_access::{
-    ANY, Access, CONNECT, Domain, EnvironmentVariable, JOIN, NamePattern, ProgramInputs,
+    ANY, Access, CONNECT, Domain, EnvironmentVariable, HostInterface, JOIN, NamePattern,
+    ProgramInputs,
 };
 use runtime_language::literal::quoted;
 use runtime_model::digest::ComponentDigest;
@@ -90,6 +92,8 @@ fn object_blocks(required: &BTreeSet<RequiredAccess>, is_builtin: bool) -> Strin
     let mut maintenance = String::new();
     for access in required {
         match access {
+            RequiredAccess::Object { domain, .. }
+                if domain.interface() == HostInterface::Containers => {}
             // Exact command lines are listed instead, or a refusal names them.
             RequiredAccess::Object { domain: Domain::Process, name, .. }
                 if name == ANY || has_line(name) => {}
@@ -124,8 +128,35 @@ fn object_blocks(required: &BTreeSet<RequiredAccess>, is_builtin: bool) -> Strin
     names
         .into_iter()
         .map(|((domain, verbs), names)| object_block(domain, &verbs, &names, is_builtin))
-        .chain([maintenance])
+        .chain([maintenance, containers_block(required)])
         .collect()
+}
+
+/// Returns each attribute of `containers`, with the objects that it lists and the verb that it grants.
+pub(super) fn container_lists() -> impl Iterator<Item = (&'static str, Domain, &'static str)> {
+    let domains =
+        Domain::ALL.into_iter().filter(|domain| domain.interface() == HostInterface::Containers);
+    domains.map(|domain| (domain.policy_list(), domain, USE)).chain([(
+        PRIVILEGED,
+        Domain::Container,
+        PRIVILEGED,
+    )])
+}
+
+fn containers_block(required: &BTreeSet<RequiredAccess>) -> String {
+    let setting = |(list, listed_domain, granted_verb)| {
+        let names = quoted_list(required.iter().filter_map(|access| match access {
+            RequiredAccess::Object { domain, verb, name }
+                if (*domain, *verb) == (listed_domain, granted_verb) =>
+            {
+                Some(name)
+            }
+            _ => None,
+        }));
+        (!names.is_empty()).then(|| (list, format!("[{names}]")))
+    };
+    let settings = Vec::from_iter(container_lists().filter_map(setting));
+    if settings.is_empty() { String::new() } else { aligned_block("containers", &settings) }
 }
 
 fn object_block(
@@ -137,12 +168,7 @@ fn object_block(
     let list = match domain {
         Domain::Process => return processes_block(verbs, names, is_builtin),
         Domain::Http => return http_block(verbs, names),
-        Domain::Package => "names",
-        Domain::Unit => "units",
-        Domain::User => "users",
-        Domain::Group => "groups",
-        Domain::Parameter => "parameters",
-        Domain::Firewall => "tables",
+        _ => domain.policy_list(),
     };
     let (names, verbs) = (quoted_list(names.iter()), quoted_list(verbs.iter()));
     format!(

@@ -55,11 +55,22 @@ pub fn suggest(
         };
         // These requests are narrower than the effects, which name only programs and origins.
         let has_programs = capabilities.iter().any(|it| it.program.is_some());
+        let names_servers = required.iter().any(|access| matches!(access, RequiredAccess::Object { verb: CONNECT, name, .. } if name.starts_with(host_access::TCP)));
         let is_detailed = |it: &&Capability| {
-            let is_server_pattern = has_programs && it.action == CONNECT && it.scope.contains('*');
+            let is_server_pattern = has_programs
+                && it.action == CONNECT
+                && it.scope.contains('*')
+                && !(names_servers
+                    && it.scope.starts_with(host_access::TCP)
+                    && !resources.iter().any(|id| unknown.contains(id)));
             it.program.is_some() || it.interface == "http" || is_server_pattern || reads_secrets(it)
         };
-        let detailed = super::requested::blocks(capabilities.iter().filter(is_detailed));
+        let detailed = super::requested::blocks(&Vec::from_iter(
+            capabilities
+                .iter()
+                .filter(is_detailed)
+                .map(|request| with_written_trees(request, required)),
+        ));
         let is_http = |access: &&RequiredAccess| {
             matches!(access, RequiredAccess::Object { domain: Domain::Http, .. })
         };
@@ -120,6 +131,24 @@ pub fn suggest(
         rule_of_queries(&queries).map(|rule| format!("{}\n{rule}", comment(asking.into_iter()))),
     );
     rules.join("\n\n") + "\n"
+}
+
+/// Narrows the directories that a program may write to those of the resources.
+fn with_written_trees(request: &Capability, required: &BTreeSet<RequiredAccess>) -> Capability {
+    let mut request = request.clone();
+    if let Some(program) = &mut request.program {
+        let scopes = Vec::from_iter(program.writes.iter().flat_map(|scope| scope.parse()));
+        let trees = required.iter().filter_map(|access| match access {
+            RequiredAccess::Path { access: host_access::Access::Write, path }
+                if path.0.ends_with(b"/**") && crate::decide::covers(&scopes, &path.0) =>
+            {
+                Some(crate::rule::pattern(&path.0))
+            }
+            _ => None,
+        });
+        program.writes = trees.collect();
+    }
+    request
 }
 
 fn health_rule(resources: &[Resource]) -> Option<String> {

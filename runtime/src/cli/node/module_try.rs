@@ -243,7 +243,18 @@ impl Trial<'_> {
         repositories::open(copy)?;
         imitate::prepare(copy, catalog, Default::default())?;
         copy.configure(|settings| settings.logs_requests = true)?;
-        copy.write(POLICY_PATH, &self.rule)?;
+        // `tcp:*` excludes the machine itself, where `setup` may start the server.
+        let has_any_server = self
+            .description
+            .capabilities
+            .iter()
+            .any(|request| request.action == "connect" && request.scope == "tcp:*");
+        let local_servers = if has_any_server {
+            "{\n  processes { connect = [\"tcp:127.0.0.1:*\", \"tcp:localhost:*\"] }\n"
+        } else {
+            "{\n"
+        };
+        copy.write(POLICY_PATH, &self.rule.replacen("{\n", local_servers, 1))?;
         let hint = Some("`setup` prepares each machine, so mend it in `try.hcl`".to_owned());
         let failure = copy.first_failure(&self.file.setup)?;
         failure.map_or(Ok(()), |message| {

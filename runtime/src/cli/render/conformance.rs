@@ -192,6 +192,7 @@ mod tests {
         ];
         let component = ComponentDigest::from_bytes([7; 32]);
         let report = CheckReport {
+            unstable_imports: Vec::new(),
             component,
             type_name: Some("thing".parse().unwrap()),
             authored: 1,

@@ -15,7 +15,14 @@ pub(in crate::cli) fn render(
     description: &Description,
     builtin: bool,
 ) -> String {
-    let reach = (!builtin).then(|| row("reach", reach(description)));
+    let reach = [row(
+        "reach",
+        if builtin {
+            runtime_policy::Reach::of_builtin(&description.capabilities).to_string()
+        } else {
+            reach(description)
+        },
+    )];
     let mut lines =
         table(&reach.into_iter().chain(head(digest, description)).collect::<Vec<_>>(), "");
     lines.extend(heading("attributes"));

@@ -248,6 +248,7 @@ mod tests {
             timeout_ms: 1,
             prerequisites: vec![],
             programs: Vec::new(),
+            uses: Vec::new(),
         };
         let id: ResourceId = "thing.it".parse().unwrap();
         let mismatch = |expected: &str| {

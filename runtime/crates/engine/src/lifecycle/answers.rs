@@ -47,6 +47,8 @@ pub struct LifecycleContext {
     pub follows_failure: bool,
     /// True if the resource has left its manifest.
     pub is_removal: bool,
+    /// True if the check only finds out whether somebody has changed an object that is about to be deleted.
+    pub precedes_removal: bool,
     /// Shared actions that have run at the request of the resource.
     pub performed: Vec<String>,
 }

@@ -35,7 +35,9 @@ pub(super) fn context(
         is_removal: reason.is_removal,
         performed: reason.performed.clone(),
         live,
-        more: Vec::new(),
+        more: Vec::from_iter(
+            reason.precedes_removal.then(|| ("precedes-removal".to_owned(), "true".to_owned())),
+        ),
     })
 }
 

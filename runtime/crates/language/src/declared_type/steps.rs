@@ -212,27 +212,30 @@ impl TypeReader<'_> {
         names
     }
 
-    /// Returns the directory of `writes`: a constant, or the attribute that names one beneath it.
-    fn written_directory(&mut self, program: &BlockContent<'_>) -> Option<Json> {
+    /// Returns the directories of `writes`. Each is a constant, or the attribute that names a directory beneath it.
+    fn written_directories(&mut self, program: &BlockContent<'_>) -> Option<Vec<Json>> {
         let writes = self.lower(program.attributes.get("writes")?, &[]);
         let list = items(&writes).unwrap_or_else(|| vec![writes.clone()]);
-        let directory = match list.iter().map(|item| &item.kind).collect::<Vec<_>>()[..] {
-            [ExpressionKind::Literal(Json::String(path))] if !path.contains('*') => {
-                Some(json!({ "directory": path }))
-            }
-            [ExpressionKind::Get { name, .. }] => {
-                self.beneath.get(name).map(|top| json!({ "directory": top, "attribute": name }))
-            }
-            _ => None,
-        };
-        if directory.is_none() {
-            let summary = "`writes` must be one constant directory, or `self.NAME` of an attribute with `beneath`";
+        let directories: Option<Vec<_>> = list
+            .iter()
+            .map(|item| match &item.kind {
+                ExpressionKind::Literal(Json::String(path)) if !path.contains('*') => {
+                    Some(json!({ "directory": path }))
+                }
+                ExpressionKind::Get { name, .. } => {
+                    self.beneath.get(name).map(|top| json!({ "directory": top, "attribute": name }))
+                }
+                _ => None,
+            })
+            .collect();
+        if directories.is_none() || list.len() > 4 {
+            let summary = "`writes` has up to four directories, each a constant or `self.NAME` of an attribute with `beneath`";
             self.blocks.error(&writes.span, summary).hint = Some(
                 "as in `attribute \"path\"` with `identity = true` and `beneath = \"/srv\"`"
                     .to_owned(),
             );
         }
-        directory
+        directories
     }
 
     fn program(
@@ -274,7 +277,7 @@ impl TypeReader<'_> {
             "connect": self.single_text(program, "connect"),
             "unreachable": self.single_text(program, "unreachable"),
             "reads": reads.unwrap_or_default(),
-            "writes": self.written_directory(program),
+            "writes": self.written_directories(program).unwrap_or_default(),
             "others_may_write": self.flag(program, "others_may_write"),
             "unconfined": self.flag(program, "unconfined"),
         }))

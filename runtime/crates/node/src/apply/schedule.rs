@@ -157,6 +157,7 @@ mod tests {
             timeout_ms: 1,
             prerequisites: vec![],
             programs: Vec::new(),
+            uses: Vec::new(),
         };
         let resource = |name: &&str| Resource {
             id: id(name),

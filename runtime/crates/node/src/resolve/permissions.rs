@@ -38,6 +38,12 @@ pub(crate) fn for_effects(
     semantics: &Semantics,
 ) -> Permissions {
     let sensitivity = if semantics.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
+    // Without a claim, a module could change the object of another resource.
+    let uses = semantics
+        .uses
+        .iter()
+        .map(host_effect)
+        .filter(|effect| admitted.grant.builtin || effect.claim().is_none());
     Permissions {
         resource: id.to_string(),
         slot_prefix: id.slot_path(),
@@ -47,7 +53,7 @@ pub(crate) fn for_effects(
         },
         requested: Arc::clone(&admitted.requested),
         grant: Arc::clone(&admitted.grant),
-        effects: effects.iter().map(host_effect).collect(),
+        effects: effects.iter().map(host_effect).chain(uses).collect(),
         assets: semantics.assets.iter().map(|asset| asset_permission(asset, sensitivity)).collect(),
         reads_secret_files: admitted.grant.builtin
             && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),

@@ -59,6 +59,33 @@ impl PolicyParser<'_> {
         );
     }
 
+    pub(super) fn user_units(&mut self, block: &Block, rules: &mut ObjectRules) {
+        self.parse_names_and_verbs(
+            block,
+            HostInterface::UserUnits,
+            &[("names", Domain::UserUnit)],
+            rules,
+        );
+    }
+
+    /// Parses `containers`, which has a list for each kind of object, and no verbs.
+    pub(super) fn containers(&mut self, block: &Block, rules: &mut ObjectRules) {
+        self.reader.labels::<0>(block);
+        rules.mentioned_interfaces.insert(HostInterface::Containers);
+        let lists = Vec::from_iter(crate::rule::container_lists());
+        for attribute in
+            self.attributes(block, &Vec::from_iter(lists.iter().map(|(list, ..)| *list)))
+        {
+            for (_, domain, verb) in lists.iter().filter(|(list, ..)| attribute.has_key(list)) {
+                rules.rules.push(ObjectRule {
+                    domain: *domain,
+                    names: self.names(attribute),
+                    verbs: [*verb].into(),
+                });
+            }
+        }
+    }
+
     /// Parses `accounts`. `read` allows lookups of all accounts. The other attributes allow
     /// changes of the accounts that they name.
     pub(super) fn accounts(

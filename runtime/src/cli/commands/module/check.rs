@@ -41,7 +41,13 @@ pub(in crate::cli) fn run(
     for rule in &report.rules {
         output.record("rule", || conformance::record(rule, &reproduce_args));
     }
-    let text = conformance::render(&report, &reproduce_args, &output.palette());
+    let mut text = conformance::render(&report, &reproduce_args, &output.palette());
+    if !report.unstable_imports.is_empty() {
+        text += &format!(
+            "note: the module uses `runtime:unstable` ({}), so a later version of `runtime` may not load it\n",
+            report.unstable_imports.join(", ")
+        );
+    }
     Ok(CommandResult {
         exit: exit(&report),
         ..CommandResult::data(text, conformance::summary(&report))

@@ -16,7 +16,11 @@ impl ResourceTurn<'_> {
             .programs
             .iter()
             .filter(|program| program.changes && !(is_builtin && is_reversible(&program.line)));
-        let has_undo = semantics.capabilities.iter().any(|name| name == UNDO_COMMAND_CAPABILITY);
+        // A declared type says by itself which change it cannot undo.
+        let module = self.resolved.module();
+        let has_undo = (module.is_declared()
+            || semantics.capabilities.iter().any(|name| name == UNDO_COMMAND_CAPABILITY))
+            && !module.description().holds_data;
         if !has_undo && let Some(program) = programs.next() {
             return Some(format!(
                 "nothing records what `{}` changes",

@@ -429,7 +429,9 @@ impl ResourceTurn<'_> {
         }
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await;
-        let found = attempt.check(&last, &self.check_context()).await;
+        let mut context = self.check_context();
+        context.precedes_removal = true;
+        let found = attempt.check(&last, &context).await;
         match (object.map(|object| self.finds_other_object(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object_reason(self.selectors())),

@@ -33,11 +33,21 @@ pub fn port(address: &str, outer: &str, inner: &str) -> String {
     }
 }
 
+/// One published port.
+pub struct PortBinding {
+    /// Empty for all addresses.
+    pub address: String,
+    /// Port or range on the node. Empty if the engine picks a port.
+    pub outer: String,
+    /// Port in the container, such as `80/tcp`.
+    pub inner: String,
+}
+
 /// Returns each port of `[[ADDRESS:][OUTER]:]INNER[/PROTOCOL]`, where both can be ranges. `None` for any other text.
-pub fn ports(text: &str) -> Option<Vec<String>> {
+pub fn bindings(text: &str) -> Option<Vec<PortBinding>> {
     let (text, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let (rest, inner) = text.rsplit_once(':').unwrap_or(("", text));
-    let (address, outer) = rest.rsplit_once(':').unwrap_or(("0.0.0.0", rest));
+    let (address, outer) = rest.rsplit_once(':').unwrap_or(("", rest));
     let address = address.trim_matches(['[', ']']);
     let range = |text: &str| {
         let (first, last) = text.split_once('-').unwrap_or((text, text));
@@ -54,11 +64,27 @@ pub fn ports(text: &str) -> Option<Vec<String>> {
         None if outer.is_empty() => vec![String::new(); inner.len()],
         _ => return None,
     };
-    let is_valid = address.parse::<IpAddr>().is_ok() && ["tcp", "udp", "sctp"].contains(&protocol);
+    let is_valid = (!rest.contains(':') || address.parse::<IpAddr>().is_ok())
+        && ["tcp", "udp", "sctp"].contains(&protocol);
     let pairs = outer.iter().zip(inner);
     is_valid.then(|| {
-        pairs.map(|(outer, inner)| port(address, outer, &format!("{inner}/{protocol}"))).collect()
+        pairs
+            .map(|(outer, inner)| PortBinding {
+                address: address.to_owned(),
+                outer: outer.clone(),
+                inner: format!("{inner}/{protocol}"),
+            })
+            .collect()
     })
+}
+
+fn spelled(binding: &PortBinding) -> String {
+    port(&binding.address, &binding.outer, &binding.inner)
+}
+
+/// Returns the [`bindings`] in their shortest form.
+pub fn ports(text: &str) -> Option<Vec<String>> {
+    Some(bindings(text)?.iter().map(spelled).collect())
 }
 
 pub fn all_ports(texts: &BTreeSet<String>) -> BTreeSet<String> {
@@ -77,12 +103,6 @@ pub struct Mount {
 impl Mount {
     /// Parses `[SOURCE:]TARGET[:OPTIONS]`.
     pub fn parse(text: &str) -> Option<Self> {
-        let path = |text: &str| {
-            format!(
-                "/{}",
-                Vec::from_iter(text.split('/').filter(|part| !part.is_empty())).join("/")
-            )
-        };
         let (source, target, options) = match text.split(':').collect::<Vec<_>>()[..] {
             [target] => (None, target, ""),
             [source, target] => (Some(source), target, ""),
@@ -90,18 +110,31 @@ impl Mount {
             _ => return None,
         };
         let source = match source {
-            Some(source) if source.starts_with('/') => Some(path(source)),
+            Some(source) if source.starts_with('/') => Some(normal_path(source)),
             Some(source) if !is_name(source) => return None,
             source => source.map(str::to_owned),
         };
         let is_read_only = options.split(',').any(|option| option == "ro");
-        target.starts_with('/').then(|| Self { source, target: path(target), is_read_only })
+        target.starts_with('/').then(|| Self { source, target: normal_path(target), is_read_only })
     }
 
     pub fn text(&self) -> String {
         let source = self.source.as_ref().map(|source| format!("{source}:")).unwrap_or_default();
         format!("{source}{}{}", self.target, if self.is_read_only { ":ro" } else { "" })
     }
+}
+
+/// Returns an absolute path without `.`, `..` and repeated slashes, as an engine cleans it.
+pub fn normal_path(text: &str) -> String {
+    let mut parts = Vec::new();
+    for part in text.split('/') {
+        match part {
+            "" | "." => {}
+            ".." => drop(parts.pop()),
+            name => parts.push(name),
+        }
+    }
+    format!("/{}", parts.join("/"))
 }
 
 /// Returns true for a valid name of a container, a volume or a network.

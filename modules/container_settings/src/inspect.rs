@@ -1,27 +1,40 @@
-//! Reads a container, without the values of its variables, and describes it with the attributes of the type.
+//! Describes an existing container with the same settings as a declared one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use runtime_sdk::Sensitive;
-use runtime_sdk::processes::Status;
-use runtime_sdk::simple::*;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
-use crate::engine::{Engine, line};
 use crate::syntax::{self, Mount};
-use crate::{Container, Restart};
+use crate::{Engine, Settings};
 
-/// Label with a [`Declared`].
+/// Label with what a run has declared.
 pub const LABEL: &str = "runtime.declared";
 
-const CONTAINER_FORMAT: &str = concat!(
-    r#"container {"id":{{json .ID}},"image":{{json .Image}},"reference":{{json .Config.Image}},"status":{{json .State.Status}},"#,
-    r#""health":{{if .State.Health}}{{json .State.Health.Status}}{{else}}""{{end}},"Healthcheck":{{json .Config.Healthcheck}},"#,
-    r#""Cmd":{{json .Config.Cmd}},"Entrypoint":{{json .Config.Entrypoint}},"User":{{json .Config.User}},"Labels":{{json .Config.Labels}},"#,
-    r#""WorkingDir":{{json .Config.WorkingDir}},"Hostname":{{json .Config.Hostname}},"host":{{json .HostConfig}},"#,
-    r#""StopTimeout":{{json .Config.StopTimeout}},"started":{{json .State.StartedAt}},"#,
-    r#""mounts":{{json .Mounts}},"networks":{{json .NetworkSettings.Networks}} }"#,
-);
+/// Label of a container that an undo has created again, with the id of the first container.
+pub const ORIGIN_LABEL: &str = "runtime.origin";
+
+/// Keys of Docker's `HostConfig` that no comparison covers, each with its option.
+const UNCOMPARED_OPTIONS: [(&str, &str); 18] = [
+    ("--blkio-weight", "BlkioWeight"),
+    ("--cgroup-parent", "CgroupParent"),
+    ("--cpu-quota", "CpuQuota"),
+    ("--cpu-shares", "CpuShares"),
+    ("--cpuset-cpus", "CpusetCpus"),
+    ("--device-cgroup-rule", "DeviceCgroupRules"),
+    ("--dns-option", "DnsOptions"),
+    ("--dns-search", "DnsSearch"),
+    ("--gpus", "DeviceRequests"),
+    ("--link", "Links"),
+    ("--memory-reservation", "MemoryReservation"),
+    ("--oom-kill-disable", "OomKillDisable"),
+    ("--oom-score-adj", "OomScoreAdj"),
+    ("--pids-limit", "PidsLimit"),
+    ("--publish-all", "PublishAllPorts"),
+    ("--storage-opt", "StorageOpt"),
+    ("--userns", "UsernsMode"),
+    ("--uts", "UTSMode"),
+];
 
 /// Variables that an engine adds by itself, in upper case.
 const ADDED_VARIABLES: [&str; 10] = [
@@ -38,7 +51,7 @@ const ADDED_VARIABLES: [&str; 10] = [
 ];
 
 /// Options of a container that somebody has started by hand, each with its key in `HostConfig`.
-const KNOWN_OPTIONS: [(&str, &str); 14] = [
+pub(crate) const KNOWN_OPTIONS: [(&str, &str); 14] = [
     ("--add-host", "ExtraHosts"),
     ("--cap-add", "CapAdd"),
     ("--cap-drop", "CapDrop"),
@@ -57,44 +70,47 @@ const KNOWN_OPTIONS: [(&str, &str); 14] = [
 
 /// What a run has declared, as far as the engine cannot tell it from its defaults.
 #[derive(Serialize, Deserialize)]
-pub struct Declared {
+pub(crate) struct Declared {
     pub environment: BTreeSet<String>,
     pub has_health: bool,
     pub options: Vec<String>,
     pub volumes: BTreeSet<String>,
 }
 
-/// A container on the node.
+/// A container on the node, without the values of its variables.
+#[derive(Serialize, Deserialize)]
 pub struct Inspection {
     container: Value,
     /// Configuration of its image.
     defaults: Value,
     /// Id that the declared image has on the node.
-    declared_image: Option<String>,
+    pub declared_image: Option<String>,
     /// Names of the variables that it does not have from its image.
     own_variables: BTreeSet<String>,
     /// Mounts that it has from other containers, as `SOURCE:TARGET`.
-    borrowed: BTreeSet<String>,
+    pub borrowed: BTreeSet<String>,
     /// Id of the container whose network or processes it should share, and the time of its start.
-    owner: Option<(String, String)>,
+    pub owner: Option<(String, String)>,
     /// True if `daemon.json` has defaults for the log.
-    has_log_defaults: bool,
+    pub has_log_defaults: bool,
+    /// Names of the declared variables that it has with the declared value.
+    pub equal_variables: BTreeSet<String>,
     declared: Option<Declared>,
 }
 
-fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
 /// podman 4 reports an entry point as one text.
-fn words(value: &Value) -> Vec<String> {
+pub(crate) fn words(value: &Value) -> Vec<String> {
     match value {
         Value::Array(words) => words.iter().map(text).collect(),
         value => Vec::from_iter(Some(text(value)).filter(|word| !word.is_empty())),
     }
 }
 
-fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+pub(crate) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
@@ -108,45 +124,94 @@ fn is_anonymous(volume: &str) -> bool {
 }
 
 impl Inspection {
-    pub fn read(wanted: &Container) -> Result<Option<Self>> {
-        let script = format!(
-            "id=$(id_of \"$name\"); [ -n \"$id\" ] || exit 0\n{}\
-             engine image inspect --format 'defaults {{{{json .Config}}}}' \"$(inspect '{{{{.Image}}}}')\"\n\
-             echo declared $(image_id {}); own_variables; borrowed_mounts\n\
-             ! grep -qs log-opts /etc/docker/daemon.json || echo log-defaults\n{}",
-            line("inspect", [CONTAINER_FORMAT]),
-            shell_quoted(wanted.image_name()),
-            wanted
-                .namespace_owner()
-                .map(|name| format!(
-                    "{} || true",
-                    line("inspect", ["owner {{.ID}} {{json .State.StartedAt}}", name]).trim_end()
-                ))
-                .unwrap_or_default(),
-        );
-        let output = wanted.engine.query(&wanted.name, script)?;
-        let tagged =
-            |tag: &'static str| output.lines().filter_map(move |line| line.strip_prefix(tag));
-        let parse = |json: &str| {
-            serde_json::from_str(json)
-                .map_err(|_| Error::new("the engine describes the container in an unknown format"))
+    /// Takes what the engine reports of a container, and of its image.
+    pub fn new(reported: &Value, image: &Value) -> Self {
+        let (config, state) = (&reported["Config"], &reported["State"]);
+        let mut container = json!({
+            "id": reported["Id"], "image": reported["Image"], "reference": config["Image"], "status": state["Status"],
+            "health": state["Health"]["Status"], "started": state["StartedAt"], "host": reported["HostConfig"],
+            "mounts": reported["Mounts"], "networks": reported["NetworkSettings"]["Networks"],
+        });
+        let mut defaults = json!({});
+        for key in [
+            "Cmd",
+            "Entrypoint",
+            "Healthcheck",
+            "Hostname",
+            "Labels",
+            "StopTimeout",
+            "User",
+            "WorkingDir",
+        ] {
+            (container[key], defaults[key]) = (config[key].clone(), image["Config"][key].clone());
+        }
+        let name_of = |word: &String| word.split('=').next().unwrap_or_default().to_owned();
+        let flags = words(&config["CreateCommand"]);
+        let flags = &flags[..flags.len().saturating_sub(words(&config["Cmd"]).len())];
+        container["flags"] =
+            flags.iter().filter(|word| word.starts_with("--")).map(name_of).collect();
+        let of_image = words(&image["Config"]["Env"]);
+        // The author of an image can set any label, and so could give options to the container that an undo creates.
+        let label = &config["Labels"][LABEL];
+        let declared = if *label == defaults["Labels"][LABEL] {
+            None
+        } else {
+            serde_json::from_str(&text(label)).ok()
         };
-        let Some(container): Option<Value> = tagged("container ").next().map(parse).transpose()?
-        else {
-            return Ok(None);
-        };
-        Ok(Some(Self {
-            defaults: parse(tagged("defaults ").next().unwrap_or_default())?,
-            declared_image: tagged("declared ").next().map(str::to_owned),
-            own_variables: tagged("own ").map(str::to_owned).collect(),
-            borrowed: tagged("borrowed ").map(str::to_owned).collect(),
-            owner: tagged("owner ")
-                .find_map(|it| it.split_once(' '))
-                .map(|(id, time)| (id.to_owned(), time.trim_matches('"').to_owned())),
-            has_log_defaults: tagged("log-defaults").next().is_some(),
-            declared: serde_json::from_str(&text(&container["Labels"][LABEL])).ok(),
+        Self {
+            own_variables: words(&config["Env"])
+                .iter()
+                .filter(|variable| !of_image.contains(variable))
+                .map(name_of)
+                .collect(),
             container,
-        }))
+            defaults,
+            declared,
+            declared_image: None,
+            borrowed: BTreeSet::new(),
+            owner: None,
+            has_log_defaults: false,
+            equal_variables: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the id of this container, or of the container that an undo has restored as this one.
+    pub fn origin(&self) -> String {
+        let label = &self.container["Labels"][ORIGIN_LABEL];
+        if *label == self.defaults["Labels"][ORIGIN_LABEL] { self.id() } else { text(label) }
+    }
+
+    /// Returns the options that the last run has declared. `None` if somebody has started the container by hand.
+    pub fn declared_options(&self) -> Option<&[String]> {
+        self.declared.as_ref().map(|declared| &declared.options[..])
+    }
+
+    /// Returns further options that somebody has given the container, and that [`settings`](Self::settings) lacks.
+    pub fn uncompared_options(&self, wanted: &Settings) -> BTreeSet<String> {
+        let is_set = |value: &Value| {
+            !["null", "0", "false", "\"\"", "[]", "{}"].contains(&value.to_string().as_str())
+        };
+        let mut flags = BTreeSet::from_iter(words(&self.container["flags"]));
+        if wanted.engine == Engine::Docker {
+            flags.extend(
+                UNCOMPARED_OPTIONS
+                    .iter()
+                    .filter(|(_, key)| is_set(&self.container["host"][key]))
+                    .map(|(flag, _)| (*flag).to_owned()),
+            );
+        }
+        let listed = [self.options(wanted), wanted.options.clone()].concat();
+        flags.retain(|flag| {
+            !["--detach", "--remote", "--url"].contains(&flag.as_str())
+                && syntax::attribute_for(flag).is_none()
+                && !listed.iter().any(|option| option.starts_with(flag))
+        });
+        flags
+    }
+
+    /// Returns true unless the container is stopped.
+    pub fn is_started(&self) -> bool {
+        ["running", "restarting", "paused"].contains(&self.status().as_str())
     }
 
     pub fn id(&self) -> String {
@@ -184,7 +249,7 @@ impl Inspection {
     }
 
     /// Returns all mounts, in which an anonymous volume has its name.
-    fn mounts(&self) -> impl Iterator<Item = Mount> {
+    pub fn mounts(&self) -> impl Iterator<Item = Mount> {
         let mounts = self.container["mounts"].as_array().into_iter().flatten();
         let is_own = |mount: &&Value| {
             mount["Type"] != "tmpfs"
@@ -205,7 +270,7 @@ impl Inspection {
         self.mounts().filter(|mount| mount.source.as_deref().is_some_and(is_anonymous))
     }
 
-    fn volumes(&self, wanted: &Container) -> BTreeSet<String> {
+    fn volumes(&self, wanted: &Settings) -> BTreeSet<String> {
         // The engine does not report all options of a mount.
         let spellings =
             self.declared.as_ref().map_or(&wanted.volumes, |declared| &declared.volumes);
@@ -221,7 +286,7 @@ impl Inspection {
         self.mounts().filter_map(describe).collect()
     }
 
-    fn ports(&self, wanted: &Container) -> BTreeSet<String> {
+    fn ports(&self, wanted: &Settings) -> BTreeSet<String> {
         let bindings =
             members(&self.container["host"]["PortBindings"]).flat_map(|(inner, bindings)| {
                 let port = |binding: &Value| {
@@ -241,7 +306,7 @@ impl Inspection {
         if found == syntax::all_ports(&wanted.ports) { wanted.ports.clone() } else { found }
     }
 
-    fn networks(&self, wanted: &Container) -> Vec<String> {
+    fn networks(&self, wanted: &Settings) -> Vec<String> {
         let mode = text(&self.container["host"]["NetworkMode"]);
         let mut names =
             BTreeSet::from_iter(members(&self.container["networks"]).map(|(name, _)| name.clone()));
@@ -261,7 +326,7 @@ impl Inspection {
         unless_default(&wanted.networks, names, vec![default.to_owned()])
     }
 
-    fn health(&self, wanted: &Container) -> String {
+    fn health(&self, wanted: &Settings) -> String {
         let is_own = self.declared.as_ref().map_or(
             self.container["Healthcheck"] != self.defaults["Healthcheck"]
                 && wanted.engine == Engine::Docker,
@@ -274,7 +339,7 @@ impl Inspection {
     }
 
     /// Returns addresses, aliases, limits and log options. podman reports its defaults in their place.
-    fn options_of_docker(&self, wanted: &Container) -> Vec<String> {
+    fn options_of_docker(&self, wanted: &Settings) -> Vec<String> {
         let (host, mut found) = (&self.container["host"], Vec::new());
         if wanted.engine != Engine::Docker {
             return found;
@@ -309,7 +374,7 @@ impl Inspection {
         found
     }
 
-    fn options(&self, wanted: &Container) -> Vec<String> {
+    fn options(&self, wanted: &Settings) -> Vec<String> {
         let (container, host) = (&self.container, &self.container["host"]);
         // A container stays with the id of the owner, also after the owner was replaced.
         let mode = text(&host["NetworkMode"]);
@@ -399,9 +464,8 @@ impl Inspection {
         if normal(&found) == normal(&wanted.options) { wanted.options.clone() } else { found }
     }
 
-    /// Returns the container as a declaration. Its `environment` has only names. Where it is as `wanted`, it has that
-    /// spelling.
-    pub fn attributes(&self, wanted: &Container) -> Container {
+    /// Returns the settings of the container. Where they are as `wanted`, they have that spelling.
+    pub fn settings(&self, wanted: &Settings) -> Settings {
         let (container, defaults) = (&self.container, &self.defaults);
         let entrypoint = unless_default(
             &wanted.entrypoint,
@@ -412,7 +476,7 @@ impl Inspection {
         let default_command =
             if entrypoint.is_empty() { words(&defaults["Cmd"]) } else { Vec::new() };
         let labels = members(&container["Labels"]).filter(|(name, value)| {
-            *name != LABEL
+            ![LABEL, ORIGIN_LABEL].contains(&name.as_str())
                 && (defaults["Labels"][name] != **value || wanted.labels.contains_key(*name))
         });
         let image = match (self.declared_image == Some(self.image_id()), self.reference()) {
@@ -422,57 +486,57 @@ impl Inspection {
             }
             (false, reference) => reference,
         };
-        let hidden = |name: &String| (name.clone(), Sensitive::Plain("(not shown)".to_owned()));
-        Container {
+        Settings {
             image: Some(image),
             command: unless_default(&wanted.command, words(&container["Cmd"]), default_command),
             entrypoint,
             user: unless_default(&wanted.user, text(&container["User"]), text(&defaults["User"])),
-            environment: self.given_variables().map(hidden).collect(),
+            environment: self.given_variables().cloned().collect(),
             ports: self.ports(wanted),
             volumes: self.volumes(wanted),
             networks: self.networks(wanted),
             labels: labels.map(|(name, value)| (name.clone(), text(value))).collect(),
             health: self.health(wanted),
             options: self.options(wanted),
-            restart: Some(Restart::of_policy(&text(&container["host"]["RestartPolicy"]["Name"]))),
+            restart: container["host"]["RestartPolicy"]["Name"]
+                .as_str()
+                .filter(|name| !name.is_empty())
+                .unwrap_or("no")
+                .to_owned(),
             running: match wanted.running {
                 true => self.status() == "running" && !self.is_unhealthy(),
-                false => ["running", "restarting", "paused"].contains(&self.status().as_str()),
+                false => self.is_started(),
             },
             ..wanted.clone()
         }
     }
 }
 
-/// Returns the declared variables that the container has with the same value.
-pub fn equal_variables(wanted: &Container) -> Result<BTreeMap<String, Sensitive<String>>> {
-    /// Exit code for the first variable of a script. Lower ones are failures.
-    const FIRST_CODE: usize = 128;
-    let (mut rest, mut equal) = (Vec::from_iter(&wanted.environment), BTreeMap::new());
-    // The host withholds the output of a script with a secret, so the exit code names the first difference.
-    while !rest.is_empty() {
-        let mut script = Text::from("join_variables container \"$name\"\n");
-        let count = rest.len().min(100);
-        for (index, (name, value)) in rest[..count].iter().enumerate() {
-            script = crate::with_variable(script, "has_variable", name, value)
-                .plain(format!(" || exit {}\n", FIRST_CODE + index));
-        }
-        let code = usize::from(wanted.engine.script(&wanted.name, "read", script).exit_code()?);
-        let equal_count = match code {
-            0 => count,
-            FIRST_CODE.. if code - FIRST_CODE < count => code - FIRST_CODE,
-            _ => {
-                return Err(Error::new(format!(
-                    "the comparison of `environment` {}",
-                    Status::Exited(code as u8).words()
-                )));
-            }
-        };
-        equal.extend(
-            rest[..equal_count].iter().map(|(name, value)| ((*name).clone(), (*value).clone())),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn inspection_has_no_value_of_a_variable() {
+        let config = json!({ "Env": ["A=secret", "B=default"], "CreateCommand": ["podman", "--env=A=secret", "--pod", "a", "image"] });
+        let found = Inspection::new(
+            &json!({ "Config": config }),
+            &json!({ "Config": { "Env": ["B=default"] } }),
         );
-        rest.drain(..count.min(equal_count + 1));
+        assert!(!serde_json::to_string(&found).unwrap().contains("secret"));
+        assert_eq!(Vec::from_iter(found.given_variables()), ["A"]);
+        assert_eq!(Vec::from_iter(found.uncompared_options(&Settings::default())), ["--pod"]);
     }
-    Ok(equal)
+
+    #[test]
+    fn label_of_an_image_declares_nothing() {
+        let label =
+            r#"{"environment":[],"has_health":false,"options":["--privileged"],"volumes":[]}"#;
+        let labelled = json!({ "Config": { "Labels": { LABEL: label } } });
+        let options = |image: &Value| {
+            Inspection::new(&labelled, image).settings(&Settings::default()).options
+        };
+        assert_eq!(options(&Value::Null), ["--privileged"]);
+        assert!(options(&labelled).is_empty());
+    }
 }

@@ -1,0 +1,232 @@
+//! Host functions of `containers`. No trace repeats them.
+
+use std::time::Duration;
+
+use container_settings::syntax::{self, Mount};
+use container_settings::{CreateRequest, Engine, InvalidSetting, Settings};
+use host_access::objects::{PRIVILEGED, USE};
+use host_access::{AccessRequest, Domain, Operation, SecretForm};
+use zeroize::Zeroizing;
+
+use super::api::{EngineApi, items};
+use crate::bindings::runtime::unstable::containers::{self as wit, Action};
+use crate::context::HostContext;
+use crate::error::HostCallError;
+use crate::processes::MAX_TEXT_BYTES;
+use crate::secrets::text::GuestText;
+use crate::undo::{Extent, ObjectName, UndoAction};
+
+/// A checked declaration of a guest.
+struct Declaration {
+    settings: Settings,
+    values: Vec<GuestText>,
+}
+
+impl TryFrom<wit::Declaration> for Declaration {
+    type Error = HostCallError;
+
+    fn try_from(from: wit::Declaration) -> Result<Self, HostCallError> {
+        if from.settings.len() > MAX_TEXT_BYTES {
+            return Err(HostCallError::TooLarge(format!(
+                "settings have at most {MAX_TEXT_BYTES} bytes"
+            )));
+        }
+        let is_complete = |settings: &Settings| {
+            settings.environment.len() == from.values.len() && syntax::is_name(&settings.restart)
+        };
+        let settings = serde_json::from_str(&from.settings)
+            .ok()
+            .filter(is_complete)
+            .ok_or_else(|| HostCallError::invalid("the settings are invalid"))?;
+        settings.check().map_err(|InvalidSetting(attribute, rule)| {
+            HostCallError::invalid(format!("`{attribute}` {rule}"))
+        })?;
+        Ok(Self {
+            settings,
+            values: from.values.into_iter().map(GuestText::try_from).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+impl Declaration {
+    fn request(&self, function: &'static str, operation: Operation) -> AccessRequest {
+        AccessRequest::new(function, operation, &self.settings.name)
+            .needs_object(Domain::Container, USE, &self.settings.name)
+            .needs_all(self.values.iter().flat_map(|value| value.permissions(&SecretForm::Plain)))
+    }
+
+    /// Returns each variable as `NAME=VALUE`.
+    fn variables(&self, context: &HostContext) -> Result<Zeroizing<Vec<String>>, HostCallError> {
+        let (mut variables, mut size) = (Zeroizing::new(Vec::new()), 0);
+        for (name, value) in self.settings.environment.iter().zip(&self.values) {
+            let value = context.resolve_text(value)?;
+            size += value.len();
+            let value = str::from_utf8(&value)
+                .ok()
+                .filter(|value| size <= MAX_TEXT_BYTES && !value.contains('\0'));
+            variables.push(format!(
+                "{name}={}",
+                value
+                    .ok_or_else(|| HostCallError::invalid("a variable is too large, or no text"))?
+            ));
+        }
+        Ok(variables)
+    }
+
+    /// Fails with the end of the container's log unless it becomes healthy.
+    fn require_health(&self, api: &EngineApi<'_>, timeout: Duration) -> Result<(), HostCallError> {
+        let Some(problem) = api.await_health(&self.settings.name, timeout)? else { return Ok(()) };
+        let mut log = api.last_log_lines(&self.settings.name)?;
+        // The log may repeat a secret in any form.
+        let slots = Vec::from_iter(self.values.iter().flat_map(GuestText::slots));
+        if !slots.is_empty() || !api.context.permissions().grant.builtin {
+            api.context.reveal_text(
+                &self.settings.name,
+                std::mem::replace(&mut log, "`--reveal` shows it".to_owned()),
+                slots,
+            );
+        }
+        api.context.node().known_secrets().mask(&mut log);
+        let end = &log[log.floor_char_boundary(log.len().saturating_sub(500))..];
+        Err(api.failure(&format!(
+            "the container {problem}; its log: {}",
+            if end.is_empty() { "(empty)" } else { end }
+        )))
+    }
+}
+
+impl HostContext {
+    fn authorize_creation(
+        &mut self,
+        mut request: AccessRequest,
+        settings: &Settings,
+    ) -> Result<(), HostCallError> {
+        for (kind, name) in settings.used_objects() {
+            request = request.needs_object(
+                Domain::parse(kind.domain()).expect("each kind is a domain"),
+                USE,
+                &name,
+            );
+        }
+        if settings.privileged_setting().is_some() {
+            request = request.needs_object(Domain::Container, PRIVILEGED, &settings.name);
+        }
+        self.authorize(&request)?;
+        settings
+            .volumes
+            .iter()
+            .filter_map(|text| Mount::parse(text))
+            .try_for_each(|mount| self.check_mount(&request, &settings.name, &mount))
+    }
+}
+
+impl wit::Host for HostContext {
+    fn inspect(&mut self, declaration: wit::Declaration) -> Result<Option<String>, HostCallError> {
+        let declaration = Declaration::try_from(declaration)?;
+        self.authorize(&declaration.request("containers.inspect", Operation::Content))?;
+        self.spoil_trace();
+        if !declaration.values.is_empty() {
+            self.secret_usage.count_comparison_of_variables()?;
+        }
+        let (settings, api) =
+            (&declaration.settings, EngineApi::new(self, declaration.settings.engine));
+        let Some(reported) = api.container(&settings.name)? else { return Ok(None) };
+        let mut inspection = api.inspection(&reported, settings.namespace_owner())?;
+        if let Some(image) = &settings.image {
+            inspection.declared_image = api.image_id(image)?;
+        }
+        for (name, variable) in settings.environment.iter().zip(declaration.variables(self)?.iter())
+        {
+            if items(&reported["Config"]["Env"]).any(|found| found == variable) {
+                inspection.equal_variables.insert(name.clone());
+            }
+        }
+        Ok(Some(serde_json::json!(inspection).to_string()))
+    }
+
+    fn change(
+        &mut self,
+        declaration: wit::Declaration,
+        action: Action,
+        start_timeout: u16,
+    ) -> Result<(), HostCallError> {
+        let declaration = Declaration::try_from(declaration)?;
+        let (settings, name) = (&declaration.settings, declaration.settings.name.as_str());
+        let request = declaration.request("containers.change", Operation::Change);
+        if action == Action::Replace {
+            self.authorize_creation(request, settings)?;
+        } else {
+            self.authorize(&request)?;
+        }
+        let object = ObjectName::Container(settings.engine, name.to_owned());
+        if action != Action::Recover {
+            self.record_object(object.clone(), Extent::Whole)?;
+        }
+        if action == Action::Restart {
+            self.record_action(UndoAction::Refresh { service: object, is_reload: false })?;
+        }
+        self.mark_change();
+        let api = EngineApi::new(self, settings.engine);
+        let require_health =
+            |()| declaration.require_health(&api, Duration::from_secs(start_timeout.into()));
+        match action {
+            Action::Replace => {
+                let image = settings
+                    .image
+                    .as_ref()
+                    .ok_or_else(|| HostCallError::invalid("a new container needs an image"))?;
+                if api.image_id(image)?.is_none() {
+                    api.pull(image)?;
+                }
+                let old = api
+                    .container(name)?
+                    .map(|reported| api.inspection(&reported, None))
+                    .transpose()?;
+                let request =
+                    CreateRequest::new(settings, &declaration.variables(self)?, old.as_ref());
+                api.replace(name, &request, &|| {
+                    if settings.running { api.start(name).and_then(require_health) } else { Ok(()) }
+                })
+            }
+            Action::Start => api.start(name).and_then(require_health),
+            Action::Restart => api.restart(name).and_then(require_health),
+            Action::Stop => api.stop(name),
+            Action::SetRestartPolicy => api.set_restart_policy(name, &settings.restart),
+            Action::Remove => api.remove(name),
+            Action::Recover => api.recover(name),
+        }
+    }
+
+    fn check_login(
+        &mut self,
+        registry: String,
+        username: String,
+        password: wit::Text,
+    ) -> Result<(), HostCallError> {
+        if registry.len() > 255 || !registry.split(':').all(syntax::is_name) {
+            return Err(HostCallError::invalid("a registry is a host name, and may have a port"));
+        }
+        let password = GuestText::try_from(password)?;
+        let request = AccessRequest::new("containers.check-login", Operation::Change, &registry);
+        self.authorize(
+            &request
+                .needs_object(Domain::Registry, USE, &registry)
+                .needs_all(password.permissions(&SecretForm::Plain)),
+        )?;
+        let password = self.resolve_text(&password)?;
+        let check = |engine| {
+            EngineApi::new(self, engine).check_login(
+                &registry,
+                &username,
+                &String::from_utf8_lossy(&password),
+            )
+        };
+        match check(Engine::Docker) {
+            Err(HostCallError::WrongKind(no_docker)) => match check(Engine::Podman) {
+                Err(HostCallError::WrongKind(_)) => Err(HostCallError::WrongKind(no_docker)),
+                result => result,
+            },
+            result => result,
+        }
+    }
+}

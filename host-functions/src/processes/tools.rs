@@ -1,0 +1,205 @@
+//! Host functions of `tools`: the paths of unconfined programs get the checks and the undo of the file functions.
+
+use host_access::text::escape_bytes;
+use host_access::{
+    AccessRequest, DenialRule, KERNEL_DIRECTORIES, NodePath, Operation, PathOperation, PathPattern,
+    Permission, is_beneath, split,
+};
+use rustix::fs::{Mode, OFlags};
+
+use super::requests;
+use crate::accounts::AccountKind;
+use crate::bindings::runtime::unstable::tools::{self as wit, PathUse};
+use crate::context::HostContext;
+use crate::error::HostCallError;
+use crate::files::takeover::has_named_entries;
+use crate::tree::resolve::{self, PathTarget, is_trusted_owner};
+use crate::tree::secret_files::SecretFile;
+use crate::undo::{Extent, UndoAction};
+
+const MAX_STEPS: usize = 64;
+const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
+
+impl wit::Host for HostContext {
+    fn declare_path(&mut self, path: String, usage: PathUse) -> Result<(), HostCallError> {
+        let path = NodePath::parse(path.into_bytes())?;
+        let (call, operation) = match usage {
+            PathUse::Output => (Operation::Change, PathOperation::RemoveTree),
+            _ => (Operation::Metadata, PathOperation::Read),
+        };
+        let mut request = AccessRequest::new("tools.declare-path", call, &path);
+        // The answer tells who owns the path, and an undo writes it.
+        if !self.permissions().grant.builtin {
+            request = request.needs(Permission::Path { path: path.clone(), operation });
+        }
+        self.authorize(&request)?;
+        self.spoil_trace();
+        self.refuse_denied_path(&request, path.as_bytes())?;
+        if matches!(usage, PathUse::Data)
+            && KERNEL_DIRECTORIES.iter().any(|directory| is_beneath(path.as_bytes(), directory))
+        {
+            return Ok(());
+        }
+        let real =
+            resolve::open(self.node().root(), path.as_bytes(), OFlags::PATH)?.path().to_vec();
+        self.authorize_resolved(&request, &real)?;
+        self.refuse_denied_path(&request, &real)?;
+        match usage {
+            PathUse::Data => Ok(()),
+            PathUse::Configuration(group) => self.require_control_by_root(&real, group.as_deref()),
+            PathUse::Output => {
+                self.check_path(&request, &real)?;
+                self.require_control_by_root(&real, None)?;
+                let existing = self.tree_paths(&real)?;
+                existing.iter().try_for_each(|path| self.refuse_denied_path(&request, path))?;
+                existing.iter().rev().try_for_each(|path| self.record_path(path, Extent::Whole))?;
+                self.program_outputs.insert(real, existing.into_iter().collect());
+                self.has_undo_command = true;
+                Ok(())
+            }
+        }
+    }
+
+    fn offer_undo(&mut self, steps: Vec<wit::Step>) -> Result<bool, HostCallError> {
+        const FUNCTION: &str = "tools.offer-undo";
+        self.authorize(&AccessRequest::new(
+            FUNCTION,
+            Operation::Change,
+            format_args!("{} steps", steps.len()),
+        ))?;
+        if steps.len() > MAX_STEPS {
+            return Err(HostCallError::TooLarge(format!("an undo has at most {MAX_STEPS} steps")));
+        }
+        if self.permissions().holds_data {
+            return Ok(false);
+        }
+        let mut actions = Vec::new();
+        for step in steps {
+            actions.push(match step {
+                wit::Step::Request(request) => match self.recorded_request(request)? {
+                    Some(request) => UndoAction::Send(request),
+                    None => return Ok(false),
+                },
+                wit::Step::Program(command) => {
+                    let command = self.command(command)?;
+                    let request =
+                        requests::for_undo(FUNCTION, &command, self.inputs_of_run(&command)?);
+                    if !self.authorization().permits(&request) {
+                        return Ok(false);
+                    }
+                    self.check_files_run(&request, &command)?;
+                    UndoAction::Undo(self.recorded_command(&command)?)
+                }
+            });
+        }
+        // An undo takes the newest action first.
+        actions.into_iter().rev().try_for_each(|action| self.record_action(action)).map(|()| true)
+    }
+}
+
+impl HostContext {
+    fn denied_patterns(&self) -> impl Iterator<Item = &PathPattern> {
+        self.permissions().grant.files.deny.iter().chain(&self.denied_objects().real_patterns)
+    }
+
+    /// Returns the pattern in `deny` that covers `path`, or all beneath it.
+    pub(crate) fn pattern_that_denies(&self, path: &[u8]) -> Option<&PathPattern> {
+        self.denied_patterns().find(|pattern| pattern.matches(path) || pattern.covers_beneath(path))
+    }
+
+    pub(crate) fn may_hold_denied_path(&self, directory: &[u8]) -> bool {
+        self.denied_patterns().any(|pattern| pattern.touches_beneath(directory))
+    }
+
+    pub(crate) fn refuse_denied_path(
+        &mut self,
+        request: &AccessRequest,
+        path: &[u8],
+    ) -> Result<(), HostCallError> {
+        let pattern = self.pattern_that_denies(path).map(ToString::to_string);
+        pattern
+            .map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
+    }
+
+    /// Fails if somebody else than root and the members of `group` can change, create or replace the object at the real `path`.
+    fn require_control_by_root(
+        &self,
+        path: &[u8],
+        group: Option<&str>,
+    ) -> Result<(), HostCallError> {
+        let (root, accounts) = (self.node().root(), self.node().accounts());
+        let group =
+            group.map(|name| accounts.find(root, AccountKind::Group, name)).transpose()?.flatten();
+        let mut has_entry = false;
+        for path in std::iter::successors(Some(path), |path| Some(split(path)?.0)) {
+            let PathTarget::Opened { fd, .. } = resolve::open(root, path, OFlags::PATH)? else {
+                continue;
+            };
+            let stat = rustix::fs::fstat(&fd)
+                .map_err(|errno| HostCallError::system(errno, "reading the owner"))?;
+            let is_of_root = is_trusted_owner(root, stat.st_uid);
+            let is_of_member = !is_of_root
+                && accounts
+                    .memberships(root, stat.st_uid)?
+                    .zip(group)
+                    .is_some_and(|(owner, group)| owner.groups.contains(&group));
+            // With the usual umask 002, the files of a user are writable for the group of the same name.
+            let has_trusted_group = [Some(0), group].contains(&Some(stat.st_gid))
+                || (is_of_member
+                    && accounts.name(root, AccountKind::Group, stat.st_gid)?
+                        == accounts.name(root, AccountKind::User, stat.st_uid)?);
+            let others = if has_trusted_group && !has_named_entries(&fd) { 0o002 } else { 0o022 };
+            // The sticky bit protects only entries that exist.
+            let is_sticky = has_entry && Mode::from_raw_mode(stat.st_mode).contains(Mode::SVTX);
+            if !(is_of_root || is_of_member) || (stat.st_mode & others != 0 && !is_sticky) {
+                let path = escape_bytes(path);
+                return Err(HostCallError::UnsafePath(format!(
+                    "another user can change `{path}`, and so become root; give it to root, and let nobody else write to it"
+                )));
+            }
+            has_entry = true;
+        }
+        Ok(())
+    }
+
+    /// Returns the objects in the declared outputs that were not there at first, each directory before its contents.
+    fn new_outputs(&self) -> Result<Vec<Vec<u8>>, HostCallError> {
+        let mut created = Vec::new();
+        for (top, earlier) in &self.program_outputs {
+            created
+                .extend(self.tree_paths(top)?.into_iter().filter(|path| !earlier.contains(path)));
+        }
+        Ok(created)
+    }
+
+    pub(super) fn record_new_outputs(&self) -> Result<(), HostCallError> {
+        self.record_created(self.new_outputs()?)
+    }
+
+    /// Marks the private keys that programs have left in the declared outputs. Call it when the change has ended.
+    pub(crate) fn mark_new_keys(&mut self) {
+        let is_key = |path: &Vec<u8>| {
+            let is_link = self.node().real_directory(path).as_ref() != Some(path);
+            !is_link
+                && self
+                    .node()
+                    .root()
+                    .read_file(path, MAX_KEY_FILE_BYTES)
+                    .ok()
+                    .flatten()
+                    .is_some_and(|text| crate::files::has_private_key(&text))
+        };
+        let keys = Vec::from_iter(
+            self.new_outputs().unwrap_or_default().into_iter().filter(is_key).map(SecretFile::at),
+        );
+        if !keys.is_empty()
+            && let Err(error) = self.node().secret_files().add(keys)
+        {
+            let _ = self.log.add(
+                crate::log::Level::Warning,
+                &format!("cannot record that the new key is a secret: {error}"),
+            );
+        }
+        self.program_outputs.clear();
+    }
+}

@@ -1,0 +1,105 @@
+//! Finds the paths that Compose reads, so that the host can check them.
+
+use std::collections::BTreeSet;
+
+use container_settings::syntax::normal_path;
+use runtime_sdk::simple::{Error, Result, Tool, Value};
+use runtime_sdk::unstable::tools::PathUse;
+
+use crate::declare;
+
+/// An included file can lie anywhere. Compose sees it in the same sandbox.
+pub const PRINT: Tool = Tool::new(&["/bin/cat", "/*"]).only_queries();
+
+fn children(value: &Value) -> Vec<&Value> {
+    match value {
+        Value::Array(items) => items.iter().collect(),
+        Value::Object(members) => members.values().collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns a path, or those in a list. The long form has them in `path`.
+fn paths(value: &Value) -> Vec<&str> {
+    match value {
+        Value::Array(items) => items.iter().flat_map(paths).collect(),
+        Value::Object(_) => paths(&value["path"]),
+        _ => Vec::from_iter(value.as_str()),
+    }
+}
+
+fn directory_of(file: &str) -> &str {
+    file.rsplit_once('/').unwrap_or_default().0
+}
+
+/// Declares the files of a project, and all files that these include. Whoever can change one of them can start any container.
+pub fn declare_all(files: &[String]) -> Result<()> {
+    // The members of this group can start any container anyway.
+    let usage = PathUse::Configuration(Some("docker".to_owned()));
+    // The paths in an override are relative to the first file.
+    let mut unread =
+        Vec::from_iter(files.iter().map(|file| (file.clone(), directory_of(&files[0]).to_owned())));
+    let mut seen = BTreeSet::new();
+    while let Some((file, base)) = unread.pop() {
+        if !seen.insert(file.clone()) {
+            continue;
+        }
+        let absolute = |path: &str| {
+            normal_path(&if path.starts_with('/') {
+                path.to_owned()
+            } else {
+                format!("{base}/{path}")
+            })
+        };
+        [&file, &absolute(".env")].into_iter().try_for_each(|path| declare(path, &usage))?;
+        // Compose itself reports a file that is missing or wrong.
+        let text = PRINT.with([file.trim_start_matches('/')]).try_query()?.stdout;
+        let content: Value = serde_saphyr::from_str(
+            &String::from_utf8_lossy(&text).replace("!override", "").replace("!reset", ""),
+        )
+        .unwrap_or_default();
+        let (services, includes) = (children(&content["services"]), children(&content["include"]));
+        let mut variables = Vec::from_iter(
+            services
+                .iter()
+                .chain(&includes)
+                .flat_map(|part| paths(&part["env_file"]))
+                .map(absolute),
+        );
+        variables.extend(includes.iter().filter_map(|include| {
+            Some(absolute(include["project_directory"].as_str()?) + "/.env")
+        }));
+        variables.iter().try_for_each(|path| declare(path, &usage))?;
+        for path in paths(&content["include"])
+            .into_iter()
+            .chain(services.iter().flat_map(|service| paths(&service["extends"]["file"])))
+        {
+            if path.contains('$') {
+                return Err(Error::new(format!(
+                    "`{file}` includes a path with a variable, so nothing can check who controls it; write the path itself"
+                )));
+            }
+            unread.push((absolute(path), directory_of(&absolute(path)).to_owned()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the paths of the node that containers and builds get, from the output of `docker compose config`.
+pub fn mounted_paths(config: &Value) -> impl Iterator<Item = &str> {
+    let mut values = Vec::new();
+    for service in children(&config["services"]) {
+        values.extend(children(&service["volumes"]).into_iter().map(|mount| &mount["source"]));
+        values.push(&service["build"]["context"]);
+    }
+    values.extend(
+        ["configs", "secrets"]
+            .iter()
+            .flat_map(|kind| children(&config[kind]))
+            .map(|source| &source["file"]),
+    );
+    values.extend(
+        children(&config["volumes"]).into_iter().map(|volume| &volume["driver_opts"]["device"]),
+    );
+    values.into_iter().filter_map(Value::as_str).filter(|path| path.starts_with('/'))
+}
