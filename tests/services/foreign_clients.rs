@@ -330,6 +330,10 @@ fn declared_type_talks_to_a_server_with_its_token() {
     site.node.machine.shell("rm /srv/broken");
     let _ = apply(r#"value = ""; ensure = "absent""#).exits_with(2);
     assert!(!site.node.machine.has("/srv/colour"));
+    for value in ["blue", "red"] {
+        let _ = site.node.run(&["undo", "--yes"]).success();
+        assert_eq!(site.node.machine.read("/srv/colour"), value);
+    }
 
     let text = String::from_utf8_lossy(text).replace("= self.value", "= self.token");
     let site = ClientFixture::new(site.node, "consul_key", text.as_bytes(), r#""plain""#);

@@ -309,7 +309,7 @@ fn would_allow_running_writable_program(grant: &Grant, rule: &DenialRule) -> boo
 fn object_rule(domain: Domain, verb: &str, name: &str) -> Option<String> {
     let name = as_policy_literal(name.as_bytes())?;
     let list = match domain {
-        _ if domain.interface() == crate::HostInterface::Containers => {
+        _ if domain.interface() == HostInterface::Containers => {
             let list = if verb == crate::objects::PRIVILEGED { verb } else { domain.policy_list() };
             return Some(format!("containers {{ {list} = [\"{name}\"] }}"));
         }

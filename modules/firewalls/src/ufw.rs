@@ -39,7 +39,7 @@ pub fn declare_files() -> Result<()> {
         .map(|name| format!("/etc/ufw/{name}"));
     names.iter().map(String::as_str).chain(["/etc/default/ufw"]).try_for_each(|path| {
         declare_path(path, &PathUse::Configuration(None))
-            .map_err(|error| runtime_sdk::simple::Error::of_host("run ufw", &error))
+            .map_err(|error| Error::of_host("run ufw", &error))
     })
 }
 
