@@ -67,7 +67,7 @@ fn injection_is_refused_at_the_line_of_the_user() {
             let (before, after) = block.split_at(place);
             let line = format!("site.hcl:{}:", before.matches('|').count() + 2);
             for injected in ["\\nx", "\\\"x", ";x"] {
-                // The node refuses the other two in a hash: see `services/roles/users.sh`.
+                // Only a line break or `:` ends a field of `/etc/shadow`: see `services/roles/users.sh`.
                 if before.ends_with("Jqkn") && injected != "\\nx" {
                     continue;
                 }

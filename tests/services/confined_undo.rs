@@ -39,7 +39,7 @@ fn declared_type_is_undone_in_its_sandbox() {
             + &resource("note", "x", &format!(r#"name = "x"; {more}"#))
     };
     let policy = suggest_policy(&node, &site(r#"text = "one""#));
-    for state in [r#"text = "one""#, r#"text = "two""#, r#"ensure = "absent""#] {
+    for state in [r#"text = "one""#, r#"text = "two""#, r#"text = ""; ensure = "absent""#] {
         assert!(!node.settles(&site(state)).contains("no undo"));
     }
     for text in ["twotwo", "oneone", ""] {

@@ -173,17 +173,6 @@ fn files_and_container_of_first_release_keep_working() {
     let shell = |script: &str| node.machine.shell(&format!("cd /root; {script}"));
     let archive =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/upgrades/containers-0.2.0.tgz");
-    //BLESS
-    if !archive.exists() {
-        node.machine.write("/root/old", std::fs::read("/work/m/old").unwrap());
-        std::fs::write(
-            "/work/m/old.b64",
-            shell(&std::fs::read_to_string("/work/m/old.sh").unwrap()),
-        )
-        .unwrap();
-        return;
-    }
-    //END
     node.machine.write("/root/old.tgz", std::fs::read(archive).unwrap());
     shell("tar -xzPf old.tgz --overwrite; docker load -i images.tar");
     let (version, started) = (
@@ -232,7 +221,7 @@ fn unit_of_user_obeys_deny_and_leaves_with_its_user() {
             "denies",
         );
     }
-    node.machine.write(POLICY, policy);
+    node.machine.write(POLICY, policy.replace("\"create\"", "\"create\", \"delete\""));
     let _ = node.converges(&site(""));
     let _ = node.run(&["undo", "--yes"]);
     node.machine.shell("rm -rf /home/app; ! id app");

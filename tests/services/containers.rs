@@ -193,7 +193,8 @@ fn compose_takes_over_project_that_somebody_has_started() {
     // Whoever can change one of these files can become root.
     shell("useradd eve; cd /srv/app; mkdir more; touch .env more/env; echo 'include: [more/a.yaml]' >> compose.yaml
     echo 'services: { a: { image: web, env_file: env } }' > more/a.yaml");
-    for path in ["", "/compose.override.yaml", "/.env", "/more/a.yaml", "/more/env"] {
+    node.compile(&site(""));
+for path in ["", "/compose.override.yaml", "/.env", "/more/a.yaml", "/more/env"] {
         shell(&format!("chown -R root /srv/app; chown eve /srv/app{path}"));
         assert_contains(
             &node.site("apply").exits_with(1),

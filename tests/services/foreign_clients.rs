@@ -337,7 +337,7 @@ fn declared_type_talks_to_a_server_with_its_token() {
 
     let text = String::from_utf8_lossy(text).replace("= self.value", "= self.token");
     let site = ClientFixture::new(site.node, "consul_key", text.as_bytes(), r#""plain""#);
-    let declared = r#"key = "app/colour"; token = secret("password"); value = "red""#;
+    let declared = r#"key = "app/colour"; token = secret("password"); value = "green""#;
     let applied = site.run("apply", &resource("consul_key", "a", declared));
     assert_contains(&applied.exits_with(1), "is a credential");
 }

@@ -22,7 +22,7 @@ test ! -e /var/lib/systemd/linger/eve; not grep '^\*' /var/spool/cron/crontabs/e
 runtime policy suggest | grep '"kill"'
 printf 'module "user" {\naccounts {\nusers = ["eve"]\nverbs = ["kill"]\n}\n}\n' >> /etc/runtime/policy.hcl
 exits 2 apply; grep shop.service output
-not pgrep -xf 'sleep 60.'; systemctl is-active shop; not systemctl is-failed "user@$(id -u eve)"; systemctl stop shop
+not pgrep -xf 'sleep 60.'; systemctl is-active shop; not systemctl is-failed "user@$(id -u eve)"; systemctl stop shop; rm /etc/sudoers.d/eve
 echo 'health { run = [["**"]] }' >> /etc/runtime/policy.hcl
 
 settle << END
@@ -30,7 +30,7 @@ role "users" {
   people = {
     "ada.l" = { keys = ["$(cat /root/key.pub)"], sudo = true, groups = ["adm"] }
     bob     = { keys = ["$(cat /root/other.pub)"] }
-    carl    = { keys = [], uid = 2000, comment = "a\"b;c" }
+    carl    = { keys = [], uid = 2000, comment = "a\"b;c", password_hash = sensitive("\$6\$salt\$IFnjQHjNWjYTGLbkEPW0nyR9IGUKJqkn\";") }
   }
   leavers = ["eve", "never"]
 }
@@ -39,7 +39,7 @@ test "$(login ada.l@10.0.0.2 'sudo whoami; echo $SHELL')" = "root
 /bin/bash"
 not login bob@10.0.0.2 true; not login eve@10.0.0.2 true
 test "$(id -Gn bob)" = bob; test "$(stat -c %U /home/eve/notes)" = eve; not id never
-test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'
+test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'; getent shadow carl | grep 'Jqkn";:'
 
 # She returns, hides her keys behind a link, and leaves again. A lock by hand stays.
 sed 1,4d site.hcl > without; sed -i 's/"eve", //' site.hcl; usermod -e 1 carl
@@ -56,6 +56,3 @@ log_out ada.l; remove
 not login ada.l@10.0.0.2 true; not login -i /root/other bob@10.0.0.2 true
 
 id eve
-
-echo 'role "users" { people = { dan = { keys = [], password_hash = sensitive("$6$salt$IFnjQHjNWjYTGLbkEPW0nyR9IGUKJqkn\";") } } }' > site.hcl
-exits 1 apply --allow-removals; not grep Jqkn /etc/shadow

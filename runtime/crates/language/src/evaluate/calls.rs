@@ -214,7 +214,9 @@ impl Evaluator<'_> {
         for (index, argument) in arguments.iter().enumerate() {
             match self.evaluate_catchable(argument) {
                 Ok(value) if value.is_known() => {
-                    return Ok(check_selection(value, taint, span)?.marked(&Marks::tainted(taint)));
+                    // With another answer, the host could have made this argument fail.
+if index + 1 < arguments.len() { check_part(&value, value.own_marks().taint(), span)?; }
+return Ok(check_selection(value, taint, span)?.marked(&Marks::tainted(taint)));
                 }
                 Ok(value) => {
                     let (rest, is_tracked) =

@@ -203,7 +203,8 @@ pub(super) fn check_arguments(
     let can_pick = |selector: usize, other: usize| match name {
         "format" | "formatlist" => selector == 0,
         "replace" => selector == 1 || (replaces_pattern && other == 0),
-        "lookup" => selector < 2,
+        "join" => other == 0,
+"lookup" => selector < 2,
         "coalesce" | "coalescelist" => selector < other,
         _ => !COMBINING_FUNCTIONS.contains(&name),
     };
