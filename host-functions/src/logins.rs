@@ -128,12 +128,23 @@ impl Node {
         let (places, mut found) = (self.key_places(), Vec::new());
         for (name, id, home) in self.local_users().unwrap_or_default() {
             // sshd reads a file of any size.
-let is_too_large = |path: &String| matches!(self.root().read_file(path.as_bytes(), MAX_FILE_BYTES), Err(crate::error::HostCallError::TooLarge(_)));
-if let Some(path) = places.of(&name, id, &home).into_iter().find(is_too_large) {
-found.push((name, AccessLine { path: path.into_bytes(), text: "perhaps; the file is too large".to_owned() }));
-continue;
-}
-for line in places
+            let is_too_large = |path: &String| {
+                matches!(
+                    self.root().read_file(path.as_bytes(), MAX_FILE_BYTES),
+                    Err(crate::error::HostCallError::TooLarge(_))
+                )
+            };
+            if let Some(path) = places.of(&name, id, &home).into_iter().find(is_too_large) {
+                found.push((
+                    name,
+                    AccessLine {
+                        path: path.into_bytes(),
+                        text: "perhaps; the file is too large".to_owned(),
+                    },
+                ));
+                continue;
+            }
+            for line in places
                 .of(&name, id, &home)
                 .iter()
                 .flat_map(|path| self.access_lines(path.as_bytes()))

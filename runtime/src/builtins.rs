@@ -68,8 +68,15 @@ mod tests {
     use super::*;
 
     /// Directories under `modules/` that are not resource types.
-    const NOT_TYPES: &[&str] =
-        &["build", "firewalls", "package_provider", "sdk", "service_provider", "sql_clients"];
+    const NOT_TYPES: &[&str] = &[
+        "build",
+        "container_settings",
+        "firewalls",
+        "package_provider",
+        "sdk",
+        "service_provider",
+        "sql_clients",
+    ];
 
     #[test]
     fn every_type_directory_is_listed() {

@@ -223,7 +223,7 @@ fn inspect_shows_blocks_of_module() {
     assert_snapshot!(node().run(&["module", "inspect", "all_types.wasm"]), @r#"
     exit 0
     --- stdout
-    reach    contained
+    reach    contained; writes files that other programs may trust
     type     all_types
     summary  Has one of everything.
     schema   1

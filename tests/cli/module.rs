@@ -65,6 +65,7 @@ fn inspect_describes_built_in_module() {
     assert_snapshot!(node().run(&["module", "inspect", "file"]), @r#"
     exit 0
     --- stdout
+    reach    root, because it writes files that may run as root
     type     file
     summary  A file, a directory or a symbolic link at a path, or its absence.
     schema   1
@@ -181,7 +182,7 @@ fn new_module_runs_within_grant() {
     assert_snapshot!(node.run(&["module", "inspect", "greeting.wasm"]), @r#"
     exit 0
     --- stdout
-    reach    contained
+    reach    contained; writes files that other programs may trust
     type     greeting
     summary  A file with one line of text.
     schema   1

@@ -126,6 +126,10 @@ curl -sd "{\"host\": \"_acme-challenge.$CERTBOT_DOMAIN.\", \"value\": \"$CERTBOT
     let policy = crate::services::container_rights::suggest_policy(&node, &site);
     let with_hook = site.replace("webroot", "options = [\"--pre-hook=id\"]\nwebroot");
     assert_contains(&node.manifest("apply", &with_hook).exits_with(4), "--pre-hook");
+    assert_contains(
+        &node.manifest("plan", &site.replace("/dir", "/dir#\\npre_hook = id")).exits_with(65),
+        "must be one line",
+    );
     shell("chown daemon /srv/www; runuser -u daemon -- ln -s /root /srv/www/.well-known");
     assert_contains(&node.manifest("plan", &site).exits_with(1), ".well-known");
     shell("rm /srv/www/.well-known");
@@ -164,4 +168,11 @@ curl -sd "{\"host\": \"_acme-challenge.$CERTBOT_DOMAIN.\", \"value\": \"$CERTBOT
         "name = \"www.test\"\nnames = [\"www.test\", \"b.test\"]",
     ));
     shell("test -e /root/deployed; grep 'hook = touch' /etc/letsencrypt/renewal/www.test.conf");
+
+    // After a renewal, an undo keeps the whole certificate.
+    let files = shell(
+        "certbot renew --cert-name www.test --force-renewal --no-random-sleep-on-renew -q; ls -R /etc/letsencrypt/archive",
+    );
+    let _ = node.run(&["undo", "--yes"]).exits_with(3);
+    assert_eq!(shell("ls -R /etc/letsencrypt/archive"), files);
 }

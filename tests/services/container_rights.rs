@@ -53,7 +53,15 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
     }
     node.machine.shell("rmdir /srv/shop; ln -s /etc /srv/shop");
     assert_contains(&node.manifest("apply", &site), "volumes = [\"/etc\"]");
-    node.machine.shell("rm /srv/shop; mkdir /srv/shop");
+    node.machine.shell(&format!("chown -h daemon /srv/shop; {engine} stop shop"));
+    assert_contains(
+        &node.manifest("apply", &site.replace("shop:1", "shop:2")).exits_with(1),
+        "link",
+    );
+    node.machine
+        .shell(&format!("rm /srv/shop; mkdir /srv/shop; {engine} start shop; chown daemon /srv"));
+    assert_contains(&node.manifest("apply", &site), "another user can replace it");
+    node.machine.shell("chown root /srv");
     node.machine.write(POLICY, policy + "deny { files = [\"/srv/shop/key\"] }\n");
     assert_contains(&node.manifest("apply", &site), "holds a denied or protected path");
     assert_eq!(node.machine.shell("curl -s 127.0.0.1:8080"), "2\n");

@@ -191,16 +191,20 @@ fn compose_takes_over_project_that_somebody_has_started() {
     assert_eq!(state().0, "0\n");
 
     // Whoever can change one of these files can become root.
-    shell("useradd eve; cd /srv/app; mkdir more; touch .env more/env; echo 'include: [more/a.yaml]' >> compose.yaml
+    shell("useradd eve; cd /srv/app; mkdir more; touch .env more/env; printf -- '---\ninclude: [more/a.yaml]' >> compose.yaml
     echo 'services: { a: { image: web, env_file: env } }' > more/a.yaml");
     node.compile(&site(""));
-for path in ["", "/compose.override.yaml", "/.env", "/more/a.yaml", "/more/env"] {
+    for path in ["", "/compose.override.yaml", "/.env", "/more/a.yaml", "/more/env"] {
         shell(&format!("chown -R root /srv/app; chown eve /srv/app{path}"));
         assert_contains(
             &node.site("apply").exits_with(1),
             &format!("another user can change `/srv/app{path}`"),
         );
     }
+    shell("chown -R root /srv/app; cp /srv/app/compose.override.yaml /srv/planted; label='--label com.docker.compose'
+        docker create --name impostor $label.project=app $label.oneoff=False $label.project.config_files=/srv/app/compose.yaml,/srv/planted web");
+    assert_contains(&node.site("apply").exits_with(1), "is not declared");
+    shell("docker rm impostor; chown -R eve /srv/app");
     shell("usermod -aG docker eve");
     let _ = node.site("plan").exits_with(2);
     assert_contains(

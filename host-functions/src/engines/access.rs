@@ -72,7 +72,16 @@ impl HostContext {
         self.refuse_denied_path(request, target.path())?;
         let (grant, real) =
             (self.permissions().grant.clone(), String::from_utf8_lossy(target.path()).into_owned());
+        let can_be_redirected = host_access::split(target.path()).is_some_and(|(parent, _)| {
+            self.require_control_by_root(parent, Some("docker")).is_err()
+        });
         if grant.objects.grants(Domain::Container, PRIVILEGED, name) {
+            if can_be_redirected {
+                let warning = format!(
+                    "another user can replace `{source}` with a link, which the engine follows after a crash or a reboot; give the directories above it to root"
+                );
+                let _ = self.log.add(crate::log::Level::Warning, &warning);
+            }
             return Ok(());
         }
         let mode = match &target {
@@ -83,7 +92,10 @@ impl HostContext {
         let is_public =
             mount.is_read_only && FileType::from_raw_mode(mode).is_file() && mode & 0o004 != 0;
         let volume = real.clone() + if mount.is_read_only { ":ro" } else { "" };
-        if !is_public && !grant.objects.grants(Domain::Volume, USE, &volume) {
+        if !is_public
+            && source.replacen("/var/run/", "/run/", 1) != real
+            && !grant.objects.grants(Domain::Volume, USE, &volume)
+        {
             return Err(self.deny(
                 request,
                 DenialRule::ObjectNotGranted { domain: Domain::Volume, verb: USE, name: volume },
@@ -108,6 +120,8 @@ impl HostContext {
             parents.find(|parent| grant.objects.grants(Domain::Volume, USE, parent))
         {
             format!("a container with `{parent}` could replace it with a link")
+        } else if can_be_redirected {
+            "another user can replace it with a link".to_owned()
         } else if container_settings::exposes_node(&real)
             || self.docker_settings()["data-root"]
                 .as_str()

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use container_settings::syntax::normal_path;
 use container_settings::{CreateRequest, Engine, ORIGIN_LABEL, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -113,12 +114,26 @@ impl EngineApi<'_> {
         Ok(found)
     }
 
+    /// The engine follows the links in the path of a mount at each start, also one that another user has planted since the last.
+    fn launch(&self, name: &str, verb: &str) -> Result<(), HostCallError> {
+        let found = self.unpaused(name)?.ok_or(HostCallError::NotFound)?;
+        for path in items(&found["Mounts"])
+            .filter(|mount| mount["Type"] == "bind")
+            .map(|mount| normal_path(text(&mount["Source"])))
+        {
+            if !host_access::paths::is_kernel_path(path.as_bytes()) {
+                self.context.node().path_exists(path.as_bytes())?;
+            }
+        }
+        self.act(text(&found["Id"]), verb)
+    }
+
     pub(super) fn start(&self, name: &str) -> Result<(), HostCallError> {
-        self.act(text(&self.unpaused(name)?.ok_or(HostCallError::NotFound)?["Id"]), "start")
+        self.launch(name, "start")
     }
 
     pub(crate) fn restart(&self, name: &str) -> Result<(), HostCallError> {
-        self.act(text(&self.unpaused(name)?.ok_or(HostCallError::NotFound)?["Id"]), "restart")
+        self.launch(name, "restart")
     }
 
     pub(super) fn stop(&self, name: &str) -> Result<(), HostCallError> {

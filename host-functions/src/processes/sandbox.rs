@@ -237,7 +237,9 @@ impl HostContext {
             let is_directory = self.open_archive_directory(&request, directory)?.1.is_some();
             let found = open_directory(self.node().root(), directory.as_bytes())?;
             let (true, PathTarget::Opened { path, fd }) = (is_directory, found) else {
-                return Err(HostCallError::WrongKind(format!("`{directory}` is not a directory")));
+                return Err(HostCallError::WrongKind(format!(
+                    "`{directory}` is not a directory; create it with a `file` resource"
+                )));
             };
             self.authorize_resolved(&request, &path)?;
             self.require_control(command, directory)?;

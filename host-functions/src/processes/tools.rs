@@ -1,5 +1,6 @@
 //! Host functions of `tools`: the paths of unconfined programs get the checks and the undo of the file functions.
 
+use host_access::objects::{ANY, Domain, PRIVILEGED};
 use host_access::text::escape_bytes;
 use host_access::{
     AccessRequest, DenialRule, KERNEL_DIRECTORIES, NodePath, Operation, PathOperation, PathPattern,
@@ -45,7 +46,17 @@ impl wit::Host for HostContext {
         self.authorize_resolved(&request, &real)?;
         self.refuse_denied_path(&request, &real)?;
         match usage {
-            PathUse::Data => Ok(()),
+            PathUse::Data => {
+                let is_privileged =
+                    self.permissions().grant.objects.grants(Domain::Container, PRIVILEGED, ANY);
+                let pattern = self
+                    .denied_patterns()
+                    .find(|pattern| !is_privileged && pattern.touches_beneath(&real))
+                    .map(ToString::to_string);
+                pattern.map_or(Ok(()), |pattern| {
+                    Err(self.deny(&request, DenialRule::PolicyDenies { pattern }))
+                })
+            }
             PathUse::Configuration(group) => self.require_control_by_root(&real, group.as_deref()),
             PathUse::Output => {
                 self.check_path(&request, &real)?;
@@ -53,6 +64,7 @@ impl wit::Host for HostContext {
                 let existing = self.tree_paths(&real)?;
                 existing.iter().try_for_each(|path| self.refuse_denied_path(&request, path))?;
                 existing.iter().rev().try_for_each(|path| self.record_path(path, Extent::Whole))?;
+                self.record_indivisible()?;
                 self.program_outputs.insert(real, existing.into_iter().collect());
                 self.has_undo_command = true;
                 Ok(())
@@ -122,7 +134,7 @@ impl HostContext {
     }
 
     /// Fails if somebody else than root and the members of `group` can change, create or replace the object at the real `path`.
-    fn require_control_by_root(
+    pub(crate) fn require_control_by_root(
         &self,
         path: &[u8],
         group: Option<&str>,

@@ -119,6 +119,10 @@ impl HostContext {
         );
         let mut spec =
             own_spec(self.node().root(), &line, self.remaining(), ProcessIsolation::NoNewRights)?;
+        // The user can stop their systemd, and must not hold up a plan with that.
+        if matches!(arguments, ["show" | "is-enabled", ..]) {
+            spec.timeout = spec.timeout.min(std::time::Duration::from_secs(20));
+        }
         spec.identity =
             Some(ProcessCredentials { user: user.id, group: user.group, groups: vec![user.group] });
         // With the last variable, `systemctl` reads and changes links by itself, also while the user is logged out.

@@ -49,6 +49,8 @@ pub(super) enum UndoEntry {
     },
     /// This resource ends the access of a person, who is not the login of the run.
     Leaver(String),
+    /// The files of this resource make sense only together, such as a certificate and its key.
+    Indivisible(String),
     /// An undo has made the action with this index.
     Done(usize),
 }
@@ -144,6 +146,8 @@ pub struct Log {
     subscribers: BTreeSet<(String, ObjectName)>,
     /// Resources that have ended the access of a person.
     pub(super) leavers: BTreeSet<String>,
+    /// Resources whose files return together, or not at all.
+    pub(super) indivisible: BTreeSet<String>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
@@ -165,6 +169,7 @@ impl Log {
     pub fn read(directory: &Path) -> io::Result<Self> {
         let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut indivisible = BTreeSet::new();
         let (mut subscribers, mut leavers) = (BTreeSet::new(), BTreeSet::new());
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
@@ -200,6 +205,7 @@ impl Log {
                     subscribers.insert((resource, service));
                 }
                 Ok(UndoEntry::Leaver(resource)) => drop(leavers.insert(resource)),
+                Ok(UndoEntry::Indivisible(resource)) => drop(indivisible.insert(resource)),
                 Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
             }
@@ -211,7 +217,14 @@ impl Log {
             )
         };
         actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
-        Ok(Self { directory: directory.to_owned(), objects, actions, subscribers, leavers })
+        Ok(Self {
+            directory: directory.to_owned(),
+            objects,
+            actions,
+            subscribers,
+            leavers,
+            indivisible,
+        })
     }
 
     /// Returns true if the run has not begun any change.

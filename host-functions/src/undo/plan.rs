@@ -111,6 +111,7 @@ impl Undo {
             };
             steps.extend(planner.step(index, object, half_restored.contains(&object.name)));
         }
+        keep_indivisible_files(&log, &mut steps);
         keep_occupied_directories(&context, &log, &mut steps);
         let mut grants = BTreeMap::new();
         for (index, (_, resource, action)) in log.actions.iter().enumerate() {
@@ -144,7 +145,16 @@ impl Undo {
                 ),
                 UndoAction::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
             };
-            let step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
+            let mut step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
+            if step.is_change()
+                && matches!(
+                    action,
+                    UndoAction::Send(_)
+                        | UndoAction::Undo(RecordedCommand { confined: Some(_), .. })
+                )
+            {
+                step.warning = Some("this also replaces a later change by hand");
+            }
             let is_same = |other: &UndoStep| {
                 (&other.resource, &other.subject, &other.effect)
                     == (resource, &step.subject, &step.effect)
@@ -477,6 +487,20 @@ fn warning(
             Some("the earlier rules of sudo are valid again")
         }
         _ => None,
+    }
+}
+
+fn keep_indivisible_files(log: &Log, steps: &mut [UndoStep]) {
+    for resource in &log.indivisible {
+        let Some(kept) = steps.iter().find(|step| step.resource == *resource && !step.is_change())
+        else {
+            continue;
+        };
+        let effect = StepEffect::Keep(format!("it belongs to `{}`", kept.subject));
+        steps
+            .iter_mut()
+            .filter(|step| step.resource == *resource && step.is_change())
+            .for_each(|step| step.effect = effect.clone());
     }
 }
 

@@ -170,6 +170,11 @@ impl HostContext {
             .append(&UndoEntry::Action { resource: self.permissions().resource.clone(), action })
     }
 
+    /// Records that an undo must restore all files of this resource, or none.
+    pub(crate) fn record_indivisible(&self) -> Result<(), HostCallError> {
+        self.node().recorder().append(&UndoEntry::Indivisible(self.permissions().resource.clone()))
+    }
+
     /// Records that this resource ends the access of a person.
     pub(crate) fn record_leaver(&self) -> Result<(), HostCallError> {
         self.node().recorder().append(&UndoEntry::Leaver(self.permissions().resource.clone()))

@@ -260,11 +260,21 @@ impl Certificate {
         for path in ["/etc/letsencrypt/cli.ini", HOOKS, &LineagePaths::of(&self.name).renewal] {
             declare(path, &PathUse::Configuration(None))?;
         }
-        let programs = self
+        let of_options =
+            self.options.iter().flatten().filter_map(|option| Some(option.split_once("-hook=")?.1));
+        let hooks = self
             .dns_hook
             .iter()
             .chain(&self.dns_cleanup_hook)
-            .filter_map(|hook| hook.split(' ').next());
+            .map(String::as_str)
+            .chain(of_options);
+        let is_interpreter = |word: &str| {
+            ["bash", "env", "perl", "python3", "sh"]
+                .contains(&word.rsplit('/').next().unwrap_or(word))
+        };
+        let programs = hooks.filter_map(|hook| {
+            hook.split(' ').find(|word| !is_interpreter(word) && !word.starts_with('-'))
+        });
         programs
             .filter(|path| runtime_sdk::path::check(path).is_ok())
             .try_for_each(|path| declare(path, &PathUse::Configuration(None)))?;
@@ -565,6 +575,22 @@ impl Simple for Certificate {
             "reload",
             "must be names of services",
         )?;
+        // certbot stores these values in a file, in which a further line can be a hook.
+        for (attribute, value) in [
+            ("server", Some(&self.server)),
+            ("email", self.email.as_ref()),
+            ("webroot", self.webroot.as_ref()),
+        ] {
+            require(
+                !value.is_some_and(|text| {
+                    text.contains(|character: char| {
+                        character.is_control() || "\u{2028}\u{2029}".contains(character)
+                    })
+                }),
+                attribute,
+                "must be one line",
+            )?;
+        }
         require(self.server.starts_with("https://"), "server", "must start with `https://`")
     }
 

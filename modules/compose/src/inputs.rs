@@ -28,7 +28,7 @@ fn paths(value: &Value) -> Vec<&str> {
     }
 }
 
-fn directory_of(file: &str) -> &str {
+pub fn directory_of(file: &str) -> &str {
     file.rsplit_once('/').unwrap_or_default().0
 }
 
@@ -52,13 +52,21 @@ pub fn declare_all(files: &[String]) -> Result<()> {
             })
         };
         [&file, &absolute(".env")].into_iter().try_for_each(|path| declare(path, &usage))?;
-        // Compose itself reports a file that is missing or wrong.
-        let text = PRINT.with([file.trim_start_matches('/')]).try_query()?.stdout;
-        let content: Value = serde_saphyr::from_str(
-            &String::from_utf8_lossy(&text).replace("!override", "").replace("!reset", ""),
+        // Compose itself reports a missing file.
+        let text = String::from_utf8_lossy(
+            &PRINT.with([file.trim_start_matches('/')]).try_query()?.stdout,
         )
-        .unwrap_or_default();
-        let (services, includes) = (children(&content["services"]), children(&content["include"]));
+        .replace("!override", "")
+        .replace("!reset", "");
+        let documents: Vec<Value> = serde_saphyr::from_str_multiple(&text).map_err(|error| {
+            Error::NotReady(format!(
+                "`{file}` is not valid YAML, in line {}",
+                error.location().map_or(1, |place| place.line())
+            ))
+        })?;
+        let [services, includes] = ["services", "include"].map(|key| {
+            Vec::from_iter(documents.iter().flat_map(|document| children(&document[key])))
+        });
         let mut variables = Vec::from_iter(
             services
                 .iter()
@@ -69,18 +77,23 @@ pub fn declare_all(files: &[String]) -> Result<()> {
         variables.extend(includes.iter().filter_map(|include| {
             Some(absolute(include["project_directory"].as_str()?) + "/.env")
         }));
-        variables.iter().try_for_each(|path| declare(path, &usage))?;
-        for path in paths(&content["include"])
-            .into_iter()
-            .chain(services.iter().flat_map(|service| paths(&service["extends"]["file"])))
+        let included = includes
+            .iter()
+            .copied()
+            .chain(services.iter().map(|service| &service["extends"]["file"]));
+        let included = Vec::from_iter(included.flat_map(paths).map(absolute));
+        if variables
+            .iter()
+            .map(|path| directory_of(path))
+            .chain(included.iter().map(String::as_str))
+            .any(|path| path.contains(['$', '~']))
         {
-            if path.contains('$') {
-                return Err(Error::new(format!(
-                    "`{file}` includes a path with a variable, so nothing can check who controls it; write the path itself"
-                )));
-            }
-            unread.push((absolute(path), directory_of(&absolute(path)).to_owned()));
+            return Err(Error::new(format!(
+                "`{file}` includes a path with a variable, so nothing can check who controls it; write the path itself"
+            )));
         }
+        variables.iter().try_for_each(|path| declare(path, &usage))?;
+        unread.extend(included.iter().map(|path| (path.clone(), directory_of(path).to_owned())));
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ mod inputs;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use runtime_sdk::processes::{Status, pause};
+use runtime_sdk::processes::{Finished, Status, pause};
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::tools::{PathUse, declare_path};
 use runtime_sdk::{Facilities, log};
@@ -86,6 +86,22 @@ impl Model {
     }
 }
 
+fn undeclared(path: &str, finding: &str) -> Error {
+    Diagnostic::new(format!("`{path}` {finding}, but is not declared"))
+        .hint("list that file in `overrides`, or write `overrides = []`")
+        .into()
+}
+
+/// Fails without the warnings of Compose, which takes the rest of a password after a `$` for the name of a variable.
+fn require_success(call: &Call, mut finished: Finished) -> Result<()> {
+    let errors = String::from_utf8_lossy(&finished.stderr).into_owned();
+    finished.stderr = String::from_iter(
+        errors.split_inclusive('\n').filter(|line| !line.contains("variable is not set")),
+    )
+    .into();
+    call.require_success(finished).map(drop)
+}
+
 fn declare(path: &str, usage: &PathUse) -> Result<()> {
     declare_path(&container_settings::syntax::normal_path(path), usage)
         .map_err(|error| Error::of_host("run Compose", &error))
@@ -109,6 +125,18 @@ impl Project {
         [&self.path].into_iter().chain(self.overrides.iter().flatten()).cloned().collect()
     }
 
+    /// Any image can have the labels of this project. So a label can name only a declared file, or a file beside the first.
+    fn is_own_file(&self, path: &String) -> bool {
+        self.declared_files().contains(path)
+            || inputs::directory_of(path) == inputs::directory_of(&self.path)
+    }
+
+    fn up(&self, model: &Model, options: &[&str]) -> Result<()> {
+        let call = self.compose(model, &[&["up", "--detach", "--quiet-pull"], options].concat());
+        require_success(&call, call.try_run()?)?;
+        self.await_health(model)
+    }
+
     /// Returns the declared files, or those with which somebody has started the project. No other file is used.
     fn files(&self, members: &[Member]) -> Result<Vec<String>> {
         if self.overrides.is_some() {
@@ -125,6 +153,9 @@ impl Project {
             .skip(1)
         {
             if exists(&path)? {
+                if !self.is_own_file(&path) {
+                    return Err(undeclared(&path, "is a file of the running project"));
+                }
                 files.push(path);
             }
         }
@@ -133,9 +164,7 @@ impl Project {
         {
             for path in ["yml", "yaml"].map(|extension| format!("{start}.override.{extension}")) {
                 if files.len() == 1 && exists(&path)? {
-                    return Err(Diagnostic::new(format!("`{path}` exists, but is not declared"))
-                        .hint("list that file in `overrides`, or write `overrides = []`")
-                        .into());
+                    return Err(undeclared(&path, "exists"));
                 }
             }
         }
@@ -261,7 +290,7 @@ impl Project {
         if !output.contains("Could not find the file / in container")
             || !CHANGES.iter().any(|it| output.contains(it))
         {
-            call.require_success(finished)?;
+            require_success(&call, finished)?;
         }
         for line in output.lines() {
             if let [.., "Container", name, event] = line.split_whitespace().collect::<Vec<_>>()[..]
@@ -336,9 +365,25 @@ impl Project {
         members: &[Member],
         removed: &[&Member],
         options: &[&str],
+        model: Option<&Model>,
     ) -> Result<()> {
         let Some(member) = members.first() else { return self.down().on_undo() };
         let volumes = Self::volumes_to_reattach(removed)?;
+        // A file for Compose cannot give each replica its own volume.
+        let has_replicas =
+            BTreeSet::from_iter(removed.iter().map(|member| &member.service)).len() < removed.len();
+        let are_files_trusted = !member.files().is_empty()
+            && member.files().iter().all(|path| self.is_own_file(path))
+            && inputs::declare_all(&member.files()).is_ok();
+        if !are_files_trusted || (has_replicas && volumes.is_some()) {
+            log::warning(
+                "an undo cannot bring the earlier containers back; to go back, apply the earlier manifest",
+            );
+            return Ok(());
+        }
+        if let Some(model) = model {
+            Self::keep_images_for_undo(model, members)?;
+        }
         let files =
             [member.files(), Vec::from_iter(volumes.iter().map(|_| "-".to_owned()))].concat();
         let was_stopped = !members.iter().any(|member| member.status.starts_with("Up"));
@@ -350,7 +395,9 @@ impl Project {
         let services = BTreeSet::from_iter(members.iter().map(|member| member.service.as_str()));
         let call = DOCKER.with(self.arguments(
             &files,
-            &Vec::from_iter(up.into_iter().chain(options.iter().copied()).chain(services)),
+            &Vec::from_iter(
+                up.into_iter().chain(options.iter().copied()).chain(["--"]).chain(services),
+            ),
         ));
         call.stdin(volumes.unwrap_or_default()).after_undo()
     }
@@ -437,8 +484,8 @@ impl Simple for Project {
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let members = self.members()?;
         let model = &self.model(&members)?;
-        Self::keep_images_for_undo(model, &members)?;
-        self.restore_on_undo(&members, &self.orphans(model, &members)?, &[])?;
+
+        self.restore_on_undo(&members, &self.orphans(model, &members)?, &[], Some(model))?;
         for member in members
             .iter()
             .filter(|member| model.has(member))
@@ -451,26 +498,20 @@ impl Simple for Project {
                 ])
                 .run()?;
         }
-        self.compose(model, &["up", "--detach", "--quiet-pull", "--remove-orphans"]).run()?;
-        self.await_health(model)
+        self.up(model, &["--remove-orphans"])
     }
 
     fn delete(&self) -> Result<()> {
         let members = self.members()?;
-        // The removal needs no file, but its undo would obey them.
-        if members.iter().take(1).all(|member| inputs::declare_all(&member.files()).is_ok()) {
-            self.restore_on_undo(&members, &Vec::from_iter(&members), &[])?;
-        }
+        self.restore_on_undo(&members, &Vec::from_iter(&members), &[], None)?;
         self.down().run()
     }
 
     fn refresh(&self) -> Result<()> {
         let members = self.members()?;
         let model = &self.model(&members)?;
-        Self::keep_images_for_undo(model, &members)?;
-        self.restore_on_undo(&members, &[], &["--force-recreate"])?;
-        self.compose(model, &["up", "--detach", "--quiet-pull", "--build", "--force-recreate"])
-            .run()?;
-        self.await_health(model)
+
+        self.restore_on_undo(&members, &[], &["--force-recreate"], Some(model))?;
+        self.up(model, &["--build", "--force-recreate"])
     }
 }

@@ -81,8 +81,9 @@ fn is_contained(option: &str) -> bool {
     is_translated(option)
         && match flag {
             "--add-host" | "--cap-drop" | "--cpus" | "--dns" | "--group-add" | "--hostname"
-            | "--init" | "--ip" | "--ip6" | "--memory" | "--network-alias" | "--read-only"
-            | "--shm-size" | "--stop-timeout" | "--sysctl" | "--ulimit" | "--workdir" => true,
+            | "--init" | "--ip" | "--ip6" | "--memory" | "--network-alias" | "--pids-limit"
+            | "--read-only" | "--shm-size" | "--stop-timeout" | "--sysctl" | "--ulimit"
+            | "--workdir" => true,
             "--cap-add" => DEFAULT_CAPABILITIES.contains(&value),
             "--log-driver" => ["journald", "json-file", "local", "none"].contains(&value),
             // With `path`, podman writes the output of the container to any file.

@@ -66,6 +66,7 @@ fn translate(option: &str, body: &mut Value, endpoint: &mut Value) -> Option<()>
         "--cap-add" | "--cap-drop" | "--dns" | "--group-add" => push(&mut host[key?], value),
         "--memory" | "--shm-size" => host[key?] = value.parse::<u64>().ok()?.into(),
         "--cpus" => host["NanoCpus"] = ((value.parse::<f64>().ok()? * 1e9).round() as i64).into(),
+        "--pids-limit" => host["PidsLimit"] = value.parse::<u32>().ok()?.into(),
         "--sysctl" => host["Sysctls"][pair?.0] = pair?.1.into(),
         "--log-opt" => host["LogConfig"]["Config"][pair?.0] = pair?.1.into(),
         "--log-driver" => host["LogConfig"]["Type"] = value.into(),
@@ -114,7 +115,11 @@ impl Settings {
         };
         let mut mounts = BTreeMap::from_iter(self.volumes.iter().filter_map(normal));
         for mount in old.into_iter().flat_map(Inspection::anonymous_volumes) {
-            if mounts.get(&mount.target).is_none_or(|text| !text.contains(':')) {
+            let is_tmpfs = self.options.iter().any(|option| {
+                option.strip_prefix("--tmpfs=").and_then(|value| value.split(':').next())
+                    == Some(&mount.target)
+            });
+            if !is_tmpfs && mounts.get(&mount.target).is_none_or(|text| !text.contains(':')) {
                 mounts.insert(mount.target.clone(), mount.text());
             }
         }

@@ -106,7 +106,18 @@ impl<T: Simple> Definition for SimpleType<T> {
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Values>> {
         let mut desired = normalized(&T::read(parameters)?)?;
         desired.insert("ensure".to_owned(), Presence::required(parameters)?.as_str().into());
-        with_parameters(&desired, T::read)?.check_attributes()?;
+        let declared = with_parameters(&desired, T::read)?;
+        declared.check_attributes()?;
+        let is_name = |key: &[u8]| {
+            key.len() <= MAX_KEY_BYTES
+                && key.split(|byte| *byte == b'/').all(|part| part.len() <= 255)
+                && !key.iter().any(u8::is_ascii_control)
+        };
+        if !declared.uses().iter().all(|effect| is_name(&effect.key)) {
+            return Err(
+                Diagnostic::new("a name or path is too long, or has a control character").into()
+            );
+        }
         with_parameters(&desired, Self::footprint)?;
         Ok(Compiled::new(desired))
     }

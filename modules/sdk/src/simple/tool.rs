@@ -149,18 +149,20 @@ impl Tool {
 
     /// Returns a call with these values in place of the `*` in the arguments, one for each such
     /// argument. `**` takes the rest. A value for a whole `*` must not start with `-`, since the
-    /// program would take it for an option.
+    /// program would take it for an option. After the argument `--`, it may.
     pub fn with(&self, values: impl IntoIterator<Item = impl AsRef<str>>) -> Call {
         let mut values = values.into_iter().map(|value| value.as_ref().to_owned());
         let (mut command, mut mistake) = (Command::new(self.line[0]), None);
-        for pattern in &self.line[1..] {
+        for (index, pattern) in self.line.iter().enumerate().skip(1) {
             match (*pattern, pattern.contains('*').then(|| values.next())) {
                 (_, None) => command.arguments.push((*pattern).into()),
                 ("**", Some(first)) => {
                     command.arguments.extend(first.into_iter().chain(&mut values).map(Text::from));
                 }
                 (_, Some(None)) => mistake = Some("the module gives too few values"),
-                ("*", Some(Some(value))) if value.starts_with('-') => {
+                ("*", Some(Some(value)))
+                    if value.starts_with('-') && !self.line[..index].contains(&"--") =>
+                {
                     mistake = Some("a value starts with `-`, like an option");
                 }
                 (_, Some(Some(value))) => {

@@ -49,7 +49,18 @@ impl Reach {
 
     /// The same for a built-in module, which may also run what it writes.
     pub fn of_builtin(capabilities: &[Capability]) -> Self {
-        Self::of_requests(capabilities).unwrap_or_else(|_| Self::of(&Grant::requested(true)))
+        Self::of_requests(capabilities).unwrap_or_else(|_| {
+            let others = Vec::from_iter(
+                capabilities.iter().filter(|request| request.action != "write").cloned(),
+            );
+            let of_others =
+                Self::of_requests(&others).unwrap_or_else(|_| Self::of(&Grant::requested(true)));
+            Self {
+                users: ["root".to_owned()].into(),
+                cause: Some("it writes files that may run as root".to_owned()),
+                ..of_others
+            }
+        })
     }
 
     /// Returns true if the module can act as no user, and read no file with a secret.
@@ -115,7 +126,10 @@ impl Reach {
                         .any(|request| request.origin().as_str() == "*"),
                 "can send data to any server",
             ),
-            (names(Domain::Image).next().is_some(), "runs containers"),
+            (
+                names(Domain::Image).next().is_some() && files.write.is_empty() && !is_privileged,
+                "runs containers",
+            ),
         ];
         let mut remarks = Vec::from_iter(
             remarks.into_iter().filter(|(holds, _)| *holds).map(|(_, remark)| remark),

@@ -182,7 +182,8 @@ fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>
         .extend(lists.iter().filter(|(_, it)| !it.is_empty()).map(|(name, it)| (*name, list(it))));
     settings.extend(flags.iter().filter(|(_, it)| *it).map(|(name, _)| (*name, "true".to_owned())));
     // Nothing keeps a program from making links, or root from giving files away.
-    let can_be_root = request.users.iter().all(|user| user == "root" || user.contains('*'));
+    let can_be_root = request.users.is_empty()
+        || request.users.iter().any(|user| user == "root" || user.contains('*'));
     let file_flags = [("links", true), ("chown", can_be_root)];
     let file_flags =
         file_flags.iter().filter(|(_, is_needed)| *is_needed && !request.writes.is_empty());
@@ -229,7 +230,7 @@ mod tests {
         let warning = "; can change a server in a plan";
         assert_eq!(
             reach(&[program("run", as_app()), capability("files write /srv/a")]),
-            "contained"
+            "contained; writes files that other programs may trust"
         );
         assert_eq!(reach(&[capability("http read GET http://a/**")]), "contained");
         assert_eq!(

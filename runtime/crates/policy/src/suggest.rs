@@ -90,6 +90,15 @@ pub fn suggest(
         let is_sensitive = |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
         let notes = [
             (
+                required.iter().any(|access| {
+                    matches!(
+                        access,
+                        RequiredAccess::Object { verb: host_access::objects::PRIVILEGED, .. }
+                    )
+                }),
+                "With `privileged`, the manifest can give a container the whole node.",
+            ),
+            (
                 has_programs,
                 "These programs act on any object of the type. One with `**` can run any code as its users, and read what they can.",
             ),

@@ -367,6 +367,7 @@ mod tests {
             ..description()
         };
         insta::assert_snapshot!(render(&ComponentDigest::from_bytes([0x1c; 32]), &modest, true), @r"
+        reach    contained
         type     vhost
         summary  An nginx virtual host.
         schema   1

@@ -215,8 +215,10 @@ impl Evaluator<'_> {
             match self.evaluate_catchable(argument) {
                 Ok(value) if value.is_known() => {
                     // With another answer, the host could have made this argument fail.
-if index + 1 < arguments.len() { check_part(&value, value.own_marks().taint(), span)?; }
-return Ok(check_selection(value, taint, span)?.marked(&Marks::tainted(taint)));
+                    if index + 1 < arguments.len() {
+                        check_part(&value, value.own_marks().taint(), span)?;
+                    }
+                    return Ok(check_selection(value, taint, span)?.marked(&Marks::tainted(taint)));
                 }
                 Ok(value) => {
                     let (rest, is_tracked) =

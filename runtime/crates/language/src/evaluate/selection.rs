@@ -204,7 +204,7 @@ pub(super) fn check_arguments(
         "format" | "formatlist" => selector == 0,
         "replace" => selector == 1 || (replaces_pattern && other == 0),
         "join" => other == 0,
-"lookup" => selector < 2,
+        "lookup" => selector < 2,
         "coalesce" | "coalescelist" => selector < other,
         _ => !COMBINING_FUNCTIONS.contains(&name),
     };
