@@ -57,7 +57,7 @@ fn declared_type_is_undone_in_its_sandbox() {
     let data = "manifest { name = \"data\" }\nmodule \"note\" { source = \"./note.type.hcl\" }\n"
         .to_owned()
         + &resource("note", "y", r#"name = "y"; text = "data""#);
-    node.machine.shell("rm -r /var/lib/runtime /srv/a/.env");
+    node.machine.shell("rm -r /var/lib/runtime");
     suggest_policy(&node, &data);
     let _ = node.converges(&data);
     let _ = node.run(&["undo", "--yes"]);

@@ -66,6 +66,23 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
     assert_contains(&node.manifest("apply", &site), "holds a denied or protected path");
     assert_eq!(node.machine.shell("curl -s 127.0.0.1:8080"), "2\n");
     node.machine.write(POLICY, "builtins { allow = [\"*\"] }\n");
+
+    // The failing successor plants a link for the old container. A container with a similar name is not ours.
+    node.machine
+        .shell(&format!("{engine} create --name shop.previous registry.example.org/shop:1"));
+    let planting = "command = [\"sh\", \"-c\", \"cd /pages; busybox rmdir shop; busybox ln -s / shop\"]\nrestart = \"no\"\nports ";
+    assert_contains(
+        &node
+            .manifest("apply", &site.replace("/srv/shop:", "/srv:").replace("ports ", planting))
+            .exits_with(1),
+        "leads to another path",
+    );
+    assert_eq!(
+        node.machine.shell(&format!(
+            "rm /srv/shop; mkdir /srv/shop; {engine} ps -q; {engine} rm shop.previous"
+        )),
+        "shop.previous\n"
+    );
 }
 
 /// The judge is the engine's own client.

@@ -215,6 +215,12 @@ fn compose_takes_over_project_that_somebody_has_started() {
     assert!(!node.site("apply").exits_with(1).to_string().contains("half"));
     shell("rm /srv/app/.env");
 
+    node.machine.write("/srv/app/open.yaml", "services: { web: { volumes: ['.:/app'] } }");
+    assert_contains(
+        &node.manifest("plan", &site(r#"overrides = ["/srv/app/open.yaml"]"#)),
+        "could edit the project",
+    );
+
     let built = |version: &str| {
         let file = |name: &str, content: &str| {
             resource(

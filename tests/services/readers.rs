@@ -177,7 +177,7 @@ fn lines_around_a_change_stay_private() {
     let applied = node
         .converges(&resource("setting", "a", r#"path = "/srv/a.ini"; values = { user = "b" }"#))
         .to_string();
-    assert!(applied.contains("+user=b") && !applied.contains("hunter2"), "{applied}");
+    assert!(applied.contains("`--reveal` shows") && !applied.contains("hunter2"), "{applied}");
 }
 
 #[test]

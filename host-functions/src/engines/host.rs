@@ -153,7 +153,8 @@ impl wit::Host for HostContext {
         let declaration = Declaration::try_from(declaration)?;
         let (settings, name) = (&declaration.settings, declaration.settings.name.as_str());
         let request = declaration.request("containers.change", Operation::Change);
-        if action == Action::Replace {
+        // The engine resolves the paths of the mounts at each start.
+        if matches!(action, Action::Replace | Action::Start | Action::Restart) {
             self.authorize_creation(request, settings)?;
         } else {
             self.authorize(&request)?;
@@ -193,7 +194,7 @@ impl wit::Host for HostContext {
             Action::Stop => api.stop(name),
             Action::SetRestartPolicy => api.set_restart_policy(name, &settings.restart),
             Action::Remove => api.remove(name),
-            Action::Recover => api.recover(name),
+            Action::Recover => api.recover(name).and_then(|()| api.recover_after_upgrade(name)),
         }
     }
 

@@ -28,8 +28,8 @@ pub(crate) struct ContainerState {
     image_id: String,
     pub(crate) is_started: bool,
     restart: String,
-    /// Paths of the node that it mounts.
-    pub(crate) mounted_paths: Vec<String>,
+    /// Paths of the node that it mounts, each with the path to which its links have led.
+    pub(crate) mounted_paths: Vec<(String, Option<Vec<u8>>)>,
     request: CreateRequest,
 }
 
@@ -52,12 +52,12 @@ impl ContainerState {
 
 /// Returns the name of the old container while its successor starts. No resource can have such a name.
 fn previous(name: &str) -> String {
-    format!("{name}.previous")
+    format!("{name}.runtime.previous")
 }
 
 /// Returns the name of the new container until the old one has stopped.
 fn successor(name: &str) -> String {
-    previous(&previous(name))
+    format!("{name}.runtime-next.previous")
 }
 
 impl EngineApi<'_> {
@@ -94,7 +94,13 @@ impl EngineApi<'_> {
             mounted_paths: inspection
                 .mounts()
                 .filter_map(|mount| mount.source)
-                .filter(|source| source.starts_with('/'))
+                .filter(|source| {
+                    source.starts_with('/')
+                        && !host_access::paths::is_kernel_path(source.as_bytes())
+                })
+                .map(|source| {
+                    (source.clone(), self.context.node().real_directory(source.as_bytes()))
+                })
                 .collect(),
             request,
         }))
@@ -269,6 +275,15 @@ impl EngineApi<'_> {
         self.rename(&previous(name), name)
     }
 
+    /// Version 0.2.0 has used a name that people use too. So that container returns only if the name is free.
+    pub(super) fn recover_after_upgrade(&self, name: &str) -> Result<(), HostCallError> {
+        if self.container(name)?.is_none() {
+            self.rename(&format!("{name}.previous"), name)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Makes a change. If it fails, gives the container its earlier state.
     fn or_roll_back(
         &self,
@@ -307,7 +322,22 @@ impl EngineApi<'_> {
     fn set_state(&self, name: &str, state: Option<&ContainerState>) -> Result<(), HostCallError> {
         self.recover(name)?;
         let Some(state) = state else { return self.remove(name) };
-        let start = || if state.is_started { self.start(name) } else { self.stop(name) };
+        let start = || {
+            // The later container may have put a link there. It has stopped by now.
+            let is_redirected = |(path, real): &&(String, Option<Vec<u8>>)| {
+                // An undo may just have moved a link such as `current` back.
+                real.as_deref() == Some(path.as_bytes())
+                    && self.context.node().real_directory(path.as_bytes()) != *real
+            };
+            match state.mounted_paths.iter().find(is_redirected) {
+                _ if !state.is_started => self.stop(name),
+                Some((path, _)) => Err(HostCallError::UnsafePath(format!(
+                    "its mount `{}` leads to another path now; check that link, and apply the earlier manifest",
+                    host_access::text::escape(path)
+                ))),
+                None => self.start(name),
+            }
+        };
         match self.state(name)?.filter(|present| present.origin == state.origin) {
             Some(present) if present.matches(state) => Ok(()),
             Some(present) if present.restart == state.restart => start(),

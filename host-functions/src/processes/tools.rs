@@ -38,6 +38,8 @@ impl wit::Host for HostContext {
         self.refuse_denied_path(&request, path.as_bytes())?;
         if matches!(usage, PathUse::Data)
             && KERNEL_DIRECTORIES.iter().any(|directory| is_beneath(path.as_bytes(), directory))
+// `/proc/1/root` leads to each denied path.
+&& !path.as_bytes().split(|byte| *byte == b'/').any(|name| matches!(name, b"root" | b"cwd" | b"fd"))
         {
             return Ok(());
         }

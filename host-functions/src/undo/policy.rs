@@ -96,7 +96,7 @@ pub(super) fn check_object(
     let has_denied_part = match (object, present, earlier) {
         (ObjectName::Path(TextOrBytes(path)), ..) => context.is_denied(path),
         (ObjectName::Mount(path), ..) => context.is_denied(path.as_bytes()),
-        (.., ObjectState::Container(earlier)) => earlier.mounted_paths.iter().any(|path| {
+        (.., ObjectState::Container(earlier)) => earlier.mounted_paths.iter().any(|(path, _)| {
             let real = context.node().real_directory(path.as_bytes());
             real.is_none_or(|real| context.pattern_that_denies(&real).is_some())
         }),

@@ -44,6 +44,7 @@ const OUTLASTS: Tool = Tool::new(&[
 ])
 .only_queries();
 
+const ALL_HOOKS: &str = "/etc/letsencrypt/renewal-hooks";
 const HOOKS: &str = "/etc/letsencrypt/renewal-hooks/deploy";
 const TIMERS: [&str; 2] = ["certbot.timer", "certbot-renew.timer"];
 
@@ -240,9 +241,7 @@ impl Certificate {
     }
 
     fn reloaded_units(&self) -> impl Iterator<Item = String> {
-        self.reloaded()
-            .into_iter()
-            .map(|name| format!("{}.service", name.trim_end_matches(".service")))
+        self.reloaded().into_iter().map(|name| full_unit_name(&name))
     }
 
     /// Returns true if `options` has a hook that certbot has not stored for its renewals.
@@ -257,11 +256,19 @@ impl Certificate {
     }
 
     fn declare_inputs(&self) -> Result<()> {
-        for path in ["/etc/letsencrypt/cli.ini", HOOKS, &LineagePaths::of(&self.name).renewal] {
+        for path in ["/etc/letsencrypt/cli.ini", &LineagePaths::of(&self.name).renewal] {
             declare(path, &PathUse::Configuration(None))?;
         }
-        let of_options =
-            self.options.iter().flatten().filter_map(|option| Some(option.split_once("-hook=")?.1));
+        // certbot runs each file in these directories.
+        for directory in ["pre", "deploy", "post"].map(|name| format!("{ALL_HOOKS}/{name}")) {
+            declare(&directory, &PathUse::Configuration(None))?;
+            list_directory(&directory)?.iter().flatten().try_for_each(|name| {
+                declare(&format!("{directory}/{name}"), &PathUse::Configuration(None))
+            })?;
+        }
+        let options =
+            self.options.clone().unwrap_or_default().join("\n").replace("-hook\n", "-hook=");
+        let of_options = options.lines().filter_map(|option| Some(option.split_once("-hook=")?.1));
         let hooks = self
             .dns_hook
             .iter()
@@ -273,7 +280,8 @@ impl Certificate {
                 .contains(&word.rsplit('/').next().unwrap_or(word))
         };
         let programs = hooks.filter_map(|hook| {
-            hook.split(' ').find(|word| !is_interpreter(word) && !word.starts_with('-'))
+            hook.split(' ')
+                .find(|word| !is_interpreter(word) && !word.starts_with('-') && !word.contains('='))
         });
         programs
             .filter(|path| runtime_sdk::path::check(path).is_ok())
@@ -314,7 +322,7 @@ impl Certificate {
     }
 
     fn host_names(&self) -> BTreeSet<String> {
-        self.names.clone().unwrap_or_else(|| BTreeSet::from([self.name.clone()]))
+        self.names.clone().unwrap_or_else(|| BTreeSet::from([self.name.to_lowercase()]))
     }
 
     fn hook_path(&self) -> String {
@@ -619,6 +627,7 @@ impl Simple for Certificate {
                 paths.all().into_iter().chain(&trees).map(|path| Effect::write_path(path.as_str())),
             );
         }
+        effects.push(Effect::read_path(format!("{ALL_HOOKS}/**")));
         effects.extend(self.reloaded_units().map(|unit| Effect::unit(&unit, &["restart"])));
         if self.plugin.as_deref() == Some("standalone") {
             effects.extend(WEB_SERVERS.map(|unit| Effect::unit(unit, &["read"])));

@@ -32,10 +32,49 @@ pub fn directory_of(file: &str) -> &str {
     file.rsplit_once('/').unwrap_or_default().0
 }
 
+/// The members of the group `docker` can start any container anyway.
+pub fn trusted() -> PathUse {
+    PathUse::Configuration(Some("docker".to_owned()))
+}
+
+/// Returns an empty text for a missing file.
+pub fn read(path: &str) -> Result<String> {
+    Ok(String::from_utf8_lossy(&PRINT.with([path.trim_start_matches('/')]).try_query()?.stdout)
+        .into_owned())
+}
+
+/// Fails if a container could edit the project, and so get any rights with the next run.
+pub fn refuse_writable_files(config: &Value, files: &[String]) -> Result<()> {
+    for service in children(&config["services"]) {
+        let mounts = children(&service["volumes"]);
+        let has_node = service["privileged"] == true
+            || mounts
+                .iter()
+                .filter_map(|mount| mount["source"].as_str())
+                .any(container_settings::exposes_node);
+        let may_be_root = service["user"]
+            .as_str()
+            .is_none_or(|user| matches!(user.split(':').next(), Some("0" | "root")));
+        let mut written = mounts
+            .iter()
+            .filter(|mount| mount["read_only"] != true)
+            .filter_map(|mount| mount["source"].as_str());
+        if may_be_root
+            && !has_node
+            && let Some(path) = written
+                .find(|path| files.iter().any(|file| std::path::Path::new(file).starts_with(path)))
+        {
+            return Err(Error::new(format!(
+                "a container could edit the project through its mount of `{path}`, and so become root; add `:ro`, mount a subdirectory, or set `user` of the service"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Declares the files of a project, and all files that these include. Whoever can change one of them can start any container.
 pub fn declare_all(files: &[String]) -> Result<()> {
-    // The members of this group can start any container anyway.
-    let usage = PathUse::Configuration(Some("docker".to_owned()));
+    let usage = trusted();
     // The paths in an override are relative to the first file.
     let mut unread =
         Vec::from_iter(files.iter().map(|file| (file.clone(), directory_of(&files[0]).to_owned())));
@@ -53,11 +92,7 @@ pub fn declare_all(files: &[String]) -> Result<()> {
         };
         [&file, &absolute(".env")].into_iter().try_for_each(|path| declare(path, &usage))?;
         // Compose itself reports a missing file.
-        let text = String::from_utf8_lossy(
-            &PRINT.with([file.trim_start_matches('/')]).try_query()?.stdout,
-        )
-        .replace("!override", "")
-        .replace("!reset", "");
+        let text = read(&file)?.replace("!override", "").replace("!reset", "");
         let documents: Vec<Value> = serde_saphyr::from_str_multiple(&text).map_err(|error| {
             Error::NotReady(format!(
                 "`{file}` is not valid YAML, in line {}",
@@ -84,7 +119,7 @@ pub fn declare_all(files: &[String]) -> Result<()> {
         let included = Vec::from_iter(included.flat_map(paths).map(absolute));
         if variables
             .iter()
-            .map(|path| directory_of(path))
+            .map(|path| if path.contains("/$") { path } else { directory_of(path) })
             .chain(included.iter().map(String::as_str))
             .any(|path| path.contains(['$', '~']))
         {
@@ -103,7 +138,8 @@ pub fn mounted_paths(config: &Value) -> impl Iterator<Item = &str> {
     let mut values = Vec::new();
     for service in children(&config["services"]) {
         values.extend(children(&service["volumes"]).into_iter().map(|mount| &mount["source"]));
-        values.push(&service["build"]["context"]);
+        values.extend([&service["build"]["context"], &service["build"]["dockerfile"]]);
+        values.extend(children(&service["build"]["additional_contexts"]));
     }
     values.extend(
         ["configs", "secrets"]

@@ -25,9 +25,10 @@ const ERRORS_WITHOUT_VALUES: [&str; 5] =
 
 const EXISTS: Tool = Tool::new(&["/usr/bin/test", "-e", "*"]).only_queries();
 
+/// A label can have any character.
 const FORMAT: &str = concat!(
-    "{{.Label \"com.docker.compose.service\"}}\t{{.Status}}\t{{.Label \"com.docker.compose.depends_on\"}}\t",
-    "{{.Label \"com.docker.compose.project.config_files\"}}\t{{.Names}}"
+    r#"[{{json (.Label "com.docker.compose.service")}},{{json .Status}},{{json (.Label "com.docker.compose.depends_on")}},"#,
+    r#"{{json (.Label "com.docker.compose.project.config_files")}},{{json .Names}}]"#
 );
 
 /// Events of `--dry-run` that mean a change.
@@ -43,7 +44,7 @@ struct Project {
     /// Absolute path of the project's file on the node.
     #[attribute(identity, role = NeededPath)]
     path: String,
-    /// Absolute paths of further files, which override the first. Default: the files with which the project was started.
+    /// Absolute paths of further files, which override the first. List `compose.override.yaml` here too.
     overrides: Option<Vec<String>>,
     /// Profiles to enable.
     profiles: Option<BTreeSet<String>>,
@@ -73,6 +74,8 @@ struct Model {
     files: Vec<String>,
     /// The services of the enabled profiles, by name. They may have secrets.
     services: Value,
+    /// A path that another user can replace with a link.
+    exposed_mount: Option<String>,
 }
 
 impl Model {
@@ -86,19 +89,26 @@ impl Model {
     }
 }
 
-fn undeclared(path: &str, finding: &str) -> Error {
-    Diagnostic::new(format!("`{path}` {finding}, but is not declared"))
-        .hint("list that file in `overrides`, or write `overrides = []`")
-        .into()
-}
-
-/// Fails without the warnings of Compose, which takes the rest of a password after a `$` for the name of a variable.
-fn require_success(call: &Call, mut finished: Finished) -> Result<()> {
-    let errors = String::from_utf8_lossy(&finished.stderr).into_owned();
-    finished.stderr = String::from_iter(
-        errors.split_inclusive('\n').filter(|line| !line.contains("variable is not set")),
-    )
-    .into();
+/// Fails without the values of the project's variables, and without the warnings in which Compose takes the rest of a
+/// password after a `$` for the name of a variable.
+fn require_success(model: &Model, call: &Call, mut finished: Finished) -> Result<()> {
+    if finished.status == Status::Exited(0) {
+        return Ok(());
+    }
+    let output =
+        String::from_utf8_lossy(&[std::mem::take(&mut finished.stdout), finished.stderr].concat())
+            .into_owned();
+    let output = String::from_iter(
+        output.split_inclusive('\n').filter(|line| !line.contains("variable is not set")),
+    );
+    let variables = inputs::read(&format!("{}/.env", inputs::directory_of(&model.files[0])))?;
+    let values = variables
+        .lines()
+        .filter_map(|line| Some(line.split_once('=')?.1.trim().trim_matches(['"', '\''])));
+    finished.stderr = values
+        .filter(|value| value.len() >= 5)
+        .fold(output, |output, value| output.replace(value, "(a value of .env)"))
+        .into();
     call.require_success(finished).map(drop)
 }
 
@@ -132,41 +142,45 @@ impl Project {
     }
 
     fn up(&self, model: &Model, options: &[&str]) -> Result<()> {
+        if let Some(path) = &model.exposed_mount {
+            log::warning(&format!(
+                "another user can replace `{path}` with a link, which Docker follows after a crash or a reboot; give the directories above it to root"
+            ));
+        }
         let call = self.compose(model, &[&["up", "--detach", "--quiet-pull"], options].concat());
-        require_success(&call, call.try_run()?)?;
+        require_success(model, &call, call.try_run()?)?;
         self.await_health(model)
     }
 
-    /// Returns the declared files, or those with which somebody has started the project. No other file is used.
+    /// Returns the declared files. A project that already runs with the usual override keeps that file.
     fn files(&self, members: &[Member]) -> Result<Vec<String>> {
-        if self.overrides.is_some() {
-            return Ok(self.declared_files());
-        }
-        let exists = |path: &String| EXISTS.with([path]).exit_code().map(|code| code == 0);
         let mut files = self.declared_files();
-        for path in members
-            .iter()
-            .map(Member::files)
-            .find(|files| files.first() == Some(&self.path))
-            .into_iter()
-            .flatten()
-            .skip(1)
-        {
-            if exists(&path)? {
-                if !self.is_own_file(&path) {
-                    return Err(undeclared(&path, "is a file of the running project"));
-                }
-                files.push(path);
-            }
+        if self.overrides.is_some() {
+            return Ok(files);
         }
-        if let Some((start, _)) =
-            self.path.rsplit_once('.').filter(|(start, _)| start.ends_with("compose"))
-        {
-            for path in ["yml", "yaml"].map(|extension| format!("{start}.override.{extension}")) {
-                if files.len() == 1 && exists(&path)? {
-                    return Err(undeclared(&path, "exists"));
-                }
+        let start = self
+            .path
+            .rsplit_once('.')
+            .map(|(start, _)| start)
+            .filter(|start| start.ends_with("compose"));
+        let usual = BTreeSet::from_iter(start.iter().flat_map(|start| {
+            ["yml", "yaml"].map(|extension| format!("{start}.override.{extension}"))
+        }));
+        let in_use =
+            members.iter().map(Member::files).filter(|files| files.first() == Some(&self.path));
+        let in_use = BTreeSet::from_iter(in_use.flat_map(|files| files.into_iter().skip(1)));
+        for path in usual.union(&in_use) {
+            if EXISTS.with([path]).exit_code()? != 0 {
+                continue;
             }
+            if !(usual.contains(path) && in_use.contains(path)) {
+                return Err(Diagnostic::new(format!(
+                    "`{path}` belongs to the project, but is not declared"
+                ))
+                .hint("list that file in `overrides`, or write `overrides = []`")
+                .into());
+            }
+            files.push(path.clone());
         }
         Ok(files)
     }
@@ -209,8 +223,8 @@ impl Project {
         }
         let listed = String::from_utf8_lossy(&call.require_success(finished)?.stdout).into_owned();
         let member = |line: &str| {
-            let [service, status, depends_on, files, name] =
-                Vec::from_iter(line.split('\t').map(str::to_owned)).try_into().ok()?;
+            let [service, status, depends_on, files, name]: [String; 5] =
+                serde_json::from_str(line).ok()?;
             Some(Member { service, status, depends_on, files, name })
         };
         Ok(listed.lines().filter_map(member).collect())
@@ -250,7 +264,14 @@ impl Project {
         let mut config: Value = serde_json::from_slice(&finished.stdout)
             .map_err(|_| Error::new("`docker compose config` prints no JSON"))?;
         inputs::mounted_paths(&config).try_for_each(|path| declare(path, &PathUse::Data))?;
-        Ok(Model { files, services: config["services"].take() })
+        inputs::refuse_writable_files(&config, &files)?;
+        let can_be_redirected = |path: &&str| {
+            !container_settings::exposes_node(path)
+                && declare(inputs::directory_of(path), &inputs::trusted()).is_err()
+        };
+        let exposed_mount =
+            inputs::mounted_paths(&config).find(can_be_redirected).map(str::to_owned);
+        Ok(Model { files, exposed_mount, services: config["services"].take() })
     }
 
     /// Returns each container that neither runs well nor has done its job, with its status.
@@ -290,7 +311,7 @@ impl Project {
         if !output.contains("Could not find the file / in container")
             || !CHANGES.iter().any(|it| output.contains(it))
         {
-            require_success(&call, finished)?;
+            require_success(model, &call, finished)?;
         }
         for line in output.lines() {
             if let [.., "Container", name, event] = line.split_whitespace().collect::<Vec<_>>()[..]
@@ -375,7 +396,11 @@ impl Project {
         let are_files_trusted = !member.files().is_empty()
             && member.files().iter().all(|path| self.is_own_file(path))
             && inputs::declare_all(&member.files()).is_ok();
-        if !are_files_trusted || (has_replicas && volumes.is_some()) {
+        // An undo starts the project without a look at its mounts.
+        if !are_files_trusted
+            || model.is_some_and(|model| model.exposed_mount.is_some())
+            || (has_replicas && volumes.is_some())
+        {
             log::warning(
                 "an undo cannot bring the earlier containers back; to go back, apply the earlier manifest",
             );
@@ -503,7 +528,9 @@ impl Simple for Project {
 
     fn delete(&self) -> Result<()> {
         let members = self.members()?;
-        self.restore_on_undo(&members, &Vec::from_iter(&members), &[], None)?;
+        // The removal needs no file.
+        let model = self.model(&members).ok();
+        self.restore_on_undo(&members, &Vec::from_iter(&members), &[], model.as_ref())?;
         self.down().run()
     }
 

@@ -318,7 +318,10 @@ impl Inspection {
             _ => {}
         }
         let default = if wanted.engine == Engine::Docker { "bridge" } else { "podman" };
-        if names == BTreeSet::from_iter(wanted.networks.iter().cloned()) {
+        let reported = |name: &String| {
+            if name == "bridge" || name == "default" { default.to_owned() } else { name.clone() }
+        };
+        if names == wanted.networks.iter().map(reported).collect() {
             return wanted.networks.clone();
         }
         let mut names = Vec::from_iter(names);

@@ -116,6 +116,11 @@ impl Settings {
             "name",
             "must have only letters, digits and `_.-`, and not end in `.previous`",
         )?;
+        require(
+            self.name.len() != 64 || !self.name.bytes().all(|byte| byte.is_ascii_hexdigit()),
+            "name",
+            "must not be the id of a container",
+        )?;
         let is_image = |image: &String| {
             image.starts_with(|first: char| first.is_ascii_alphanumeric())
                 && image.chars().all(|character| {

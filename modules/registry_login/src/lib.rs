@@ -46,16 +46,25 @@ impl Login {
         if self.registry == "docker.io" { "https://index.docker.io/v1/" } else { &self.registry }
     }
 
-    /// Takes the entries of the registry out, also those with a scheme. Returns true if there was one.
+    /// Takes the entries of the registry out, also those with a scheme or a path. Returns true if there was one.
     fn remove_from(&self, logins: &mut Value) -> bool {
         let Some(entries) = logins["auths"].as_object_mut() else { return false };
         let count = entries.len();
         entries.retain(|key, _| {
             key != self.key()
-                && key.split_once("://").and_then(|(_, rest)| rest.split('/').next()).unwrap_or(key)
-                    != self.registry
+                && key.rsplit("://").next().and_then(|address| address.split('/').next())
+                    != Some(&self.registry)
         });
         entries.len() < count
+    }
+
+    fn remove_from_file(&self, path: &str) -> Result<()> {
+        let mut logins = read_logins(path)?;
+        if self.remove_from(&mut logins) {
+            PRIVATE.write(path, format!("{logins:#}\n"))
+        } else {
+            Ok(())
+        }
     }
 
     fn account(&self) -> Result<(&String, &Secret)> {
@@ -144,19 +153,13 @@ impl Simple for Login {
         )
         .map_err(|error| Error::of_host("log in", &error))?;
         let mut logins = read_logins(LOGINS)?;
-        self.remove_from(&mut logins);
         logins["auths"][self.key()] = self.entry()?;
+        self.remove_from_file(LOGINS_OF_PODMAN)?;
         make_directory("/root/.docker", "root")?;
         PRIVATE.write(LOGINS, format!("{logins:#}\n"))
     }
 
     fn delete(&self) -> Result<()> {
-        for path in [LOGINS_OF_PODMAN, LOGINS] {
-            let mut logins = read_logins(path)?;
-            if self.remove_from(&mut logins) {
-                PRIVATE.write(path, format!("{logins:#}\n"))?;
-            }
-        }
-        Ok(())
+        [LOGINS_OF_PODMAN, LOGINS].into_iter().try_for_each(|path| self.remove_from_file(path))
     }
 }

@@ -31,10 +31,7 @@ fn is_stopped(status: &user_units::Unit) -> bool {
 
 impl Unit {
     fn full_name(&self) -> String {
-        let has_type = [".automount", ".mount", ".path", ".slice", ".socket", ".target", ".timer"]
-            .iter()
-            .any(|suffix| self.name.ends_with(suffix));
-        format!("{}/{}{}", self.user, self.name, if has_type { "" } else { ".service" })
+        format!("{}/{}", self.user, full_unit_name(&self.name))
     }
 
     fn status(&self) -> Result<user_units::Unit> {

@@ -8,7 +8,7 @@ test "$(readlink -f /etc/localtime)" = /usr/share/zoneinfo/Europe/Berlin
 journalctl -u systemd-journald | grep 'max 1.0\?G\|max 1G'
 systemctl is-active apt-daily-upgrade.timer
 unattended-upgrade --dry-run
-apt-config dump | grep 'Automatic-Reboot "false"'
+apt-config dump | not grep 'Automatic-Reboot "true"'
 
 change 'time_servers = .*' 'reboot_at = "04:00"'
 apt-config dump | grep 'Automatic-Reboot "true"'

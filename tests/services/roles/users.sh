@@ -43,10 +43,11 @@ test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'; getent shadow carl | grep 
 
 # She returns, hides her keys behind a link, and leaves again. A lock by hand stays.
 sed 1,4d site.hcl > without; sed -i 's/"eve", //' site.hcl; usermod -e 1 carl
-change '^ *carl' "eve = { keys = [\"$(cat /root/key.pub)\"] }\\n&"
-login eve@10.0.0.2 'mv .ssh mine; ln -s mine .ssh'; grep '^carl:.*:1:$' /etc/shadow
+ssh-keygen -qt ed25519 -N '' -f /root/eve; cat /root/eve.pub >> /root/.ssh/authorized_keys
+change '^ *carl' "eve = { keys = [\"$(cat /root/eve.pub)\"] }\\n&"
+login -i /root/eve eve@10.0.0.2 'mv .ssh mine; ln -s mine .ssh'; grep '^carl:.*:1:$' /etc/shadow
 sed -i '5,$d' site.hcl; cat without >> site.hcl; exits 2 apply; grep 'account `root` still accepts' output
-exits 0 apply; not login eve@10.0.0.2 true; not pgrep -u eve
+exits 0 apply; not login -i /root/eve eve@10.0.0.2 true; not pgrep -u eve
 
 change 'sudo = true' 'sudo = false'
 not login ada.l@10.0.0.2 sudo -n true

@@ -270,3 +270,25 @@ pub trait Simple: Resource {
 pub fn require(holds: bool, attribute: &str, rule: &str) -> Result<(), Diagnostic> {
     holds.then_some(()).ok_or_else(|| Diagnostic::at(attribute, format!("`{attribute}` {rule}")))
 }
+
+/// Returns the name of a unit as `systemctl` reads it: without a type such as `.timer`, it is a service.
+pub fn full_unit_name(name: &str) -> String {
+    let types = [
+        "automount",
+        "device",
+        "mount",
+        "path",
+        "scope",
+        "service",
+        "slice",
+        "socket",
+        "swap",
+        "target",
+        "timer",
+    ];
+    if name.rsplit_once('.').is_some_and(|(_, suffix)| types.contains(&suffix)) {
+        name.to_owned()
+    } else {
+        format!("{name}.service")
+    }
+}

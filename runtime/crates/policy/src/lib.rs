@@ -110,7 +110,7 @@ impl Policy {
     }
 
     /// Lets the components that a signed release names count as built in, if nothing limits built-in modules. The
-    /// signer can then run any command as root anyway.
+    /// signer can then run any command as root anyway. Otherwise only the known modules of earlier versions count.
     #[must_use]
     pub fn with_released_builtins(mut self, digests: &BTreeSet<ComponentDigest>) -> Self {
         let denies_only_keys =
@@ -120,6 +120,11 @@ impl Policy {
             && self.modules.iter().all(|rule| self.is_foreign(rule) || rule.limits_nothing())
         {
             self.released_builtins.clone_from(digests);
+        } else {
+            let is_known = |digest: &&ComponentDigest| {
+                include_str!("released_modules.txt").contains(&digest.to_string())
+            };
+            self.released_builtins = digests.iter().filter(is_known).copied().collect();
         }
         self
     }

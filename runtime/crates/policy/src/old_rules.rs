@@ -61,7 +61,11 @@ pub(super) fn extend(name: &TypeName, rules: &[&ModuleRule], grant: &mut Grant) 
     let is_new = |interface: &HostInterface| {
         matches!(interface, HostInterface::Containers | HostInterface::UserUnits)
     };
-    if rules.iter().flat_map(|rule| &rule.objects.mentioned_interfaces).any(is_new) {
+    if rules.iter().flat_map(|rule| &rule.objects.mentioned_interfaces).any(is_new)
+        && name.as_str() != "compose"
+    {
+        // A release with the old module would otherwise get around the rule.
+        grant.objects.everything.remove(&HostInterface::Processes);
         return;
     }
     if let Some(Successor { interfaces, files, .. }) = successor(name, grant) {

@@ -157,7 +157,11 @@ impl Survey {
             let is_known = declared.has_unit(unit) || before.running_units.contains(unit);
             if is_known { unit } else { secrecy.new_name(unit) }.to_owned()
         };
-        let failed = self.failed_units.difference(&before.failed_units);
+        // The earlier survey can miss a unit that keeps restarting.
+        let failed = self
+            .failed_units
+            .difference(&before.failed_units)
+            .filter(|unit| !copy.settings.borrow().unstartable_units.contains(*unit));
         let mut findings = BTreeSet::from_iter(
             failed.map(|unit| finding(FindingKind::FailedUnit, &unit_name(unit), "has failed")),
         );
