@@ -217,7 +217,7 @@ fn files_and_container_of_first_release_keep_working() {
     assert_contains(&node.run(&["policy", "check", POLICY]), "The narrower rule is `containers");
     // These types have their rules in the same policy.
     shell(
-        "runtime plan others.hcl > plan 2>&1 || true; cat plan; grep -q ^plan: plan; ! grep -i 'denied\\|policy' plan",
+        "runtime plan others.hcl > plan 2>&1 || true; cat plan; grep -q '^plan: 3 to create, 1 unknown' plan",
     );
 }
 
