@@ -29,7 +29,7 @@ use crate::bindings::runtime::unstable::{
     kernel, openrc,
     permissions::{self, Host as _},
 };
-use crate::bindings::runtime::unstable::{containers, logins, tools, upgrades, user_units};
+use crate::bindings::runtime::unstable::{checks, containers, logins, tools, upgrades, user_units};
 use crate::error::HostCallError;
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
 
@@ -250,6 +250,13 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("processes#query", is_denied(processes::Host::query(context, program()))),
         ("processes#after-undo", is_denied(processes::Host::after_undo(context, program()))),
         ("processes#capture", is_denied(processes::Host::capture(context, program()))),
+        ("checks#check", is_denied(checks::Host::check(context, program()))),
+        ("checks#query", is_denied(checks::Host::query(context, program()))),
+        ("checks#device-exists", is_denied(checks::Host::device_exists(context, "/f".into()))),
+        (
+            "kernel#firewall-declarations",
+            is_denied(kernel::Host::firewall_declarations(context, "x".into())),
+        ),
         ("containers#inspect", is_denied(containers::Host::inspect(context, container()))),
         (
             "containers#change",
@@ -492,7 +499,6 @@ mod root {
         expected.remove("log#panic");
         expected.remove("processes#pause");
         expected.remove("secrets#join");
-        expected.remove("tools#offer-undo");
         expected.remove("kernel#local-time");
         assert_eq!(
             refusals(no_rights(), Phase::Recover),
