@@ -66,6 +66,8 @@ impl OpenLog {
             let requests = self.sync_requests.load(Ordering::SeqCst);
             *synced = None;
             self.file.sync_data()?;
+            // If ext4 shuts down during a sync, that sync can succeed without the data. Any later write fails.
+            rustix::io::write(&self.file, &[])?;
             *synced = Some(requests);
         }
         Ok(())
