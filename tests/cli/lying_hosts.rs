@@ -77,6 +77,8 @@ fn facts_select_no_secret_and_no_file() {
         ("one([for name in facts.names : var.keys.db1])", SECRET),
         ("{ (facts.hostname) = var.keys.db1 }[\"db1\"]", SECRET),
         ("try(\"${regex(\".\", facts.hostname)}${var.keys.db1}\", \"\")", SECRET),
+        ("replace(facts.hostname, \"db2\", var.keys.db1)", SECRET),
+        ("join(\"\", formatlist(\"%s %s\", slice(facts.names, 0, 0), var.keys.db1))", SECRET),
         ("join(var.keys.db1, facts.names)", SECRET),
         ("try(facts.missing, var.keys.db1)", SECRET),
         ("can(facts.missing) ? \"\" : var.keys.db1", SECRET),
@@ -151,6 +153,7 @@ fn facts_select_no_secret_and_no_file() {
 fn facts_can_be_part_of_any_value() {
     let node = with_host();
     for (attributes, expected) in [
+        ("content = replace(\"${facts.hostname} KEY\", \"KEY\", var.keys.web1)", "db1 own-key"),
         ("content = var.keys[host.name]", "own-key"),
         ("content = \"${facts.hostname} ${var.keys.web1}\"", "db1 own-key"),
         ("content = join(\" \", [facts.hostname, var.keys.web1])", "db1 own-key"),

@@ -47,6 +47,11 @@ fn declared_type_is_undone_in_its_sandbox() {
         assert_eq!(node.machine.shell("test ! -e /srv/escaped; cat /srv/?/x || true"), text);
     }
 
+    let _ = node.converges(&site(r#"text = "edited later""#));
+    node.machine.write("/srv/b/x", "by hand");
+    assert_contains(&node.run(&["undo", "--yes"]).exits_with(3), "somebody has changed it since");
+    assert_eq!(node.machine.shell("cat /srv/b/x; rm /srv/?/x"), "by hand");
+
     let _ = node.converges(&site(r#"text = "three""#));
     node.machine.write("/etc/runtime/policy.hcl", policy + "deny { files = [\"/srv/b/x\"] }\n");
     assert_contains(&node.run(&["undo", "--yes"]).exits_with(1), "denies");

@@ -60,7 +60,13 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
     );
     node.machine
         .shell(&format!("rm /srv/shop; mkdir /srv/shop; {engine} start shop; chown daemon /srv"));
-    assert_contains(&node.manifest("apply", &site), "another user can replace it");
+    for policy in [&policy, "builtins { allow = [\"*\"] }"] {
+        node.machine.write(POLICY, policy);
+        assert_contains(
+            &node.manifest("apply", &site).exits_with(1),
+            "another user can replace it",
+        );
+    }
     node.machine.shell("chown root /srv");
     node.machine.write(POLICY, policy + "deny { files = [\"/srv/shop/key\"] }\n");
     assert_contains(&node.manifest("apply", &site), "holds a denied or protected path");

@@ -221,6 +221,24 @@ fn compose_takes_over_project_that_somebody_has_started() {
         "could edit the project",
     );
 
+    shell(
+        "useradd -m ann; mkdir /srv/other; install -o ann /dev/null /srv/other/env; ln -s /home/ann /srv/link",
+    );
+    for (text, error) in [
+        ("services: { web: { volumes: ['/home/ann/data:/a'] } }", "another user can replace it"),
+        ("services: { web: { env_file: /srv/link/../ann/env } }", "has `..`"),
+        (
+            "include: [{ path: more/a.yaml, project_directory: /srv/other }]",
+            "can change `/srv/other/env`",
+        ),
+    ] {
+        node.machine.write("/srv/app/open.yaml", text);
+        assert_contains(
+            &node.manifest("apply", &site(r#"overrides = ["/srv/app/open.yaml"]"#)).exits_with(1),
+            error,
+        );
+    }
+
     let built = |version: &str| {
         let file = |name: &str, content: &str| {
             resource(

@@ -57,6 +57,28 @@ fn hanging_sudo_stops_nobody() {
 }
 
 #[test]
+fn leaver_leaves_despite_failed_host() {
+    let hosts = Hosts::new(&["web1", "web2"]);
+    let role = |variable: &str| {
+        format!("manifest {{ name = \"site\" }}\nrole \"users\" {{\n{variable}\n}}\n")
+    };
+    hosts.write("site.hcl", role("people = { bob = { keys = [], sudo = true } }"));
+    let (code, text) = hosts.typed("apply site.hcl --on web");
+    assert_eq!(code, Some(0), "{text}");
+    hosts.write(
+        "site.hcl",
+        role(r#"leavers = ["bob", "bbo"]"#)
+            + &resource("exec", "bad", r#"shell = "touch /srv/bad && false"; always = true"#),
+    );
+    let (code, text) = hosts.typed("apply site.hcl --on web --yes");
+    assert!(
+        code == Some(1) && text.contains("no account `bbo`") && text.contains("was applied"),
+        "{text}"
+    );
+    hosts.machines[1].1.shell("test ! -e /srv/bad; grep '^bob:.*:2:$' /etc/shadow; grep bob /etc/sudoers.d/people; ! setpriv --reuid bob sudo -n true");
+}
+
+#[test]
 fn host_gets_only_what_it_lacks() {
     let hosts = Hosts::new(&["web1"]);
     let mut large = vec![0; 200_000];

@@ -1,4 +1,4 @@
-//! What a container may mount, and who may read the files of an engine.
+//! Checks the mounts of containers, and hides the files of engines from modules.
 
 use std::os::unix::ffi::OsStrExt as _;
 
@@ -53,6 +53,20 @@ impl HostContext {
             .collect()
     }
 
+    /// An engine follows links at each start, also after a crash or a reboot, when no run can look at them.
+    fn refuse_replaceable_mount(&self, path: &[u8]) -> Result<(), HostCallError> {
+        let is_controlled = |path| self.require_control_by_root(path, Some("docker")).is_ok();
+        // The first test passes for an entry of root in a sticky directory.
+        if is_controlled(path)
+            || host_access::split(path).is_none_or(|(parent, _)| is_controlled(parent))
+        {
+            return Ok(());
+        }
+        Err(HostCallError::UnsafePath(container_settings::replaceable_mount_error(
+            &host_access::text::escape_bytes(path),
+        )))
+    }
+
     /// Checks a bind mount of the container `name` against the node. The request covers the path as it is written.
     pub(super) fn check_mount(
         &mut self,
@@ -72,16 +86,8 @@ impl HostContext {
         self.refuse_denied_path(request, target.path())?;
         let (grant, real) =
             (self.permissions().grant.clone(), String::from_utf8_lossy(target.path()).into_owned());
-        let can_be_redirected = host_access::split(target.path()).is_some_and(|(parent, _)| {
-            self.require_control_by_root(parent, Some("docker")).is_err()
-        });
+        self.refuse_replaceable_mount(target.path())?;
         if grant.objects.grants(Domain::Container, PRIVILEGED, name) {
-            if can_be_redirected {
-                let warning = format!(
-                    "another user can replace `{source}` with a link, which the engine follows after a crash or a reboot; give the directories above it to root"
-                );
-                let _ = self.log.add(crate::log::Level::Warning, &warning);
-            }
             return Ok(());
         }
         let mode = match &target {
@@ -120,8 +126,6 @@ impl HostContext {
             parents.find(|parent| grant.objects.grants(Domain::Volume, USE, parent))
         {
             format!("a container with `{parent}` could replace it with a link")
-        } else if can_be_redirected {
-            "another user can replace it with a link".to_owned()
         } else if container_settings::exposes_node(&real)
             || self.docker_settings()["data-root"]
                 .as_str()

@@ -17,6 +17,8 @@ use crate::node::Node;
 /// Time limit of each step.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
+const NOT_COMPARED: &str =
+    "the object cannot be compared with the run, so this also replaces a later change by hand";
 const CHANGED_SINCE: &str = "somebody has changed it since";
 
 /// One thing that an undo does, or cannot do.
@@ -153,7 +155,7 @@ impl Undo {
                         | UndoAction::Undo(RecordedCommand { confined: Some(_), .. })
                 )
             {
-                step.warning = Some("this also replaces a later change by hand");
+                step.warning = Some(NOT_COMPARED);
             }
             let is_same = |other: &UndoStep| {
                 (&other.resource, &other.subject, &other.effect)
@@ -213,6 +215,20 @@ impl UndoStep {
             warning: None,
             secret_limit: None,
             source,
+        }
+    }
+
+    /// Returns true if only the module can tell whether somebody has changed the object since the run.
+    pub fn needs_comparison(&self) -> bool {
+        self.warning == Some(NOT_COMPARED)
+    }
+
+    /// Takes the answer of that module. An object that `has_drifted` is kept.
+    pub fn note_comparison(&mut self, has_drifted: bool) {
+        self.warning = None;
+        if has_drifted {
+            (self.subject, self.effect) =
+                (self.resource.clone(), StepEffect::Keep(CHANGED_SINCE.to_owned()));
         }
     }
 

@@ -78,17 +78,17 @@ pub fn declare_all(files: &[String]) -> Result<()> {
     // The paths in an override are relative to the first file.
     let mut unread =
         Vec::from_iter(files.iter().map(|file| (file.clone(), directory_of(&files[0]).to_owned())));
-    let mut seen = BTreeSet::new();
+    let mut visited = BTreeSet::new();
     while let Some((file, base)) = unread.pop() {
-        if !seen.insert(file.clone()) {
+        if !visited.insert((file.clone(), base.clone())) {
             continue;
         }
         let absolute = |path: &str| {
-            normal_path(&if path.starts_with('/') {
+            if path.starts_with('/') {
                 path.to_owned()
             } else {
-                format!("{base}/{path}")
-            })
+                normal_path(&format!("{base}/{path}"))
+            }
         };
         [&file, &absolute(".env")].into_iter().try_for_each(|path| declare(path, &usage))?;
         // Compose itself reports a missing file.
@@ -112,15 +112,25 @@ pub fn declare_all(files: &[String]) -> Result<()> {
         variables.extend(includes.iter().filter_map(|include| {
             Some(absolute(include["project_directory"].as_str()?) + "/.env")
         }));
-        let included = includes
+        let mut included = Vec::new();
+        for part in includes
             .iter()
             .copied()
-            .chain(services.iter().map(|service| &service["extends"]["file"]));
-        let included = Vec::from_iter(included.flat_map(paths).map(absolute));
+            .chain(services.iter().map(|service| &service["extends"]["file"]))
+        {
+            let files = Vec::from_iter(paths(part).into_iter().map(absolute));
+            let directory = part["project_directory"]
+                .as_str()
+                .map(absolute)
+                .or(files.first().map(|first| directory_of(first).to_owned()));
+            included.extend(
+                files.into_iter().map(|file| (file, directory.clone().unwrap_or_default())),
+            );
+        }
         if variables
             .iter()
             .map(|path| if path.contains("/$") { path } else { directory_of(path) })
-            .chain(included.iter().map(String::as_str))
+            .chain(included.iter().map(|(path, _)| path.as_str()))
             .any(|path| path.contains(['$', '~']))
         {
             return Err(Error::new(format!(
@@ -128,7 +138,7 @@ pub fn declare_all(files: &[String]) -> Result<()> {
             )));
         }
         variables.iter().try_for_each(|path| declare(path, &usage))?;
-        unread.extend(included.iter().map(|path| (path.clone(), directory_of(path).to_owned())));
+        unread.extend(included);
     }
     Ok(())
 }

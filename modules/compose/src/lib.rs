@@ -79,6 +79,13 @@ struct Model {
 }
 
 impl Model {
+    /// Fails if the project must not be started. A project that runs can stay, and can be removed.
+    fn check_mounts(&self) -> Result<()> {
+        self.exposed_mount.as_ref().map_or(Ok(()), |path| {
+            Err(Error::new(container_settings::replaceable_mount_error(path)))
+        })
+    }
+
     /// Returns true for a service that may end.
     fn is_job(&self, member: &Member) -> bool {
         self.services[&member.service]["restart"] == "no"
@@ -113,6 +120,10 @@ fn require_success(model: &Model, call: &Call, mut finished: Finished) -> Result
 }
 
 fn declare(path: &str, usage: &PathUse) -> Result<()> {
+    // The kernel goes up from the target of a link, so the path could lead elsewhere than its text says.
+    if path.split('/').any(|name| name == "..") {
+        return Err(Error::new(format!("the absolute path `{path}` has `..`; write it without")));
+    }
     declare_path(&container_settings::syntax::normal_path(path), usage)
         .map_err(|error| Error::of_host("run Compose", &error))
 }
@@ -142,11 +153,6 @@ impl Project {
     }
 
     fn up(&self, model: &Model, options: &[&str]) -> Result<()> {
-        if let Some(path) = &model.exposed_mount {
-            log::warning(&format!(
-                "another user can replace `{path}` with a link, which Docker follows after a crash or a reboot; give the directories above it to root"
-            ));
-        }
         let call = self.compose(model, &[&["up", "--detach", "--quiet-pull"], options].concat());
         require_success(model, &call, call.try_run()?)?;
         self.await_health(model)
@@ -267,7 +273,9 @@ impl Project {
         inputs::refuse_writable_files(&config, &files)?;
         let can_be_redirected = |path: &&str| {
             !container_settings::exposes_node(path)
-                && declare(inputs::directory_of(path), &inputs::trusted()).is_err()
+                && [path, inputs::directory_of(path)]
+                    .iter()
+                    .all(|path| declare(path, &inputs::trusted()).is_err())
         };
         let exposed_mount =
             inputs::mounted_paths(&config).find(can_be_redirected).map(str::to_owned);
@@ -499,7 +507,11 @@ impl Simple for Project {
     }
 
     fn get(&self) -> Result<Option<Self>> {
-        if self.exists()? { Ok(Some(self.clone())) } else { self.model(&[]).map(|_| None) }
+        if self.exists()? {
+            Ok(Some(self.clone()))
+        } else {
+            self.model(&[])?.check_mounts().map(|()| None)
+        }
     }
 
     fn problems(&self) -> Result<Vec<String>> {
@@ -509,7 +521,7 @@ impl Simple for Project {
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let members = self.members()?;
         let model = &self.model(&members)?;
-
+        model.check_mounts()?;
         self.restore_on_undo(&members, &self.orphans(model, &members)?, &[], Some(model))?;
         for member in members
             .iter()
@@ -537,7 +549,7 @@ impl Simple for Project {
     fn refresh(&self) -> Result<()> {
         let members = self.members()?;
         let model = &self.model(&members)?;
-
+        model.check_mounts()?;
         self.restore_on_undo(&members, &[], &["--force-recreate"], Some(model))?;
         self.up(model, &["--build", "--force-recreate"])
     }

@@ -192,3 +192,10 @@ impl Settings {
         }
     }
 }
+
+/// Returns the message for a bind mount of `path`, which lies in a directory of another user.
+pub fn replaceable_mount_error(path: &str) -> String {
+    format!(
+        "`{path}` cannot be mounted, since another user can replace it with a link to any file; give the directories above it to root, or to a member of the group `docker`"
+    )
+}

@@ -232,8 +232,9 @@ impl DeclaredStep {
                 reads.chain([tool.need()]).collect()
             }
             (Some(program), _, false) => {
-                let directory = program.writes.iter().filter(|_| self.verb == "create");
-                directory
+                let directories = if self.verb == "create" { &program.writes[..] } else { &[] };
+                directories
+                    .iter()
                     .map(WrittenDirectory::need)
                     .chain([program.tool().only_runs().need()])
                     .collect()

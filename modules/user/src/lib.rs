@@ -110,6 +110,12 @@ impl StateType for User {
     fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let state = state::read(desired)?;
         state::warn_of_dropped_groups(desired, &state, context);
+        if desired.is_disabled() && state.user.is_none() && context.prior.is_none() {
+            log::warning(&format!(
+                "there is no account `{}` to disable; if that person had an account here, correct the name",
+                desired.name.0
+            ));
+        }
         if state::is_shut_out(desired, &state) {
             log::warning(
                 "the account is locked and has expired, as after a removal that has kept it; to let the user \

@@ -26,6 +26,11 @@ test "$(restic-backup snapshots | grep -c 2001-01)" = 2
 
 cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; cp right.hcl site.hcl; exits 2 apply
 
+# A rollback must not bring back a password that no longer opens the repository.
+echo "it's \$new" > password; restic-backup key passwd --new-password-file password
+sed -i s/ecret/new/ site.hcl; printf 'resource "exec" "bad" {\ncommand = ["/bin/false"]\nalways = true\n}\n' >> site.hcl
+exits 1 apply --undo-on-failure; restic-backup cat config
+
 odd=$(printf 'a\n";b'); mkdir "/srv/$odd"
 settle << 'END'
 role "ssh" {}

@@ -199,13 +199,11 @@ impl Tool {
                 directory: self.directories.map(str::to_owned),
                 user: self.user.map(str::to_owned),
                 stdin: self.has_stdin.then(Text::empty),
-                writes: self
-                    .writes
-                    .iter()
-                    .flatten()
-                    .filter(|_| is_run)
-                    .map(|it| (*it).to_owned())
-                    .collect(),
+                writes: if is_run {
+                    self.writes.iter().flatten().map(|scope| (*scope).to_owned()).collect()
+                } else {
+                    Vec::new()
+                },
                 confined: !(self.is_unconfined && is_run),
                 ..Command::new(self.line[0])
             };

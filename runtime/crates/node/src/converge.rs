@@ -11,6 +11,7 @@ use host_functions::Node;
 use host_functions::assets::AssetSource;
 use runtime_bundle::Bundle;
 use runtime_language::suggest;
+use runtime_model::catalog::Resource;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::health::Health;
@@ -226,7 +227,7 @@ impl Work for Convergence<'_> {
                 };
                 let earlier = self.take_claims(store, &context.node, &admission, &kept, records)?;
                 context.foreign_modules.add(&self.admitted)?;
-                stored_modules::store(&self.admitted, self.is_hotfix(), request)?;
+                stored_modules::store(&self.admitted, request)?;
                 if let ConfirmMode::Within(time) = request.confirm {
                     self.confirmation.request(time)?;
                 }
@@ -407,7 +408,7 @@ impl<'r> Convergence<'r> {
                 is_automatic: true,
             };
             let (_, undo) = undo::undo_in_session(session, &own, true)?;
-            let Some(service) = self.service_broken_by(&undo, report) else {
+            let Some(resource) = self.refresh_broken_by(&undo, report) else {
                 let note = undo_note("the run has failed, so its changes are rolled back", &undo);
                 report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
                 return Ok(Some(run_ending(&undo)));
@@ -420,7 +421,7 @@ impl<'r> Convergence<'r> {
             let (_, redo) = undo::undo_in_session(session, &redo, true)?;
             report.notes.push(undo_note("the rollback is itself rolled back", &redo));
             (
-                format!("`{service}` fails with its earlier files"),
+                format!("`{resource}` fails with its earlier files"),
                 "correct the failure, and apply again",
             )
         } else {
@@ -458,24 +459,20 @@ impl<'r> Convergence<'r> {
             && report.resources.iter().all(is_repair))
     }
 
-    /// Returns a service that has worked at the end of the run, and that its `undo` could not restart. The old files were then
-    /// broken already, and only the running process had hidden that.
-    fn service_broken_by(&self, undo: &Report, run: &Report) -> Option<&ResourceId> {
-        let has_outcome = |report: &Report, id: &ResourceId, outcome| {
-            report
-                .resources
-                .iter()
-                .any(|resource| resource.id == *id && resource.outcome == outcome)
+    /// Returns a service or a refreshed command that has worked at the end of the run, and that fails in its `undo`. The old files
+    /// were then broken already, or have a password that is no longer valid.
+    fn refresh_broken_by(&self, undo: &Report, run: &Report) -> Option<&ResourceId> {
+        let is_broken = |resource: &&Resource| {
+            let [of_run, of_undo] = [run, undo]
+                .map(|report| report.resources.iter().find(|reported| reported.id == resource.id));
+            let has_worked = |reported: &ResourceReport| {
+                reported.outcome == Outcome::Changed
+                    && (reported.refresh.is_some() || units::refreshed_unit(resource).is_some())
+            };
+            of_undo.is_some_and(|reported| reported.outcome == Outcome::Failed)
+                && of_run.is_some_and(has_worked)
         };
-        let services = self
-            .admitted
-            .catalog
-            .resources
-            .iter()
-            .filter(|resource| units::refreshed_unit(resource).is_some());
-        services.map(|service| &service.id).find(|id| {
-            has_outcome(run, id, Outcome::Changed) && has_outcome(undo, id, Outcome::Failed)
-        })
+        self.admitted.catalog.resources.iter().find(is_broken).map(|resource| &resource.id)
     }
 
     /// Checks the bundle against the policy and its modules.

@@ -215,6 +215,53 @@ impl HostRun<'_> {
         (result, serde_json::from_slice(&end.saved_plan).ok())
     }
 
+    /// Applies only the resources of `plan` that end the sessions of a person, so that no leaver stays because another host has
+    /// failed. Such a resource refuses the login of the run, so it needs no confirmation. Returns the notes for the report.
+    pub(crate) fn disable_leavers(&mut self, plan: &Report) -> Vec<Note> {
+        let is_leaver = |resource: &&Resource| {
+            resource.all_effects().any(|effect| {
+                effect.domain == Domain::User.as_str()
+                    && effect.actions.iter().any(|action| action == "kill")
+            }) && plan
+                .resources
+                .iter()
+                .any(|planned| planned.id == resource.id && planned.is_planned())
+        };
+        let catalog = &self.bundle.catalog;
+        let leavers = BTreeSet::from_iter(
+            catalog.resources.iter().filter(is_leaver).map(|leaver| &leaver.id),
+        );
+        self.selection.only = leavers.iter().map(ToString::to_string).collect();
+        let (names, left_out) = (self.selection.only.join(", "), self.selection.left_out(catalog));
+        // A resource that a leaver requires may be the one that has failed.
+        let needs_other_change = plan.resources.iter().any(|planned| {
+            planned.is_planned()
+                && !leavers.contains(&planned.id)
+                && !left_out.contains_key(&planned.id)
+                && catalog.resources.iter().any(|resource| resource.id == planned.id)
+        });
+        if leavers.is_empty() {
+            return Vec::new();
+        }
+        let (mut notes, mut cause) = (Vec::new(), Some("it requires another change".to_owned()));
+        if !needs_other_change {
+            let (result, _) =
+                self.converge("apply", vec!["--confirm=off".to_owned()], Invocation::default());
+            notes.extend(result.report.iter().flat_map(|report| report.notes.clone()));
+            cause = failure(result);
+        }
+        notes.push(warning(
+            match cause {
+                Some(cause) => format!("{names} may still log in: {cause}"),
+                None => format!(
+                    "only {names} was applied, since a leaver does not wait for other hosts"
+                ),
+            },
+            None,
+        ));
+        notes
+    }
+
     pub(crate) fn rehearse(&mut self, options: &[String]) -> HostResult {
         self.converge("rehearse", options.to_vec(), Invocation::default()).0
     }

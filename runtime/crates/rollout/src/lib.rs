@@ -574,9 +574,19 @@ impl<'a> EstateRun<'a> {
         };
         estate.progress.show(("apply", total), self.output, work);
         let reason = if estate.is_interrupted() { INTERRUPTED } else { "another host failed" };
-        for host in planned.iter_mut().filter(|host| host.run.is_some()) {
-            host.result = HostResult::not_run(&host.result.host, reason);
-        }
+        let waiting =
+            planned.iter_mut().filter_map(|host| Some((host.run.take()?, &mut host.result)));
+        map_parallel(Vec::from_iter(waiting), PARALLEL_HOSTS, |(mut run, result)| {
+            let plan =
+                std::mem::replace(result, HostResult::not_run(&run.host.name, reason)).report;
+            if let Some(plan) = plan
+                && !estate.is_interrupted()
+            {
+                result.notes.extend(
+                    catch_panic(run.host, || run.disable_leavers(&plan)).unwrap_or_default(),
+                );
+            }
+        });
     }
 }
 

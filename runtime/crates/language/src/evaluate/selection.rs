@@ -123,11 +123,23 @@ pub fn may_drop_secret(expression: &Expression) -> bool {
     let mut is_found = false;
     expression.walk(&mut |part| {
         let picks = match &part.kind {
-            ExpressionKind::Call { name, .. } => {
+            ExpressionKind::Call { name, arguments, .. } => {
+                let reads_fact = || {
+                    let mut is_fact = false;
+                    arguments.iter().take(1).for_each(|subject| {
+                        subject.walk(&mut |inner| {
+                            is_fact |= matches!(inner.kind, ExpressionKind::Fact(_))
+                        })
+                    });
+                    is_fact
+                };
                 let keeps_all = COMBINING_FUNCTIONS.contains(&name.as_str())
                     || PRESERVING_FUNCTIONS.contains(&name.as_str())
                     || name.ends_with("sensitive");
-                !keeps_all || name == "lookup" || name.starts_with("coalesce")
+                !keeps_all
+                    || matches!(name.as_str(), "lookup" | "formatlist")
+                    || (name == "replace" && reads_fact())
+                    || name.starts_with("coalesce")
             }
             kind => matches!(
                 kind,
@@ -190,6 +202,20 @@ fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(),
     Err(EvaluationError::Fatal(Box::new(file_selection_error(span).note(note))))
 }
 
+fn may_be_empty_list(value: &Value) -> bool {
+    match value.data() {
+        ValueData::List(items) => items.is_empty(),
+        _ => !value.is_known(),
+    }
+}
+
+/// Returns true if `replace` with these arguments certainly inserts its replacement. A manifest that keeps a secret from some
+/// hosts by not inserting it fails for each such host that is honest.
+fn finds_text(arguments: &[Value]) -> bool {
+    let [subject, search, ..] = arguments else { return false };
+    matches!((subject.data(), search.data()), (ValueData::Text(subject), ValueData::Text(search)) if subject.contains(&**search))
+}
+
 /// Checks that no tainted argument of the function picks from another one, or from itself. Returns
 /// marks for the result.
 pub(super) fn check_arguments(
@@ -201,8 +227,13 @@ pub(super) fn check_arguments(
         |value: &Value| !matches!(value.data(), ValueData::Text(text) if !text.starts_with('/'));
     let replaces_pattern = name == "replace" && arguments.get(1).is_some_and(is_pattern);
     let can_pick = |selector: usize, other: usize| match name {
-        "format" | "formatlist" => selector == 0,
-        "replace" => selector == 1 || (replaces_pattern && other == 0),
+        "format" => selector == 0,
+        "formatlist" => selector == 0 || may_be_empty_list(&arguments[selector]),
+        "replace" => {
+            selector == 1
+                || (replaces_pattern && other == 0)
+                || (selector == 0 && !finds_text(arguments))
+        }
         "join" => other == 0,
         "lookup" => selector < 2,
         "coalesce" | "coalescelist" => selector < other,

@@ -1,5 +1,5 @@
 //! Keeps a module on the node as long as its records. A bundle without a resource of a type has no
-//! module for it, but the last objects must still be deleted.
+//! module for it, but the last objects must still be deleted. An undo has no bundle at all.
 #![expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 
 use std::collections::BTreeSet;
@@ -7,13 +7,13 @@ use std::fs;
 use std::path::Path;
 
 use private_directory::Durability;
-use runtime_model::catalog::Removed;
 use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
 use runtime_state::StateView;
 use runtime_state::undo_logs::failed;
 
 use crate::admission;
-use crate::admission::{AdmissionError, AdmittedBundle};
+use crate::admission::{AdmissionError, AdmittedBundle, AdmittedModule};
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::request::NodeRequest;
@@ -34,10 +34,7 @@ pub(crate) fn load(
     }
     for (id, digest) in view.deleting_components(&admitted.catalog.owner)? {
         if !admitted.modules.contains_key(&id.type_name)
-            && let Ok(bytes) = fs::read(state.join(MODULES_DIRECTORY).join(digest.hex()))
-            && ComponentDigest::of(&bytes) == digest
-            && let Some(module) =
-                admission::stored_module(&id.type_name, &bytes, &context.policy, &context.engine)
+            && let Some(module) = read(&id.type_name, digest, context, state)
         {
             admitted.modules.insert(id.type_name, module);
         }
@@ -45,19 +42,28 @@ pub(crate) fn load(
     Ok(())
 }
 
-/// Stores the modules of the resources whose objects a later run may have to delete, except the
-/// built-in ones.
+/// Returns a stored module, unless it is missing or the policy refuses it.
+pub(crate) fn read(
+    name: &TypeName,
+    digest: ComponentDigest,
+    context: &RunContext,
+    state: &Path,
+) -> Option<AdmittedModule> {
+    let bytes = fs::read(state.join(MODULES_DIRECTORY).join(digest.hex()))
+        .ok()
+        .filter(|bytes| ComponentDigest::of(bytes) == digest)?;
+    admission::stored_module(name, &bytes, &context.policy, &context.engine)
+}
+
+/// Stores the modules of the declared resources, except the built-in ones.
 pub(crate) fn store(
     admitted: &AdmittedBundle,
-    is_hotfix: bool,
     NodeRequest { builtins, state_dir: state, .. }: &NodeRequest,
 ) -> Result<(), NodeError> {
     let catalog = &admitted.catalog;
-    let deleting = catalog.resources.iter().filter(|resource| {
-        (is_hotfix || resource.removed == Removed::Delete) && !resource.is_removal
-    });
+    let declared = catalog.resources.iter().filter(|resource| !resource.is_removal);
     let digests: BTreeSet<ComponentDigest> =
-        deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
+        declared.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
     let directory = state.join(MODULES_DIRECTORY);
     for digest in digests.into_iter().filter(|digest| builtins.with_digest(digest).is_none()) {
         if !directory.join(digest.hex()).exists() {

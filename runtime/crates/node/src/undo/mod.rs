@@ -5,6 +5,7 @@
 //! completes it.
 
 pub(crate) mod confirm;
+mod drift;
 mod policy;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -125,7 +126,12 @@ impl Work for Undoing<'_> {
         };
         let key = key.map(|key| key.for_undo()).unwrap_or_default();
         session.context.node.recorder().set_key(key.clone());
-        Ok(PreparedUndo { undo: self.selection.plan(session.state.view(), &session.context)?, key })
+        let mut undo = self.selection.plan(session.state.view(), &session.context)?;
+        // A killed undo has itself changed the objects.
+        if self.selection.interrupted.is_none() {
+            drift::compare_objects(&mut undo, session, self.owner());
+        }
+        Ok(PreparedUndo { undo, key })
     }
 
     fn execute(
