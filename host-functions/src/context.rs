@@ -68,6 +68,10 @@ pub struct HostContext {
     pub exposed_secret: Option<String>,
     /// Set if the sandbox has misled a program of the module.
     pub missing_answer: Option<crate::processes::MissingAnswer>,
+    /// Reason why the resource could do only a part of its work. The run reports it as stuck.
+    pub shortfall: Option<String>,
+    /// The asset that `copies.open-source` has made.
+    pub(crate) node_source: Option<AssetName>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold
     /// yet.
     pub adds_secret: bool,
@@ -128,6 +132,8 @@ impl HostContext {
             has_read_secret: false,
             exposed_secret: None,
             missing_answer: None,
+            shortfall: None,
+            node_source: None,
             adds_secret: false,
             has_new_secrets: true,
             secret_usage: SecretUsage::default(),
@@ -386,7 +392,6 @@ impl HostContext {
         self.denials.clear();
     }
 
-    #[cfg(test)]
     pub(crate) fn replace_permissions(&mut self, permissions: Permissions) {
         self.permissions = permissions;
     }

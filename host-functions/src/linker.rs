@@ -26,6 +26,7 @@ pub fn add_to_linker<T: HostView + Send + 'static>(linker: &mut Linker<T>) -> wa
     host::packages::add_to_linker::<T, Data>(linker, T::host)?;
     host::log::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::upgrades::add_to_linker::<T, Data>(linker, T::host)?;
+    unstable::copies::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::backups::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::checks::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::containers::add_to_linker::<T, Data>(linker, T::host)?;

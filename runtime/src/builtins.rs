@@ -73,6 +73,7 @@ mod tests {
         "container_settings",
         "firewalls",
         "package_provider",
+        "patterns",
         "sdk",
         "service_provider",
         "sql_clients",

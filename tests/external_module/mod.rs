@@ -177,7 +177,7 @@ fn module_template_passes_its_trial() {
     let mut command = program();
     command.args(["module", "try", "--image"]).arg(testkit::machine::System::Debian.root());
     let output = run(command.current_dir(module.path()).env("CARGO_TARGET_DIR", &module.target));
-    assert!(output.stdout.ends_with(b"\n14 passed, 0 failed, 0 not tried\n"), "{output:?}");
+    assert!(output.stdout.ends_with(b"\n15 passed, 0 failed, 0 not tried\n"), "{output:?}");
 }
 
 #[test]

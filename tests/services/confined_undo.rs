@@ -53,7 +53,7 @@ fn declared_type_is_undone_in_its_sandbox() {
     assert_eq!(node.machine.shell("cat /srv/b/x; rm /srv/?/x"), "by hand");
 
     let _ = node.converges(&site(r#"text = "three""#));
-    node.machine.write("/etc/runtime/policy.hcl", policy + "deny { files = [\"/srv/b/x\"] }\n");
+    node.machine.write("/etc/runtime/policy.hcl", policy + "deny { files = [\"/srv/b/other\"] }\n");
     assert_contains(&node.run(&["undo", "--yes"]).exits_with(1), "denies");
     assert!(node.machine.has("/srv/b/x"));
 

@@ -16,6 +16,7 @@ mod confined_undo;
 mod container_rights;
 mod containers;
 mod downloads;
+mod edits;
 mod everyday;
 mod examples;
 mod export;

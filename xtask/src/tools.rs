@@ -117,6 +117,11 @@ pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     MMDEBSTRAP,
     DPKG,
     ANSIBLE,
+    tool!(
+        Debian("ansible"),
+        "comparisons with the modules of `ansible.posix`",
+        ["dpkg-query", "--status", "ansible"]
+    ),
     tool!(Debian("age"), "tests of encrypted variables", ["age", "--version"]),
     tool!(Debian("bindfs"), "tests on a FUSE file system", ["bindfs", "--version"]),
     tool!(Debian("curl"), "tests that call web servers", ["curl", "--version"]),

@@ -288,6 +288,30 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("logins#protection", is_denied(logins::Host::protection(context, "web".into()))),
         ("logins#read", is_denied(logins::Host::read(context, "web".into()))),
         ("logins#revoke", is_denied(logins::Host::revoke(context, "web".into()))),
+        (
+            "copies#open-source",
+            is_denied(crate::bindings::runtime::unstable::copies::Host::open_source(
+                context,
+                "/a".into(),
+                "/b".into(),
+            )),
+        ),
+        (
+            "upgrades#pending-with-autoremove",
+            is_denied(upgrades::Host::pending_with_autoremove(
+                context,
+                "apt".into(),
+                all_packages(),
+            )),
+        ),
+        (
+            "upgrades#upgrade-with-autoremove",
+            is_denied(upgrades::Host::upgrade_with_autoremove(
+                context,
+                "apt".into(),
+                all_packages(),
+            )),
+        ),
         ("logins#kill", is_denied(logins::Host::kill(context, "web".into()))),
         (
             "upgrades#pending",

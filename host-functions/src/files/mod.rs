@@ -24,6 +24,7 @@ mod known_content;
 pub(crate) mod labels;
 pub(crate) mod locate;
 mod new_mode;
+mod node_source;
 pub(crate) mod object;
 mod observe;
 mod permissions;

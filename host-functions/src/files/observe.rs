@@ -211,7 +211,7 @@ fn observation(kind: FileKind, stat: &Stat) -> Observation {
 }
 
 /// Returns the digest of the regular file that `stat` describes, or `None` if it has changed since.
-fn digest_of(
+pub(super) fn digest_of(
     resolved: &ResolvedPath,
     file: &OwnedFd,
     stat: &Stat,

@@ -33,7 +33,8 @@ pub(crate) struct PermissionChange {
 impl PermissionChange {
     /// Returns the mode that an object must have.
     fn mode(&self, found: u32, is_directory: bool) -> u32 {
-        let execute = if is_directory || found & 0o111 != 0 { self.add_execute } else { 0 };
+        let is_program = found & 0o111 != 0 && self.remove & 0o111 != 0o111;
+        let execute = if is_directory || is_program { self.add_execute } else { 0 };
         // Only directories get the set-group-ID bit. A file would run with the rights of the group.
         let add = if is_directory { self.add } else { self.add & !SET_ID_BITS };
         found & !self.remove | add | execute

@@ -55,6 +55,8 @@ pub(crate) struct PackageCache {
     announced: Mutex<BTreeSet<String>>,
     /// Start time of the last index fetch of this run, by manager.
     fetched: Mutex<BTreeMap<PackageManager, SystemTime>>,
+    /// True if the last fetch of this run has missed a source.
+    pub(super) has_dead_source: std::sync::atomic::AtomicBool,
     declared: DeclaredPackageChanges,
     /// Lock for the one transaction that runs at a time.
     transaction: Mutex<()>,

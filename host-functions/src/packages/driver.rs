@@ -66,6 +66,22 @@ pub(super) trait Driver: Sync {
         ))
     }
 
+    /// Returns the `upgrades`, and the removal of each dependency that no package needs afterwards.
+    fn with_autoremove(
+        &self,
+        _tools: &dyn Tools,
+        _table: &PackageTable,
+        _upgrades: Vec<PackageChange>,
+        _must_stay: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        Err(HostCallError::Unsupported("`autoremove` needs apt".to_owned()))
+    }
+
+    /// Returns true if a fetch of the index has failed for some sources, and has still read the others.
+    fn is_dead_source(&self, _error: &HostCallError) -> bool {
+        false
+    }
+
     /// Returns the packages that provide a name that no package has.
     fn providers(&self, _tools: &dyn Tools, _name: &str) -> Result<Vec<String>, HostCallError> {
         Ok(Vec::new())

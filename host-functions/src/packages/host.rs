@@ -193,9 +193,22 @@ impl packages::Host for HostContext {
         super::lock::wait(&tools, manager.driver().lock_files())?;
         node.packages().invalidate();
         self.mark_change();
-        let began = transaction::refresh(manager.driver(), &tools);
+        let (began, result) = (SystemTime::now(), transaction::refresh(manager.driver(), &tools));
         node.packages().invalidate();
-        node.packages().note_fetched(manager, began?);
+        node.packages()
+            .has_dead_source
+            .store(result.is_err(), std::sync::atomic::Ordering::Relaxed);
+        match result {
+            // The index keeps its age, so the next run tries again. A package that only that source has is not found.
+            Err(error) if manager.driver().is_dead_source(&error) => {
+                let _ = self.log.add(
+                    crate::log::Level::Warning,
+                    &format!("a source of packages does not answer: {error}"),
+                );
+                node.packages().note_fetched(manager, began);
+            }
+            result => node.packages().note_fetched(manager, result?),
+        }
         Ok(())
     }
 }

@@ -68,9 +68,12 @@ pub(crate) fn pending_upgrades() -> AccessRequest {
         .needs(package_permission("read", ALL_PACKAGES))
 }
 
-pub(crate) fn upgrade_all() -> AccessRequest {
+pub(crate) fn upgrade_all(autoremove: bool) -> AccessRequest {
     AccessRequest::new("upgrades.upgrade", Operation::Change, ALL_PACKAGES)
         .needs(package_permission(PackageVerb::Upgrade.as_str(), ALL_PACKAGES))
+        .needs_all(
+            autoremove.then(|| package_permission(PackageVerb::Remove.as_str(), ALL_PACKAGES)),
+        )
 }
 
 fn change_permissions(change: &PackageChange) -> impl Iterator<Item = Permission> {

@@ -90,7 +90,7 @@ pub(super) fn upgrade(
     let is_automatic = |table: &PackageTable, subject| {
         table.find(work.manager, subject).is_some_and(|it| it.automatic)
     };
-    let subjects = work.transaction.changes.iter().map(|change| &change.subject);
+    let subjects = work.transaction.subjects_with(PackageVerb::Upgrade);
     let unmarked = Vec::from_iter(
         subjects.filter(|it| is_automatic(&before, *it) && !is_automatic(&after, *it)).cloned(),
     );

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use host_access::Domain;
 
@@ -27,9 +28,15 @@ impl upgrades::Host for HostContext {
         manager: Manager,
         selection: Selection,
     ) -> Result<Vec<Changed>, HostCallError> {
-        let manager = PackageManager::try_from(manager)?;
-        self.authorize(&requests::pending_upgrades())?;
-        Ok(self.plan_upgrade(manager, &selection)?.1)
+        self.list_upgrades(manager.try_into()?, &selection, false)
+    }
+
+    fn pending_with_autoremove(
+        &mut self,
+        manager: Manager,
+        selection: Selection,
+    ) -> Result<Vec<Changed>, HostCallError> {
+        self.list_upgrades(manager.try_into()?, &selection, true)
     }
 
     fn upgrade(
@@ -37,12 +44,43 @@ impl upgrades::Host for HostContext {
         manager: Manager,
         selection: Selection,
     ) -> Result<Vec<Changed>, HostCallError> {
-        let manager = PackageManager::try_from(manager)?;
-        self.authorize(&requests::upgrade_all())?;
+        self.run_upgrade(manager.try_into()?, &selection, false)
+    }
+
+    fn upgrade_with_autoremove(
+        &mut self,
+        manager: Manager,
+        selection: Selection,
+    ) -> Result<Vec<Changed>, HostCallError> {
+        self.run_upgrade(manager.try_into()?, &selection, true)
+    }
+}
+
+impl HostContext {
+    fn list_upgrades(
+        &mut self,
+        manager: PackageManager,
+        selection: &Selection,
+        autoremove: bool,
+    ) -> Result<Vec<Changed>, HostCallError> {
+        self.authorize(&requests::pending_upgrades())?;
+        if self.node().packages().has_dead_source.load(Ordering::Relaxed) {
+            self.shortfall = Some("a source of packages does not answer, so its upgrades are missing; correct or remove the source that `apt-get update` lists".to_owned());
+        }
+        Ok(self.plan_upgrade(manager, selection, autoremove)?.1)
+    }
+
+    fn run_upgrade(
+        &mut self,
+        manager: PackageManager,
+        selection: &Selection,
+        autoremove: bool,
+    ) -> Result<Vec<Changed>, HostCallError> {
+        self.authorize(&requests::upgrade_all(autoremove))?;
         let node = Arc::clone(self.node());
         node.packages().declared().join(&self.permissions().resource);
         let _alone = node.packages().begin(self.deadline())?;
-        let (transaction, planned) = self.plan_upgrade(manager, &selection)?;
+        let (transaction, planned) = self.plan_upgrade(manager, selection, autoremove)?;
         let changed = self.record_package_changes(manager, &transaction.changes, |context| {
             let work = TransactionJob {
                 manager,
@@ -64,14 +102,13 @@ impl upgrades::Host for HostContext {
         });
         self.note_still_at_work(changed)
     }
-}
 
-impl HostContext {
     /// Returns the transaction that upgrades the selected packages, and all that it would change.
     fn plan_upgrade(
         &self,
         manager: PackageManager,
         selection: &Selection,
+        autoremove: bool,
     ) -> Result<(Transaction, Vec<Changed>), HostCallError> {
         let patterns = &selection.exclude;
         if patterns.len() > MAX_PACKAGES || patterns.iter().any(|it| it.len() > MAX_PATTERN_BYTES) {
@@ -90,6 +127,9 @@ impl HostContext {
         let mut changes = driver.upgrades(&tools, manager, &table, &must_stay)?;
         if selection.security_only {
             changes = driver.security_updates(&tools, &table, changes)?;
+        }
+        if autoremove {
+            changes = driver.with_autoremove(&tools, &table, changes, &must_stay)?;
         }
         let transaction = Transaction { changes, ..declared::transaction_of([]) };
         if transaction.changes.is_empty() {

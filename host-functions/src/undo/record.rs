@@ -14,7 +14,7 @@ use crate::log::Level;
 use crate::systemd::is_read_at_reload;
 
 /// Returns true for a directory such as `multi-user.target.wants`, and for its entries.
-fn is_enabling_link(path: &[u8]) -> bool {
+pub(super) fn is_enabling_link(path: &[u8]) -> bool {
     path.split(|byte| *byte == b'/')
         .any(|name| name.ends_with(b".wants") || name.ends_with(b".requires"))
 }

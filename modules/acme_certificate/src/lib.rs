@@ -667,6 +667,18 @@ impl Simple for Certificate {
         self.declare_inputs()?;
         let lineage = self.lineage()?;
         self.warn_of_renewal(lineage.as_ref())?;
+        let lost = lineage
+            .as_ref()
+            .map(|lineage| Vec::from_iter(&lineage.names - &self.host_names()))
+            .unwrap_or_default();
+        require(
+            self.names.is_some() || lost.is_empty(),
+            "names",
+            &format!(
+                "must list the names to keep, since the certificate would lose {}",
+                lost.join(" and ")
+            ),
+        )?;
         // The start of certbot takes a second, and its timer shows that it is installed.
         if unit_status(TIMERS[0])?
             .is_none_or(|timer| !matches!(timer.file_state, Some(FileState::Enabled)))
@@ -681,12 +693,7 @@ impl Simple for Certificate {
 
     fn problems(&self) -> Result<Vec<String>> {
         let Some(lineage) = self.lineage()? else { return Ok(Vec::new()) };
-        let lost = Vec::from_iter(&lineage.names - &self.host_names()).join(" and ");
         let problems = [
-            (
-                self.names.is_none() && !lost.is_empty(),
-                &*format!("loses {lost}, unless `names` lists all names"),
-            ),
             (lineage.is_due, "expires soon, and was not renewed"),
             (self.lacks_hook(&lineage), "is renewed without the hook in `options`"),
             (idle_timer()?.is_some(), "is not renewed, since the timer of certbot is off"),

@@ -1,7 +1,7 @@
 //! Resource type `block`: lines between two markers in a text file that somebody else owns, or
 //! their absence.
 
-use regex_lite::Regex;
+use patterns::Pattern;
 use runtime_sdk::assignments::{Assignment, Dialect};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::Reader;
@@ -113,8 +113,7 @@ pub struct Desired {
 impl Desired {
     /// Returns the index for a new block. `None` if the declaration names none, or the file lacks that line.
     fn place(&self, lines: &[String]) -> Result<Option<usize>, Diagnostic> {
-        let exact =
-            |line: &Option<String>| Some(format!("^{}$", regex_lite::escape(line.as_ref()?)));
+        let exact = |line: &Option<String>| Some(format!("^{}$", patterns::escape(line.as_ref()?)));
         let anchors = [
             ("after", exact(&self.after)),
             ("before", exact(&self.before)),
@@ -130,12 +129,10 @@ impl Desired {
                 format!("`{other}` cannot be combined with `{name}`"),
             ));
         }
-        let pattern = Regex::new(&pattern).map_err(|error| {
-            Diagnostic::at(name, format!("`{name}` is no regular expression: {error}"))
-        })?;
+        let found = Pattern::new(name, &pattern)?.positions(lines)?;
         Ok(match self.after.is_some() || self.after_pattern.is_some() {
-            true => lines.iter().rposition(|line| pattern.is_match(line)).map(|index| index + 1),
-            false => lines.iter().position(|line| pattern.is_match(line)),
+            true => found.last().map(|index| index + 1),
+            false => found.first().copied(),
         })
     }
 }

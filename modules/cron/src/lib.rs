@@ -160,19 +160,47 @@ impl Desired {
         }
     }
 
-    /// Warns if the user's own table has the same command, which would then run twice.
+    /// Warns if the user's own table has the same command.
     fn warn_of_copy(&self) {
         for path in USER_TABLES.map(|directory| format!("{directory}/{}", self.user.0)) {
             let table = read_text(&path).ok().flatten().unwrap_or_default();
             if jobs(&table).any(|job| job.trim_end().ends_with(self.command_text().trim())) {
                 runtime_sdk::log::warning(&format!(
-                    "`{path}` has the same command, so it runs twice; remove it there with a `line` that is absent"
+                    "`{path}` has the same command, so it {}; remove it there with a `line` that is absent",
+                    if self.job().is_some() { "runs twice" } else { "still runs" }
                 ));
             }
         }
     }
 
-    fn file(&self) -> NodeResult<[OwnedFile; 1]> {
+    /// Fails if `text` has a job that is not this one. A file that the `last` run has managed has this job, even after an edit.
+    fn refuse_other_jobs(&self, text: &str, last: Option<&Self>) -> NodeResult<()> {
+        let command = self.command_text().trim().replace('%', "\\%");
+        match Vec::from_iter(jobs(text))[..] {
+[] => Ok(()),
+[job] if last.is_some() || self.command.is_none() || job.split_whitespace().skip(if job.trim_start().starts_with('@') { 2 } else { 6 }).eq(command.split_whitespace()) => Ok(()),
+_ => Err(unchanged(Diagnostic::at("name", format!("`{}` has another job, which would be lost", path(&self.name)))
+.hint("choose another name; to take over a file with one job, apply once with the command of that job"))),
+}
+    }
+
+    /// Returns the comments of `text`, and the variables that neither this nor the `last` declaration has.
+    fn foreign_lines(&self, text: &str, last: Option<&Self>) -> String {
+        let is_declared = |name: &str| {
+            [self]
+                .into_iter()
+                .chain(last)
+                .flat_map(|job| &job.environment)
+                .any(|variables| variables.contains_key(name.trim()))
+        };
+        let is_own = |line: &str| {
+            jobs(line).next().is_some()
+                || line.split_once('=').is_some_and(|(name, _)| is_declared(name))
+        };
+        text.lines().filter(|line| !is_own(line)).flat_map(|line| [line, "\n"]).collect()
+    }
+
+    fn file(&self, last: Option<&Self>) -> NodeResult<[OwnedFile; 1]> {
         let revealed = reveal(self)?;
         let job = revealed.as_ref().unwrap_or(self).job();
         job.map(Desired::check).transpose().map_err(unchanged)?;
@@ -193,8 +221,25 @@ impl Desired {
                 ..OwnedFile::new(BUSYBOX_TABLE, "command", content)
             }]);
         }
-        let file = OwnedFile::text(path(&self.name), "command", job.map(Desired::text));
-        Ok([if revealed.is_some() { OwnedFile { mode: 0o600, ..file } } else { file }])
+        let (path, last) =
+            (path(&self.name), last.filter(|last| last.name == self.name).and_then(Self::job));
+        let text = read_text(&path)?.unwrap_or_default();
+        self.refuse_other_jobs(&text, last)?;
+        let foreign = self.foreign_lines(&text, last);
+        let mode = match observe(&path)? {
+            _ if revealed.is_some() => 0o600,
+            // Somebody else's variable may be a password.
+            Some(found) if !foreign.is_empty() => found.mode & 0o644,
+            _ => 0o644,
+        };
+        Ok([OwnedFile {
+            mode,
+            ..OwnedFile::new(
+                path,
+                "command",
+                job.map(|job| text_file::content(&(foreign + &job.text()))),
+            )
+        }])
     }
 }
 
@@ -280,6 +325,9 @@ impl Definition for Cron {
 #[derive(Debug, Clone, Serialize)]
 pub struct State {
     files: Vec<FoundFile>,
+    /// The file as it must be.
+    #[serde(skip)]
+    declared: [OwnedFile; 1],
     /// True if the table of busybox lacks the job.
     #[serde(skip)]
     is_new: bool,
@@ -307,22 +355,17 @@ fn owner_mismatch(path: &str) -> NodeResult<Option<String>> {
 impl StateType for Cron {
     type State = State;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let obstacle = desired.job().map(|job| job.user.obstacle()).transpose()?.flatten();
-        let files = owned_files::read(&desired.file()?)?;
-        let text = if files[0].is_desired { None } else { read_text(&path(&desired.name))? };
-        if let Some(job) = desired.job().filter(|_| !files[0].is_desired) {
-            if text.as_deref().is_some_and(|text| jobs(text).count() > 1) {
-                let message =
-                    format!("`{}` has several jobs, which would be lost", path(&desired.name));
-                return Err(unchanged(Diagnostic::at("name", message).hint("choose another name")));
-            }
-            job.warn_of_copy();
+        let declared = desired.file(context.last_desired().as_ref())?;
+        let files = owned_files::read(&declared)?;
+        if desired.command.is_some() && (!files[0].is_desired || desired.job().is_none()) {
+            desired.warn_of_copy();
         }
         let ignored =
             if desired.job().is_some() { owner_mismatch(&path(&desired.name))? } else { None };
         // Only a change shows the next run. A check that reads the time cannot be traced.
-        let has_changes = !owned_files::changes(&desired.file()?, &files)?.is_empty();
+        let has_changes = !owned_files::changes(&declared, &files)?.is_empty();
         let now =
             has_changes.then(kernel::local_time).transpose().before_change("read the time")?;
         let marker = format!("# BEGIN cron {}", desired.name.0);
@@ -331,6 +374,7 @@ impl StateType for Cron {
         Ok(State {
             is_new,
             files,
+            declared,
             now: now.and_then(|now| now.parse().ok()),
             obstacle: obstacle.or_else(|| ignored.clone()),
             ignored,
@@ -338,7 +382,7 @@ impl StateType for Cron {
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes = owned_files::changes(&desired.file()?, &state.files)?;
+        let mut changes = owned_files::changes(&state.declared, &state.files)?;
         if let (false, Some(schedule), Some(now)) =
             (changes.is_empty(), desired.job().and(desired.schedule.as_ref()), state.now)
         {
@@ -367,8 +411,8 @@ impl StateType for Cron {
         owned_files::action(desired.ensure, if state.is_new { &[] } else { &state.files })
     }
 
-    fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        owned_files::apply(&desired.file()?, &state.files, &mut Progress::new())?;
+    fn apply(_desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
+        owned_files::apply(&state.declared, &state.files, &mut Progress::new())?;
         Ok(Outcome::changed())
     }
 

@@ -33,6 +33,30 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         true => Attributes::shell(parameters)?.into_iter().collect(),
         false => Attributes::command(parameters)?.unwrap_or_default(),
     };
+    if Attributes::creates(parameters)?.is_some_and(|path| path.0.contains(['*', '?'])) {
+        return Err(Diagnostic::at("creates", "`creates` is one path, and no pattern")
+            .hint(r#"write `unless = ["/bin/sh", "-c", "ls -d PATTERN"]`"#)
+            .into());
+    }
+    let words = serde_json::json!(command);
+    // These programs take such words for their own operators, or pass them to a shell.
+    let has_operators = words[0].as_str().is_some_and(|program| {
+        ["/test", "/[", "/expr", "/ssh", "/dpkg"].iter().any(|name| program.ends_with(name))
+    });
+    if let Some(operator) = [">", ">>", "2>&1", "&&", "||"].iter().find(|operator| {
+        !is_shell
+            && !has_operators
+            && words.as_array().is_some_and(|words| words.iter().any(|word| word == *operator))
+    }) {
+        return Err(Diagnostic::at(
+            "command",
+            format!(
+                "no shell reads `command`, so the program would get `{operator}` as an argument"
+            ),
+        )
+        .hint("write the whole line in `shell`")
+        .into());
+    }
     if parameters.has("try_sleep")? && !parameters.has("tries")? {
         return Err(Diagnostic::at("try_sleep", "`try_sleep` has no effect without `tries`")
             .hint("set `tries`, or remove `try_sleep`")

@@ -4,7 +4,10 @@
 //! values.
 
 use runtime_sdk::path::{AbsolutePath, Target};
-use runtime_sdk::{Capability, Mode, Principal, ValidationProgram};
+use runtime_sdk::{
+    AttributeType, Capability, Diagnostic, Mode, ModeChange, Principal, Type, ValidationProgram,
+    Value,
+};
 
 use crate::desired::Ensure;
 use crate::links::Links;
@@ -43,6 +46,9 @@ pub struct Attributes {
     /// as usual.
     #[attribute(default = false)]
     pub if_exists: bool,
+    /// If true, the content is written only if the file is missing. An existing file keeps its content.
+    #[attribute(default = false)]
+    pub if_missing: bool,
     /// Content of the file, as text. Cannot be combined with `source`.
     #[attribute(role = Content)]
     pub content: Option<String>,
@@ -54,16 +60,19 @@ pub struct Attributes {
     /// pin from `runtime fetch`.
     #[attribute(checksum_of = "source")]
     pub checksum: Option<String>,
+    /// Absolute path of a file on the node whose content is copied. Without `mode`, the copy of a private file gets 0600.
+    #[attribute(identity, role = Content)]
+    pub node_source: Option<AbsolutePath>,
     /// Owner of the object: a user name or a numeric id. Names are looked up on the node.
     #[attribute(exported, role = Owner)]
     pub owner: Option<Principal>,
     /// Group of the object: a name or a numeric id. Names are looked up on the node.
     #[attribute(exported, role = Group)]
     pub group: Option<Principal>,
-    /// Permissions: octal, as `0644` or `644`, or symbolic for all three classes, as `u=rw,go=r`.
-    /// Other resources read the value as four octal digits.
+    /// Permissions: octal, as `0644` or `644`, or symbolic as for `chmod`, such as `u=rw,go=r` or `go-w`.
+    /// Other resources read a mode that sets all bits as four octal digits.
     #[attribute(exported, role = Mode)]
-    pub mode: Option<Mode>,
+    pub mode: Option<FileMode>,
     /// Method of replacing existing content. `atomic` puts a complete new file in place. `in-place`
     /// overwrites the existing file, so readers may briefly see a mixture. A mounted file is always
     /// written in place.
@@ -83,6 +92,28 @@ pub struct Attributes {
     /// Destination of a symbolic link, stored exactly as written.
     #[attribute(exported, role = LinkTarget)]
     pub target: Option<Target>,
+}
+
+#[derive(serde::Serialize)]
+#[serde(untagged)]
+pub enum FileMode {
+    Absolute(Mode),
+    Relative(ModeChange),
+}
+
+impl AttributeType for FileMode {
+    fn attribute_type() -> Type {
+        Type::String
+    }
+
+    fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
+        match Mode::from_value(attribute, value.clone()) {
+            Err(_) if value.as_str().is_some_and(|text| text.contains(['+', '-', '='])) => {
+                ModeChange::from_value(attribute, value).map(Self::Relative)
+            }
+            mode => mode.map(Self::Absolute),
+        }
+    }
 }
 
 pub fn capabilities() -> Vec<Capability> {

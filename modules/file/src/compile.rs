@@ -6,7 +6,7 @@ use runtime_sdk::{
 };
 use serde_json::json;
 
-use crate::attributes::Attributes;
+use crate::attributes::{Attributes, FileMode};
 use crate::desired::{Desired, Ensure, Identity};
 use crate::links::Links;
 use crate::source::{self, Origin};
@@ -25,6 +25,7 @@ pub struct DeclaredIdentity {
     parents: bool,
     backup: u32,
     validate: Option<ValidationProgram>,
+    node_source: Option<String>,
 }
 
 impl DeclaredIdentity {
@@ -39,6 +40,7 @@ impl DeclaredIdentity {
             parents: *parents,
             backup: *backup,
             validate,
+            node_source: self.node_source.as_deref(),
         }
         .footprint()
     }
@@ -59,15 +61,33 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
         parents: Attributes::parents(parameters)?,
         backup: validate::checked_backup(Attributes::backup(parameters)?)?,
         validate: Attributes::validate(parameters)?,
+        node_source: Attributes::node_source(parameters)?.map(|path| path.0),
     })
 }
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-    let DeclaredIdentity { path, ensure, force, links, leads_to, parents, backup, validate } =
-        identity(parameters)?;
+    let DeclaredIdentity {
+        path,
+        ensure,
+        force,
+        links,
+        leads_to,
+        parents,
+        backup,
+        validate,
+        node_source,
+    } = identity(parameters)?;
     reject_inapplicable_attributes(parameters, ensure)?;
     let origin = source::origin(parameters)?;
-    let desired = Desired {
+    let (mode, mode_change) = match Attributes::mode(parameters)? {
+        Some(FileMode::Absolute(mode)) => (Some(mode), None),
+        Some(FileMode::Relative(change)) => (None, Some(change)),
+        None => (None, None),
+    };
+    let mut desired = Desired {
+        node_source,
+        initial_content: None,
+        initial_node_source: None,
         path,
         ensure,
         force,
@@ -78,12 +98,29 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         content: origin.as_ref().map(|_| Asset::pending()),
         owner: Attributes::owner(parameters)?,
         group: Attributes::group(parameters)?,
-        mode: Attributes::mode(parameters)?,
+        mode,
+        mode_change,
         write: Attributes::write(parameters)?,
         backup,
         validate,
         target: Attributes::target(parameters)?.map(|target| target.0),
     };
+    if Attributes::if_missing(parameters)? {
+        (desired.initial_content, desired.initial_node_source) =
+            (desired.content.take(), desired.node_source.take());
+    } else if (origin.is_some() || desired.node_source.is_some())
+        && !force
+        && parameters.has("force")?
+        && !parameters.has("if_missing")?
+    {
+        let error = Diagnostic::at(
+            "force",
+            "`force = false` does not keep the content of an existing file, unlike in Ansible",
+        );
+        return Err(error
+            .hint("write `if_missing = true` to keep it, or leave `force` out")
+            .into());
+    }
     validate::check(&desired)?;
     if desired.path.starts_with("/etc/cron.d/")
         && let Ok(Some(runtime_sdk::Value::String(text))) =
@@ -131,7 +168,12 @@ fn reject_inapplicable_attributes(parameters: &Parameters, ensure: Ensure) -> De
 
 /// Stores the name of the content.
 pub fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
-    Asset::assign_slot(desired.content.as_mut(), CONTENT_SLOT, slot, asset)
+    Asset::assign_slot(
+        desired.content.as_mut().or(desired.initial_content.as_mut()),
+        CONTENT_SLOT,
+        slot,
+        asset,
+    )
 }
 
 /// Returns the desired state as manifest tests see it.
@@ -141,12 +183,14 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         if_exists, content: _, owner, group, mode, write, backup, validate, target, ..
     } = desired;
     let leads_to = (!leads_to.is_empty()).then_some(leads_to);
+    let mode = desired.mode_change.as_ref().map_or(json!(mode), |change| json!(change));
+    let if_missing = desired.initial_content.is_some() || desired.initial_node_source.is_some();
     let attributes = json!({
         "path": path, "ensure": ensure, "force": force, "links": links, "leads_to": leads_to, "parents": parents,
-        "if_exists": if_exists, "owner": owner,
+        "if_exists": if_exists, "if_missing": if_missing, "node_source": desired.copied_path(), "owner": owner,
         "group": group, "mode": mode, "write": write, "backup": backup, "validate": validate, "target": target,
     });
-    Ok(TestedState::new(&attributes)?.content(desired.content_name()))
+    Ok(TestedState::new(&attributes)?.content(desired.bundled_content().and_then(Asset::name)))
 }
 
 #[cfg(test)]
@@ -440,7 +484,7 @@ mod tests {
         let view = File::test_view(&desired).unwrap();
         assert_eq!(view.content, Some(testing::any_digest("content")));
         let expected = concat!(
-            r#"{"backup":0,"ensure":"file","force":false,"group":null,"if_exists":false,"leads_to":null,"links":"refuse","mode":"0644","owner":null,"#,
+            r#"{"backup":0,"ensure":"file","force":false,"group":null,"if_exists":false,"if_missing":false,"leads_to":null,"links":"refuse","mode":"0644","node_source":null,"owner":null,"#,
             r#""parents":false,"path":"/etc/motd","#,
             r#""target":null,"validate":null,"write":"atomic"}"#
         );

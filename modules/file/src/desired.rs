@@ -40,6 +40,8 @@ pub struct Identity<'a> {
     pub backup: u32,
     /// Program that must accept the change.
     pub validate: Option<&'a str>,
+    /// File on the node that is copied.
+    pub node_source: Option<&'a str>,
 }
 
 /// Returns the parent directories of `path`, nearest first, without the root.
@@ -73,7 +75,12 @@ impl Identity<'_> {
         let replacement = readers::replacement(self.path)
             .filter(|_| self.ensure == Ensure::File)
             .map(Effect::read_path);
-        let own = of_reader.into_iter().flatten().chain(replacement).fold(own, Footprint::effect);
+        let own = of_reader
+            .into_iter()
+            .flatten()
+            .chain(replacement)
+            .chain(self.node_source.map(Effect::read_path))
+            .fold(own, Footprint::effect);
         match self.validate {
             Some(program) => own.effect(Effect::program(program, &["query"])),
             None => own,
@@ -117,6 +124,15 @@ pub struct Desired {
     /// Content of a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<Asset>,
+    /// Content for a missing file. The host takes such a file for one without declared content, which no removal deletes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub initial_content: Option<Asset>,
+    /// File on the node that is copied.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node_source: Option<String>,
+    /// The same for a missing file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub initial_node_source: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Principal>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -124,6 +140,9 @@ pub struct Desired {
     /// Permissions of a file or directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
+    /// Change of the permissions, in place of `mode`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode_change: Option<runtime_sdk::ModeChange>,
     /// Method of replacing the content of an existing file.
     #[serde(default, skip_serializing_if = "Write::is_default")]
     pub write: Write,
@@ -155,7 +174,17 @@ impl Desired {
             parents: *parents,
             backup: *backup,
             validate,
+            node_source: self.copied_path(),
         }
+    }
+
+    pub fn copied_path(&self) -> Option<&str> {
+        self.node_source.as_deref().or(self.initial_node_source.as_deref())
+    }
+
+    /// Returns the content that the bundle has, also if it is only for a missing file.
+    pub fn bundled_content(&self) -> Option<&Asset> {
+        self.content.as_ref().or(self.initial_content.as_ref())
     }
 
     /// Returns true if the content is a sensitive value. The host keeps no old versions of it.

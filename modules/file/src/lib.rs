@@ -19,6 +19,7 @@ mod links;
 
 mod validate;
 
+mod concrete;
 mod state;
 
 mod compare;
@@ -103,27 +104,35 @@ pub struct CheckedState {
     state: State,
     #[serde(skip)]
     answers: reader::ReaderAnswers,
+    /// The desired state, as [`concrete::resolve`] has completed it.
+    #[serde(skip)]
+    desired: Desired,
 }
 
 impl StateType for File {
     type State = CheckedState;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<CheckedState> {
+    fn read(declared: &Desired, context: &Context) -> NodeResult<CheckedState> {
+        let concrete = concrete::resolve(declared)?;
+        let desired = concrete.as_ref().unwrap_or(declared);
         let state = state::read(desired)?;
         let is_managed = state.object.is_some() || !desired.if_exists;
-        Ok(CheckedState {
-            state,
-            answers: if is_managed {
-                reader::query(desired)?
-            } else {
-                reader::ReaderAnswers::default()
-            },
-        })
+        let mut answers =
+            if is_managed { reader::query(desired)? } else { reader::ReaderAnswers::default() };
+        if concrete.is_none() && is_managed {
+            let reason = format!("`{}` does not exist", declared.copied_path().unwrap_or_default());
+            // This file may be the last copy.
+            if context.precedes_removal() && state.object.is_some() {
+                return Err(runtime_sdk::node::unchanged(runtime_sdk::Diagnostic::new(reason)));
+            }
+            answers.overridden = Some(reason);
+        }
+        Ok(CheckedState { state, answers, desired: concrete.unwrap_or_else(|| declared.clone()) })
     }
 
     fn expected_changes(
-        desired: &Desired,
-        CheckedState { state, answers }: &CheckedState,
+        _: &Desired,
+        CheckedState { state, answers, desired }: &CheckedState,
     ) -> NodeResult<Vec<Change>> {
         match &answers.overridden {
             Some(reason) => Ok(vec![Change::new("content", None, None, reason.as_str())?]),
@@ -139,16 +148,16 @@ impl StateType for File {
         compare::action(desired, &checked.state)
     }
 
-    fn planned(desired: &Desired, checked: &CheckedState) -> Vec<PlannedObject> {
-        planned::objects(desired, &checked.state)
+    fn planned(_: &Desired, checked: &CheckedState) -> Vec<PlannedObject> {
+        planned::objects(&checked.desired, &checked.state)
     }
 
     fn validation(desired: &Desired, checked: &CheckedState) -> Option<Validation> {
         planned::validation(desired).or_else(|| checked.answers.validation.clone())
     }
 
-    fn apply(desired: &Desired, checked: &CheckedState, _context: &Context) -> NodeResult<Outcome> {
-        apply::apply(desired, &checked.state)
+    fn apply(_: &Desired, checked: &CheckedState, _context: &Context) -> NodeResult<Outcome> {
+        apply::apply(&checked.desired, &checked.state)
     }
 
     fn recover(

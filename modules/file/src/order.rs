@@ -34,6 +34,16 @@ pub fn edges(
             edges.extend(directory_edge(id, desired, &directory)?);
         }
     }
+    if let Some(source) = desired.and_then(Desired::copied_path) {
+        // `permissions` comes after all files that it covers.
+        let writers =
+            catalog.above(source.as_bytes()).into_iter().chain(catalog.within(source.as_bytes()));
+        for peer in writers.filter(|peer| {
+            peer.id != *id && peer.id.type_name != "permissions" && !visited.contains(&peer.id)
+        }) {
+            edges.push(Edge::after(id, &peer.id, "a file is written before it is copied"));
+        }
+    }
     Ok(edges)
 }
 

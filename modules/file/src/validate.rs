@@ -19,14 +19,18 @@ const MAX_BACKUP_VERSIONS: u32 = 100;
 /// Checks a complete desired state and returns its semantics.
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     check(desired)?;
-    if desired.content.is_some() && desired.content_name().is_none() {
+    if desired.bundled_content().is_some_and(|content| content.name().is_none()) {
         return Err(Diagnostic::at("content", "the content has no asset").into());
     }
     let mut semantics = Semantics::new(desired.identity().footprint(), TIMEOUT)
         .capability("files.read")
         .capability("files.write");
     let (owner, group) = (desired.owner.as_ref(), desired.group.as_ref());
-    semantics = Ownership { owner, group, mode: desired.mode }.semantics(semantics)?;
+    let added = desired
+        .mode_change
+        .as_ref()
+        .and_then(|change| runtime_sdk::Mode::from_bits(change.apply(0, false)));
+    semantics = Ownership { owner, group, mode: desired.mode.or(added) }.semantics(semantics)?;
     if desired.ensure == Ensure::Symlink {
         semantics = semantics.capability("files.links");
     }
@@ -37,8 +41,10 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     {
         semantics = semantics.capability("processes.query").query(program.query(&desired.path));
     }
-    if let Some(name) = desired.content_name() {
+    if let Some(name) = desired.bundled_content().and_then(runtime_sdk::Asset::name) {
         semantics = semantics.asset(name);
+    }
+    if desired.content.is_some() || desired.node_source.is_some() {
         semantics.access = Access::of_file(&desired.path);
     }
     Ok(semantics)
@@ -58,12 +64,26 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
             Diagnostic::at("owner", "sudo ignores a file that does not belong to root").into()
         );
     }
+    check_node_source(desired)?;
+    desired.mode_change.iter().try_for_each(|change| change.check("mode"))?;
     check_target(desired)?;
     links::check(desired.links, &desired.leads_to, &desired.path)?;
     check_backup(desired)?;
     desired.validate.iter().try_for_each(|program| program.check("validate"))?;
     Principal::check("owner", desired.owner.as_ref())?;
     Principal::check("group", desired.group.as_ref())
+}
+
+fn check_node_source(desired: &Desired) -> DefinitionResult<()> {
+    let Some(source) = desired.copied_path() else { return Ok(()) };
+    path::check(source).map_err(|error| error.at("node_source"))?;
+    if desired.ensure != Ensure::File {
+        return Err(Diagnostic::inapplicable("node_source", desired.ensure).into());
+    }
+    if desired.bundled_content().is_some() || source == desired.path {
+        return Err(Diagnostic::at("node_source", "`node_source` must differ from `path`, and cannot be combined with `content` or `source`").into());
+    }
+    Ok(())
 }
 
 fn check_path(desired: &Desired) -> DefinitionResult<()> {

@@ -133,6 +133,9 @@ pub struct State {
     /// Another firewall that is active.
     #[serde(skip)]
     rival: Option<Provider>,
+    /// Rules of the table that the first run has replaced. A removal loads them again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replaced: Option<String>,
 }
 
 /// Returns a table without the rules in `chain`, since each `firewall_rule` reports its own changes.
@@ -143,6 +146,16 @@ fn without_declared_rules(table: &str, chain: &str) -> String {
     let is_foreign =
         |line: &&str| line.rfind(" comment \"").is_none_or(|start| !chain.contains(&line[start..]));
     format!("{before}{}{after}", Vec::from_iter(rules.split('\n').filter(is_foreign)).join("\n"))
+}
+
+/// Returns `replaced` of the last run, or `None` if that run has not managed this table.
+fn recorded_rules(desired: &Desired, context: &Context) -> Option<Option<String>> {
+    context
+        .last_desired::<Desired>()
+        .filter(|last| last.name == desired.name && last.is_present())?;
+    let observed: Value =
+        runtime_sdk::json::parse(context.prior.as_ref()?.observed.as_ref()?).ok()?;
+    Some(observed["replaced"].as_str().map(str::to_owned))
 }
 
 /// Rules in force.
@@ -222,7 +235,8 @@ impl StateType for Firewall {
             .is_none_or(|table| nftables::takes_rules(&table) || nftables::drops_incoming(&table));
         let active = if is_main && filters { Provider::active()? } else { Vec::new() };
         let rival = active.into_iter().find(|provider| *provider != desired.provider);
-        let state = State { files, live: None, has_nft: true, frontend: None, rival };
+        let state =
+            State { files, live: None, has_nft: true, frontend: None, rival, replaced: None };
         if desired.provider != Provider::Nftables {
             return Ok(State { frontend: Some(Frontend::read(desired)?), ..state });
         }
@@ -239,7 +253,19 @@ impl StateType for Firewall {
             }
             rules => {
                 let rules = rules.before_change("read the rules in force")?;
-                State { live: Some(LiveTable::read(desired, rules)?), ..state }
+                let replaced = match owned_files::action(desired.ensure, &state.files) {
+                    Action::Delete if !context.is_removal => None,
+                    Action::Create => {
+                        recorded_rules(desired, context).unwrap_or_else(|| rules.clone())
+                    }
+                    _ => recorded_rules(desired, context).flatten(),
+                };
+                let mut live = LiveTable::read(desired, rules)?;
+                if context.is_removal {
+                    live.declared =
+                        replaced.as_ref().map(|rules| without_declared_rules(rules, &live.chain));
+                }
+                State { live: Some(live), replaced, ..state }
             }
         })
     }
@@ -356,13 +382,20 @@ impl StateType for Firewall {
         if let Some(live) = live.filter(|live| live.rules != live.declared) {
             progress.whole(
                 "replace the table",
-                kernel::set_firewall(&name.0, desired.table(&live.chain).as_deref()),
+                kernel::set_firewall(
+                    &name.0,
+                    desired.table(&live.chain).or_else(|| state.replaced.clone()).as_deref(),
+                ),
             )?;
         }
         if has_unit {
             start_unit(&mut progress)?;
         }
         Ok(Outcome::changed())
+    }
+
+    fn carry_over(before: &State, after: &mut State) {
+        after.replaced.clone_from(&before.replaced);
     }
 
     fn recover(

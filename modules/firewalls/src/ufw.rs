@@ -86,6 +86,18 @@ pub fn is_loaded() -> Result<bool> {
     for family in families()? {
         let loaded = kernel::read_firewall(&format!("ip{family}.filter"))?.unwrap_or_default();
         let has = |line: &str| loaded.lines().any(|it| it == line);
+        let earlier = loaded
+            .lines()
+            .filter(|line| line.starts_with("-A INPUT "))
+            .take_while(|line| !line.contains(" -j ufw"));
+        for rule in earlier.filter(|line| {
+            line.ends_with(" -j ACCEPT") && !line.contains(" -i ") && !line.contains("ESTABLISHED")
+        }) {
+            runtime_sdk::log::warning(&format!(
+                "a rule before ufw lets connections pass; delete it with `ip{family}tables -D{}`",
+                &rule[2..]
+            ));
+        }
         is_same &= has(&format!("-A ufw{family}-before-input -j ufw{family}-user-input"))
             && has(&format!("-A INPUT -j ufw{family}-before-input"))
             && has("-P INPUT ACCEPT") == (incoming_policy()? == "allow")

@@ -67,7 +67,23 @@ impl StateType for Group {
         Ok(order::conflicts(group))
     }
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
+        let had_members = |last: Desired| {
+            last.name == desired.name && last.members.is_some_and(|members| !members.is_empty())
+        };
+        if desired.members.is_none()
+            && desired.ensure == Presence::Present
+            && context.last_desired().is_some_and(had_members)
+        {
+            // Only `members` has the claim and the right to change memberships.
+            let error = runtime_sdk::Diagnostic::at(
+                "members",
+                "without `members`, the users that it has listed would stay in the group",
+            );
+            return Err(runtime_sdk::node::unchanged(error.hint(
+                "apply once with `members = []`; to keep them, run `runtime disown` for the group",
+            )));
+        }
         state::read(desired)
     }
 

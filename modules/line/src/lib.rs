@@ -1,6 +1,6 @@
 //! Resource type `line`: a line in a text file that somebody else owns, or its absence.
 
-use regex_lite::Regex;
+use patterns::Pattern;
 use runtime_sdk::assignments::{Assignment, Dialect};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::{self, Reader};
@@ -64,12 +64,12 @@ pub struct Desired {
     /// `present` adds the line if the file does not have it. `absent` removes it everywhere.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    /// Regular expression for the old forms of the line. The first line that matches is replaced,
-    /// and the others are removed. With `absent`, all are removed, and `line` is optional.
+    /// Regular expression for the old forms of the line. The line that matches is replaced.
+    /// With `absent`, all such lines are removed, and `line` is optional.
     #[attribute(identity, alias = "match")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
-    /// Text that replaces each match of `pattern`, in all lines, in place of `line`. `\1` stands for the first
+    /// Text that replaces each match of `pattern`, in all lines, in place of `line`. `\1` or `\g<1>` stands for the first
     /// group. Without a match, nothing changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replacement: Option<String>,
@@ -119,7 +119,7 @@ impl Desired {
         self.line.as_ref().map_or("", FileText::as_str)
     }
 
-    fn parsed_pattern(&self) -> Result<Option<Regex>, Diagnostic> {
+    fn parsed_pattern(&self) -> Result<Option<Pattern>, Diagnostic> {
         parse("pattern", self.pattern.as_deref())
     }
 
@@ -140,15 +140,25 @@ impl Desired {
         let missing = |attribute| {
             Diagnostic::at(attribute, format!("the file does not have the line in `{attribute}`"))
         };
-        let mut lines = lines.iter();
         Ok(if let Some(after) = &self.after {
-            Some(lines.rposition(|other| *other == after.0).ok_or_else(|| missing("after"))? + 1)
+            Some(
+                lines
+                    .iter()
+                    .rposition(|other| *other == after.0)
+                    .ok_or_else(|| missing("after"))?
+                    + 1,
+            )
         } else if let Some(before) = &self.before {
-            Some(lines.position(|other| *other == before.0).ok_or_else(|| missing("before"))?)
+            Some(
+                lines
+                    .iter()
+                    .position(|other| *other == before.0)
+                    .ok_or_else(|| missing("before"))?,
+            )
         } else if let Some(after) = parse("after_pattern", self.after_pattern.as_deref())? {
-            lines.rposition(|other| after.is_match(other)).map(|index| index + 1)
+            after.positions(lines)?.last().map(|index| index + 1)
         } else if let Some(before) = parse("before_pattern", self.before_pattern.as_deref())? {
-            lines.position(|other| before.is_match(other))
+            before.positions(lines)?.first().copied()
         } else {
             self.top.then_some(0)
         })
@@ -162,9 +172,8 @@ impl Desired {
         let end_after = |start: usize| {
             headers.iter().map(|(at, _)| *at).find(|at| *at >= start).unwrap_or(lines.len())
         };
-        let is_placed = !self.places().is_empty()
-            || self.replacement.is_some()
-            || self.text().starts_with([' ', '\t']);
+        let is_anywhere = self.replacement.is_some()
+            || (self.places().is_empty() && self.text().starts_with([' ', '\t']));
         let is_header = !Dialect::Ssh.parse(&[self.text().to_owned()]).sections.is_empty();
         match headers.iter().map(|(at, _)| *at).rfind(is_anchor) {
             Some(at) if !self.text().starts_with('[') => at + 1..end_after(at + 1),
@@ -173,58 +182,59 @@ impl Desired {
             {
                 0..0
             }
-            // After a `Match`, a line would hold for some connections only.
-            None if is_sshd && !is_placed && !is_header && self.ensure == Presence::Present => {
-                0..end_after(0)
+            // After a `Match`, a line would hold for some connections only. So only the section with its anchor counts.
+            None if is_sshd && !is_anywhere && !is_header && self.ensure == Presence::Present => {
+                let place = self.place(lines).ok().flatten().unwrap_or_default();
+                let start = headers
+                    .iter()
+                    .map(|(at, _)| at + 1)
+                    .rfind(|start| *start <= place)
+                    .unwrap_or_default();
+                start..end_after(start)
             }
             _ => 0..lines.len(),
         }
     }
 }
 
-fn parse(attribute: &str, pattern: Option<&str>) -> Result<Option<Regex>, Diagnostic> {
-    let invalid = |error| {
-        Diagnostic::at(attribute, format!("`{attribute}` is no regular expression: {error}"))
-    };
-    let text = pattern.unwrap_or_default().replace(r"\\", "");
-    let outside_classes =
-        text.split('[').map(|part| part.split_once(']').map_or(part, |(_, rest)| rest));
-    if outside_classes.into_iter().any(|part| part.contains('\n') || part.contains(r"\n")) {
-        return Err(Diagnostic::at(
-            attribute,
-            format!("`{attribute}` has a line break, but sees one line at a time"),
-        )
-        .hint("match a single line, or use `block` or `file`"));
-    }
-    pattern.map(Regex::new).transpose().map_err(invalid)
+fn parse(attribute: &'static str, pattern: Option<&str>) -> Result<Option<Pattern>, Diagnostic> {
+    pattern.map(|pattern| Pattern::new(attribute, pattern)).transpose()
 }
 
-/// Returns a replacement in the notation of the regex library. A `$` is an ordinary character, as in sed.
-fn template(replacement: &str, pattern: &Regex) -> Result<String, Diagnostic> {
-    let (mut template, mut characters) = (String::new(), replacement.chars().peekable());
-    while let Some(character) = characters.next() {
-        let is_escape = |next: &char| character == '\\' && (next.is_ascii_digit() || *next == '\\');
-        match characters.next_if(is_escape).and_then(|next| next.to_digit(10)) {
-            Some(group) if group as usize >= pattern.captures_len() => {
-                return Err(Diagnostic::at(
-                    "replacement",
-                    format!("`pattern` has no group {group}"),
-                ));
-            }
-            Some(group) => template += &format!("${{{group}}}"),
-            None if character == '$' => template += "$$",
-            None => template.push(character),
-        }
+/// Returns those of the `matches` that give way to `line`. A comment does so only if nothing else matches.
+fn replaced_lines(
+    lines: &[String],
+    matches: &[usize],
+    line: &str,
+) -> Result<Vec<usize>, Diagnostic> {
+    let is_active = |index: &usize| !lines[*index].trim_start().starts_with(['#', ';']);
+    let active = Vec::from_iter(matches.iter().copied().filter(is_active));
+    if let Some([first, second]) = active
+        .windows(2)
+        .find(|pair| !lines[pair[0]].split_whitespace().eq(lines[pair[1]].split_whitespace()))
+    {
+        let message = format!(
+            "`pattern` matches different lines, {} and {}, and one of them would be lost",
+            first + 1,
+            second + 1
+        );
+        return Err(Diagnostic::at("pattern", message).hint("make the pattern match one line; to change all of them, use `replacement` or `setting`"));
     }
-    Ok(template)
+    let own = Vec::from_iter(
+        matches.iter().copied().filter(|index| is_active(index) || lines[*index] == line),
+    );
+    Ok(if own.is_empty() { Vec::from_iter(matches.last().copied()) } else { own })
 }
 
 /// Replaces each match in these lines. Fails if each run would change them again.
-fn replace_all(lines: &mut [String], pattern: &Regex, replacement: &str) -> Result<(), Diagnostic> {
-    let template = template(replacement, pattern)?;
+fn replace_all(
+    lines: &mut [String],
+    pattern: &Pattern,
+    replacement: &str,
+) -> Result<(), Diagnostic> {
     for line in lines {
-        *line = pattern.replace_all(line, &template).into_owned();
-        if pattern.replace_all(line, &template) != *line {
+        *line = pattern.replace_all(line, replacement)?;
+        if pattern.replace_all(line, replacement)? != *line {
             return Err(Diagnostic::at("pattern", "each run would change the file again").hint(
                 "write a pattern that does not match the result, or that matches the whole line",
             ));
@@ -233,19 +243,29 @@ fn replace_all(lines: &mut [String], pattern: &Regex, replacement: &str) -> Resu
     Ok(())
 }
 
-/// Returns the name of the part of the file. Without a line that may be shown, that is its pattern.
-fn part_name(
+/// Returns the names of the part of the file: its text, if that may be shown, and the pattern that finds it. A resource
+/// that keeps one of the two has the same line as before, so no old line must be deleted.
+fn part_names(
     line: Option<&FileText>,
     pattern: Option<&str>,
     after: Option<&LineText>,
-) -> [String; 1] {
-    let name = match line.filter(|line| !line.is_sensitive()) {
-        Some(line) => format!("line {}", line.as_str()),
-        None => format!("pattern {}", pattern.unwrap_or_default()),
+) -> Vec<String> {
+    let line = line.filter(|line| !line.is_sensitive()).map(FileText::as_str);
+    let finds_line = |pattern: &&str| {
+        line.is_none_or(|line| {
+            Pattern::new("pattern", pattern)
+                .and_then(|pattern| pattern.is_match(line))
+                .unwrap_or_default()
+        })
     };
-    [after
+    let section = after
         .filter(|after| after.is_header())
-        .map_or_else(|| name.clone(), |section| format!("{name} in {}", section.0))]
+        .map(|section| format!(" in {}", section.0))
+        .unwrap_or_default();
+    [("line", line), ("pattern", pattern.filter(finds_line))]
+        .into_iter()
+        .filter_map(|(kind, text)| Some(format!("{kind} {}{section}", text?)))
+        .collect()
 }
 
 impl Definition for Line {
@@ -262,7 +282,7 @@ impl Definition for Line {
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
-        let part = part_name(
+        let part = part_names(
             Desired::line(parameters)?.as_ref(),
             Desired::pattern(parameters)?.as_deref(),
             Desired::after(parameters)?.as_ref(),
@@ -285,7 +305,7 @@ impl Definition for Line {
             (None, Some(replacement), Some(pattern))
                 if !replacement.contains(['\n', '\r', '\0']) =>
             {
-                template(replacement, &pattern)?;
+                pattern.replace_all("", replacement)?;
             }
             (None, None, _) => return Err(Diagnostic::at("line", "`line` is missing").into()),
             (_, Some(_), _) => {
@@ -306,7 +326,9 @@ impl Definition for Line {
             let message = format!("`{second}` cannot be combined with `{first}`");
             return Err(Diagnostic::at(second, message).into());
         }
-        if desired.parsed_pattern()?.is_some_and(|pattern| pattern.is_match("")) {
+        if let Some(pattern) = desired.parsed_pattern()?
+            && pattern.is_match("")?
+        {
             return Err(Diagnostic::at(
                 "pattern",
                 "`pattern` matches an empty line, so it may match every line",
@@ -314,7 +336,7 @@ impl Definition for Line {
             .into());
         }
         let part =
-            part_name(desired.line.as_ref(), desired.pattern.as_deref(), desired.after.as_ref());
+            part_names(desired.line.as_ref(), desired.pattern.as_deref(), desired.after.as_ref());
         let mut semantics = Self::file(desired).semantics(part)?;
         if desired.ensure == Presence::Present && desired.line.is_some() {
             semantics.access = Access::of_lines(&desired.path, desired.text());
@@ -368,12 +390,19 @@ impl TextFileType for Line {
             other == line
                 || (ignores_spaces && other.split_whitespace().eq(line.split_whitespace()))
         };
-        let is_own = |other: &String| {
-            (desired.line.is_some() && is_same(other))
-                || pattern.as_ref().is_some_and(|pattern| pattern.is_match(other))
+        let matches = pattern
+            .as_ref()
+            .map(|pattern| pattern.positions(&lines.list))
+            .transpose()?
+            .unwrap_or_default();
+        let is_own = |index: &usize| {
+            (desired.line.is_some() && is_same(&lines.list[*index]))
+                || matches.binary_search(index).is_ok()
         };
-        let found: Vec<usize> =
-            section.clone().filter(|index| is_own(&lines.list[*index])).collect();
+        let mut found = Vec::from_iter(section.clone().filter(is_own));
+        if desired.ensure == Presence::Present {
+            found = replaced_lines(&lines.list, &found, line)?;
+        }
         let place = match (desired.ensure, found.first()) {
             (Presence::Absent, _) => None,
             (_, Some(_)) if pattern.is_none() => return Ok(text.to_owned()),
@@ -385,6 +414,14 @@ impl TextFileType for Line {
         found.iter().rev().for_each(|index| drop(lines.list.remove(*index)));
         place.into_iter().for_each(|index| lines.list.insert(index, line.to_owned()));
         Ok(lines.text(text))
+    }
+
+    /// Another line that matches the pattern is somebody else's. But a key or a rule of sudo also goes after an edit.
+    fn for_removal(desired: &Desired) -> Option<Desired> {
+        let line = desired.line.as_ref().filter(|line| !line.is_sensitive())?;
+        Access::of_lines(&desired.path, line.as_str())
+            .is_none()
+            .then(|| Desired { pattern: None, ..desired.clone() })
     }
 
     /// Somebody else has added a copy of the line, and `absent` would remove both.
@@ -402,11 +439,10 @@ impl TextFileType for Line {
 
     /// A line that has replaced another one must not be deleted later.
     fn action(desired: &Desired, text: &str) -> Action {
-        let replaces = desired
-            .parsed_pattern()
-            .ok()
-            .flatten()
-            .is_some_and(|pattern| text.lines().any(|line| pattern.is_match(line)));
+        let replaces =
+            desired.parsed_pattern().ok().flatten().is_some_and(|pattern| {
+                text.lines().any(|line| pattern.is_match(line).unwrap_or(true))
+            });
         match desired.ensure {
             Presence::Absent => Action::Delete,
             Presence::Present if replaces => Action::Update,
@@ -504,7 +540,7 @@ mod tests {
     fn line_finds_its_place() {
         assert_eq!(
             edit(&line("a=2").set("pattern", "^#?a="), "#a=0\nb\na=1\n").unwrap(),
-            "a=2\nb\n"
+            "#a=0\nb\na=2\n"
         );
         assert_eq!(edit(&line("b").set("before", "c"), "a\nc\nc\n").unwrap(), "a\nb\nc\nc\n");
         assert_eq!(
@@ -515,6 +551,27 @@ mod tests {
             edit(&line("X no").set("path", "/etc/ssh/sshd_config"), "Match all\nX no\n").unwrap(),
             "X no\nMatch all\nX no\n"
         );
+    }
+
+    #[test]
+    fn anchor_keeps_line_of_sshd_global() {
+        let global =
+            line("X no").set("path", "/etc/ssh/sshd_config").set("before_pattern", "^Match");
+        assert_eq!(edit(&global, "Match all\nX no\n").unwrap(), "X no\nMatch all\nX no\n");
+        assert_eq!(
+            edit(&global.set("pattern", r"^\s*X"), "Match all\n X yes\n").unwrap(),
+            "X no\nMatch all\n X yes\n"
+        );
+    }
+
+    #[test]
+    fn look_ahead_has_a_limit() {
+        assert_eq!(
+            edit(&line("a 3").set("pattern", "^a (?!1)"), "a 1\na 2\n").unwrap(),
+            "a 1\na 3\n"
+        );
+        let endless = line("b").set("pattern", "^(a+(?!b))+c");
+        assert!(edit(&endless, &"a".repeat(99)).unwrap_err().contains("too many steps"));
     }
 
     #[test]

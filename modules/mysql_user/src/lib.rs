@@ -36,9 +36,8 @@ struct User {
     /// Password in plain text. The server gets only its hash. A new account without it can log in
     /// only as the system user of its name.
     password: Option<Secret>,
-    /// Refuses all logins.
-    #[attribute(default = false)]
-    locked: bool,
+    /// Refuses all logins. Without it, that stays as it is.
+    locked: Option<bool>,
     /// Allows only encrypted connections. Without it, that stays as it is.
     require_ssl: Option<bool>,
     /// All privileges of the account, by `*.*`, `DATABASE.*` or `DATABASE.TABLE`:
@@ -189,6 +188,7 @@ impl User {
 }
 
 impl Simple for User {
+    const RIGHTS: &[&str] = &["grants"];
     const NEEDS: &[Need] = &[
         mysql::NEEDS[0],
         mysql::NEEDS[1],
@@ -235,7 +235,7 @@ impl Simple for User {
             )?;
         }
         require(
-            !self.is_administrator() || (self.grants.is_none() && !self.locked),
+            !self.is_administrator() || (self.grants.is_none() && self.locked != Some(true)),
             "grants",
             "and `locked` cannot be set for `root@localhost`",
         )?;
@@ -278,7 +278,7 @@ impl Simple for User {
         let grants =
             self.grants.as_ref().map(|wanted| self.found_grants(&server, wanted)).transpose()?;
         let (password, locked) =
-            (self.password.if_matches(hash)?, definition.contains("ACCOUNT LOCK"));
+            (self.password.if_matches(hash)?, Some(definition.contains("ACCOUNT LOCK")));
         let require_ssl =
             Some(definition.contains(" REQUIRE ") && !definition.contains(" REQUIRE NONE"));
         Ok(Some(Self { password, locked, grants, require_ssl, ..self.clone() }))
@@ -310,7 +310,11 @@ impl Simple for User {
             }
             _ => {}
         }
-        let lock = if self.locked { " ACCOUNT LOCK;\n" } else { " ACCOUNT UNLOCK;\n" };
+        let lock = if self.locked.or(found.and_then(|found| found.locked)) == Some(true) {
+            " ACCOUNT LOCK;\n"
+        } else {
+            " ACCOUNT UNLOCK;\n"
+        };
         let ssl =
             self.require_ssl.filter(|it| found.is_none_or(|found| found.require_ssl != Some(*it)));
         let ssl = ssl.map(|it| {

@@ -73,7 +73,11 @@ impl ResourceType for Package {
     type Work = Observation;
     type Applied = ();
 
-    fn check(desired: &Desired, _context: &Context) -> NodeResult<CheckResult<Observation>> {
+    fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Observation>> {
+        // A newer version in a repository is nobody's change of this node.
+        if context.precedes_removal() && desired.version.is_none() && desired.hold.is_none() {
+            return Ok(CheckResult::InSync(Reading::default()));
+        }
         let found: Observation = selected_provider::read(desired)?;
         plan(desired, found)
     }

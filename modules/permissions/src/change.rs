@@ -1,12 +1,8 @@
-//! Relative modes, as `chmod` writes them: `u+rwX,go-w`.
+//! Turns a symbolic mode into the bits that the host sets in a whole tree.
 
-use runtime_sdk::{AttributeType, Diagnostic, Type, Value};
-use serde::{Deserialize, Serialize};
+use runtime_sdk::{Diagnostic, ModeChange};
 
-/// Text of a relative mode.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct ModeChange(String);
+const SET_GROUP_ID: u32 = 0o2000;
 
 /// Permission bits that objects lose and get.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -17,73 +13,35 @@ pub struct BitChanges {
     pub add_execute: u32,
 }
 
-impl ModeChange {
-    pub fn bits(&self) -> Result<BitChanges, Diagnostic> {
-        let invalid = || {
-            Diagnostic::at("mode", "`mode` is not a relative mode")
-                .hint("write it as for `chmod`, such as `u+rwX,go-w`: with `X`, only directories and programs become executable")
+impl BitChanges {
+    /// Fails unless the bits do the same as `chmod`, whatever the mode of a file is.
+    pub fn of(change: &ModeChange) -> Result<Self, Diagnostic> {
+        change.check("mode")?;
+        let add = change.apply(0, false);
+        let bits = Self {
+            add,
+            add_execute: change.apply(0, true) & !add,
+            remove: !change.apply(0o777, false) & 0o777
+                | !change.apply(SET_GROUP_ID, true) & SET_GROUP_ID,
         };
-        self.0
-            .split(',')
-            .try_fold(BitChanges::default(), add_clause)
-            .filter(|bits| bits.remove & bits.add == 0)
-            .ok_or_else(invalid)
-    }
-}
-
-impl AttributeType for ModeChange {
-    fn attribute_type() -> Type {
-        Type::String
-    }
-
-    fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
-        let change = Self(String::from_value(attribute, value)?);
-        change.bits()?;
-        Ok(change)
-    }
-}
-
-/// Adds a clause such as `go-w`.
-fn add_clause(bits: BitChanges, text: &str) -> Option<BitChanges> {
-    let (classes, rest) = text.split_at(text.find(['+', '-', '='])?);
-    let (operator, permissions) = rest.split_at(1);
-    let classes = match classes {
-        "" => return None,
-        _ => classes.chars().try_fold(0, |all, class| {
-            Some(
-                all | match class {
-                    'u' => 0o700,
-                    'g' => 0o070,
-                    'o' => 0o007,
-                    'a' => 0o777,
-                    _ => return None,
-                },
-            )
-        })?,
-    };
-    let (mut plain, mut execute) = (0, 0);
-    for permission in permissions.chars() {
-        match permission {
-            'r' => plain |= classes & 0o444,
-            'w' => plain |= classes & 0o222,
-            'x' => plain |= classes & 0o111,
-            's' if classes == 0o070 => plain |= 0o2000,
-            'X' => execute |= classes & 0o111,
-            _ => return None,
+        let is_exact = |mode| {
+            [false, true].into_iter().all(|is_directory| {
+                bits.apply(mode, is_directory) == change.apply(mode, is_directory)
+            })
+        };
+        if add & 0o5000 == 0
+            && !change.0.contains('t')
+            && change.apply(0o4000, true) & 0o4000 != 0
+            && (0..=0o777).all(is_exact)
+        {
+            return Ok(bits);
         }
+        Err(Diagnostic::at("mode", "`permissions` cannot apply this mode").hint("use `r`, `w`, `x`, `X` and `g+s`, and write the clauses with `X` first, as in `u=rwX,go=`"))
     }
-    let BitChanges { remove, add, add_execute } = bits;
-    match operator {
-        _ if permissions.is_empty() && operator != "=" => None,
-        "+" => Some(BitChanges { remove, add: add | plain, add_execute: add_execute | execute }),
-        "-" if execute == 0 => Some(BitChanges { remove: remove | plain, ..bits }),
-        // `X` must see the old execute bits, so they stay.
-        "=" => Some(BitChanges {
-            remove: remove | classes & !plain & !execute,
-            add: add | plain,
-            add_execute: add_execute | execute,
-        }),
-        _ => None,
+
+    fn apply(self, mode: u32, is_directory: bool) -> u32 {
+        let is_executable = is_directory || (mode & 0o111 != 0 && self.remove & 0o111 != 0o111);
+        mode & !self.remove | self.add | if is_executable { self.add_execute } else { 0 }
     }
 }
 
@@ -92,15 +50,17 @@ mod tests {
     use super::*;
 
     fn bits(text: &str) -> Option<(u32, u32, u32)> {
-        ModeChange(text.into()).bits().ok().map(|bits| (bits.remove, bits.add, bits.add_execute))
+        BitChanges::of(&ModeChange(text.into()))
+            .ok()
+            .map(|bits| (bits.remove, bits.add, bits.add_execute))
     }
 
     #[test]
     fn clauses_become_bits() {
         assert_eq!(bits("u+rwX,go-w"), Some((0o022, 0o600, 0o100)));
-        assert_eq!(bits("a=rX"), Some((0o222, 0o444, 0o111)));
-        assert_eq!(bits("o="), Some((0o007, 0, 0)));
-        for invalid in ["", "0644", "+x", "u+", "u+s", "u-X", "k+r", "u+r,u-r", "u+rw,"] {
+        assert_eq!(bits("a-x,u=rwX,go=rX"), Some((0o133, 0o644, 0o111)));
+        assert_eq!(bits("u=rwX,g=rX,o="), Some((0o027, 0o640, 0o110)));
+        for invalid in ["", "0644", "u+s", "u-s", "g=u", "k+r", "u+rw,"] {
             assert_eq!(bits(invalid), None, "{invalid:?}");
         }
     }

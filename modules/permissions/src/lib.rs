@@ -4,7 +4,8 @@ mod change;
 
 use std::time::Duration;
 
-use change::ModeChange;
+use change::BitChanges;
+use runtime_sdk::ModeChange;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::unstable::permissions;
 use runtime_sdk::unstable::permissions::Permissions as HostPermissions;
@@ -61,7 +62,7 @@ impl Desired {
             return Err(Diagnostic::at("path", "`path` cannot be `/`").into());
         }
         if let Some(mode) = &self.mode {
-            mode.bits()?;
+            BitChanges::of(mode)?;
         }
         Principal::check("owner", self.owner.as_ref())?;
         Principal::check("group", self.group.as_ref())?;
@@ -72,8 +73,8 @@ impl Desired {
     }
 
     fn to_host_permissions(&self, owner: Option<u32>, group: Option<u32>) -> HostPermissions {
-        let change::BitChanges { remove, add, add_execute } =
-            self.mode.as_ref().and_then(|mode| mode.bits().ok()).unwrap_or_default();
+        let BitChanges { remove, add, add_execute } =
+            self.mode.as_ref().and_then(|mode| BitChanges::of(mode).ok()).unwrap_or_default();
         HostPermissions { owner, group, remove, add, add_execute }
     }
 }

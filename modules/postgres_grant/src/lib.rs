@@ -100,6 +100,25 @@ impl Grant {
         ))
     }
 
+    /// Warns if a role that should have no privileges still has those of all roles.
+    fn warn_of_public(&self) -> Result<()> {
+        if !self.privileges.is_empty() || self.role == "public" || is_removal() {
+            return Ok(());
+        }
+        let select = format!(
+            "{} SELECT string_agg(DISTINCT lower(privilege_type), ', ') FROM objects, aclexplode(acl) a WHERE a.grantee = 0",
+            self.objects()
+        );
+        let of_public = psql(self.port, &self.database, select).query()?;
+        if !of_public.is_empty() {
+            runtime_sdk::log::warning(&format!(
+                "like all roles, `{}` still has {of_public}; to end that, declare the same grant with `role = \"public\"`",
+                self.role
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the privileges that reach tables or sequences in other ways: on columns, and by default.
     fn indirect(&self) -> Result<Vec<String>> {
         let Some(defaults) = self.defaults() else { return Ok(Vec::new()) };
@@ -256,6 +275,7 @@ impl Simple for Grant {
             held.iter().copied().map(describe).collect()
         };
         privileges.extend(self.indirect()?);
+        self.warn_of_public()?;
         Ok((!privileges.is_empty() || self.privileges.is_empty())
             .then(|| Self { privileges, ..self.clone() }))
     }

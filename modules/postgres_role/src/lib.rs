@@ -22,29 +22,38 @@ struct Role {
     /// If false, the role loses any password that it has.
     #[attribute(default = true)]
     allow_password: bool,
-    /// Allows the role to log in.
-    #[attribute(default = true)]
-    login: bool,
+    /// Allows the role to log in. A new role can, unless this is false.
+    login: Option<bool>,
     /// Gives the role all rights.
-    #[attribute(default = false)]
-    superuser: bool,
+    superuser: Option<bool>,
     /// Allows the role to create databases.
-    #[attribute(default = false)]
-    create_databases: bool,
+    create_databases: Option<bool>,
     /// Allows the role to create other roles.
-    #[attribute(default = false)]
-    create_roles: bool,
+    create_roles: Option<bool>,
     /// Allows the role to replicate the server.
-    #[attribute(default = false)]
-    replication: bool,
+    replication: Option<bool>,
     /// Exempts the role from row security.
-    #[attribute(default = false)]
-    bypass_row_security: bool,
+    bypass_row_security: Option<bool>,
     /// All roles that it is a member of. Without it, memberships stay as they are.
     member_of: Option<BTreeSet<String>>,
 }
 
 impl Role {
+    /// Returns true for a role that has left its manifest and cannot log in, and that must stay as the owner of data.
+    fn is_retired_owner(&self) -> Result<bool> {
+        let select = format!(
+            "SELECT 1 FROM pg_roles r JOIN pg_shdepend ON refobjid = r.oid AND deptype = 'o' WHERE NOT rolcanlogin AND rolname = {} LIMIT 1",
+            literal(&self.name)
+        );
+        let is_owner = is_removal() && !self.sql(select).query()?.is_empty();
+        if is_owner {
+            runtime_sdk::log::warning(
+                "the role owns data, so it is left in place, and cannot log in; `login = true` opens it again",
+            );
+        }
+        Ok(is_owner)
+    }
+
     fn sql(&self, script: impl Into<Text>) -> Call {
         psql(self.port, MAINTENANCE_DATABASE, script)
     }
@@ -52,6 +61,15 @@ impl Role {
 
 impl Simple for Role {
     const NEEDS: &[Need] = &[PSQL.need(), Need::hash(Scheme::ScramSha256)];
+
+    const RIGHTS: &[&str] = &[
+        "superuser",
+        "create_databases",
+        "create_roles",
+        "replication",
+        "bypass_row_security",
+        "member_of",
+    ];
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         check_name("name", &self.name)?;
@@ -61,7 +79,8 @@ impl Simple for Role {
             "allow_password",
             "must be true with a `password`",
         )?;
-        let keeps_administrator = self.name != "postgres" || (self.superuser && self.login);
+        let keeps_administrator =
+            self.name != "postgres" || ![self.superuser, self.login].contains(&Some(false));
         require(keeps_administrator, "superuser", "and `login` must be true for `postgres`")
     }
 
@@ -74,10 +93,11 @@ impl Simple for Role {
 
     fn exists(&self) -> Result<bool> {
         require(self.name != "postgres", "ensure", "cannot drop `postgres`, as which runs log in")?;
-        Ok(!self
-            .sql(format!("SELECT 1 FROM pg_roles WHERE rolname = {}", literal(&self.name)))
-            .query()?
-            .is_empty())
+        Ok(!self.is_retired_owner()?
+            && !self
+                .sql(format!("SELECT 1 FROM pg_roles WHERE rolname = {}", literal(&self.name)))
+                .query()?
+                .is_empty())
     }
 
     /// A membership that gives no rights, or those of an administrator, has a remark.
@@ -98,7 +118,7 @@ impl Simple for Role {
             return Ok(None);
         };
         let [login, superuser, create_databases, create_roles, replication, bypass_row_security] =
-            flags;
+            flags.map(Some);
         if let Some(end) = expired.filter(|_| self.password.is_some()) {
             runtime_sdk::log::warning(&format!(
                 "the password has expired at {end}; `ALTER ROLE … VALID UNTIL` allows logins again"
@@ -124,14 +144,16 @@ impl Simple for Role {
         let (name, verb) =
             (identifier(&self.name), if found.is_some() { "ALTER" } else { "CREATE" });
         let flags = [
-            (self.login, "LOGIN"),
+            (self.login.or(found.is_none().then_some(true)), "LOGIN"),
             (self.superuser, "SUPERUSER"),
             (self.create_databases, "CREATEDB"),
             (self.create_roles, "CREATEROLE"),
             (self.replication, "REPLICATION"),
             (self.bypass_row_security, "BYPASSRLS"),
         ];
-        let flags = flags.map(|(is_set, flag)| format!("{}{flag}", if is_set { "" } else { "NO" }));
+        let flags = Vec::from_iter(flags.into_iter().filter_map(|(is_set, flag)| {
+            Some(format!("{}{flag}", if is_set? { "" } else { "NO" }))
+        }));
         let mut script = Text::from(format!("BEGIN; {verb} ROLE {name} {}", flags.join(" ")));
         if let Some(password) =
             self.password.as_ref().filter(|_| found.is_none_or(|it| it.password.is_none()))
@@ -160,6 +182,9 @@ impl Simple for Role {
              SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = {text}"
         ))
         .run()?;
+        if self.is_retired_owner()? {
+            return Ok(());
+        }
         self.sql(format!("DROP ROLE {name}")).run().map_err(|error| match error {
             Error::Failed(error) => error
                 .hint("its login is turned off; if it owns a database, drop that database, or give it another owner")

@@ -506,6 +506,26 @@ impl StateType for Repository {
             .then(|| pacman::Configuration::read(desired))
             .transpose()?;
         let files = manager.files(desired);
+        if let Some(list) = files.last()
+            && context.last_desired::<Desired>().is_none_or(|last| last.name != desired.name)
+        {
+            let text = read_text(&list.path)?.unwrap_or_default();
+            if text
+                .lines()
+                .filter(|line| line.starts_with("URIs:") || line.starts_with('['))
+                .count()
+                > 1
+                && list.content.is_some()
+            {
+                let error = Diagnostic::at(
+                    "name",
+                    format!("`{}` has several repositories, which would be lost", list.path),
+                );
+                return Err(unchanged(
+                    error.hint("choose another name, or manage the whole file with `file`"),
+                ));
+            }
+        }
         let conflict = match files.last() {
             Some(OwnedFile { path, content: Some(Content::Inline(text)), .. })
                 if manager == Manager::Apt =>

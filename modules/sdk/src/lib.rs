@@ -101,6 +101,7 @@ mod file_name;
 
 mod ownership;
 
+mod chmod;
 pub mod mode;
 
 pub mod text_file;
@@ -155,6 +156,7 @@ pub use bindings::runtime::module::types::{
 pub use bindings::runtime::unstable;
 pub use block::Block;
 pub use catalog::{Catalog, TypedPeer};
+pub use chmod::ModeChange;
 pub use definition::{Compiled, Definition};
 pub use diagnostic::DefinitionResult;
 pub use ensure::{Ensure, Presence, Vocabulary};

@@ -216,6 +216,18 @@ impl Change {
     }
 }
 
+impl crate::Context {
+    /// Returns the desired state of the last run. It may name another object.
+    pub fn last_desired<D: serde::de::DeserializeOwned>(&self) -> Option<D> {
+        json::parse(&self.prior.as_ref()?.inputs).ok()
+    }
+
+    /// Returns true if the check only asks whether a person has changed an object that is about to be deleted.
+    pub fn precedes_removal(&self) -> bool {
+        self.more.iter().any(|(key, _)| key == "precedes-removal")
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

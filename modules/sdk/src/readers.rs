@@ -219,6 +219,9 @@ pub fn check_name(path: &str, attribute: &str) -> Result<(), Diagnostic> {
         Some(("/etc/sudoers.d", name)) if name.contains('.') || name.ends_with('~') => {
             "sudo ignores a file whose name has a `.`, or ends in `~`"
         }
+        Some(("/etc/ssh/sshd_config.d", name)) if !name.contains('.') => {
+            "sshd reads only the files whose name ends in `.conf`"
+        }
         Some(("/etc/cron.d", name)) if name.contains('.') => {
             "cron of Debian ignores a file whose name has a `.`"
         }

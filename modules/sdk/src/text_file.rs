@@ -47,6 +47,11 @@ pub trait TextFileType: Definition {
     /// If the text does not have the expected format.
     fn edit(desired: &Self::Desired, text: &str) -> Result<String, Diagnostic>;
 
+    /// Returns a narrower state for the removal of a resource, if `desired` also covers parts that it has not written.
+    fn for_removal(_desired: &Self::Desired) -> Option<Self::Desired> {
+        None
+    }
+
     /// As [`StateType::reason_to_stay`], for a file with this text.
     fn reason_to_stay(_desired: &Self::Desired, _text: &str) -> Option<String> {
         None
@@ -338,7 +343,13 @@ pub fn open(path: &str) -> NodeResult<(Object, Option<Observation>)> {
 impl<T: TextFileType> StateType for T {
     type State = TextState;
 
-    fn read(desired: &T::Desired, _context: &Context) -> NodeResult<TextState> {
+    fn read(desired: &T::Desired, context: &Context) -> NodeResult<TextState> {
+        let narrowed = if context.is_removal || context.precedes_removal() {
+            T::for_removal(desired)
+        } else {
+            None
+        };
+        let desired = narrowed.as_ref().unwrap_or(desired);
         let revealed = reveal(desired)?;
         let (desired, has_secret) = (revealed.as_ref().unwrap_or(desired), revealed.is_some());
         if has_secret

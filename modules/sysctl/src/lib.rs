@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use runtime_sdk::readers::Reader;
-use runtime_sdk::text_file::read_text;
+use runtime_sdk::text_file::{self, Lines, TextFile, read_text};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult,
@@ -103,7 +103,7 @@ pub struct Desired {
     /// Values by name, such as `{ "net.ipv4.ip_forward" = 1 }`.
     #[attribute(identity)]
     pub values: Values,
-    /// `absent` removes the file. The running kernel keeps its values.
+    /// `absent` removes the parameters from the file, and the file if it is then empty. The running kernel keeps its values.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
     /// If false, only the file is written, for the next boot.
@@ -112,20 +112,58 @@ pub struct Desired {
 }
 
 impl Desired {
-    /// Returns the file with the values for the next boot.
-    fn file(&self) -> [OwnedFile; 1] {
-        [OwnedFile::text(path(&self.name), "values", self.text())]
-    }
-
-    fn text(&self) -> Option<String> {
-        let lines = self.values.in_order().map(|(name, value)| format!("{name} = {value}\n"));
-        (self.ensure == Presence::Present).then(|| lines.collect())
+    /// Returns the new `text` of the file, or `None` if nothing is left. Only the lines of parameters change that this
+    /// or the `last` declaration has.
+    fn edit(&self, text: &str, last: Option<&Self>) -> Option<String> {
+        let (mut lines, is_present) = (Lines::of(text), self.ensure == Presence::Present);
+        let is_dropped = |name: &String| match self.values.0.contains_key(name) {
+            true => !is_present,
+            false => last.is_some_and(|last| {
+                last.name == self.name
+                    && last.ensure == Presence::Present
+                    && last.values.0.contains_key(name)
+            }),
+        };
+        lines.list.retain(|line| !parameter(line).is_some_and(|(name, _)| is_dropped(&name)));
+        // A new line that resets other parameters goes before them.
+        let mut top = 0;
+        for (name, value) in is_present.then(|| self.values.in_order()).into_iter().flatten() {
+            let (new, mut is_found) = (format!("{name} = {value}"), false);
+            for line in &mut lines.list {
+                if let Some((_, old)) = parameter(line).filter(|(other, _)| other == name) {
+                    is_found = true;
+                    if old != *value {
+                        line.clone_from(&new);
+                    }
+                }
+            }
+            match (is_found, resets_others(name)) {
+                (true, _) => {}
+                (false, true) => {
+                    lines.list.insert(top, new);
+                    top += 1;
+                }
+                (false, false) => lines.list.push(new),
+            }
+        }
+        Some(lines.text(text)).filter(|text| !text.trim().is_empty())
     }
 
     /// Returns the parameters to compare with the running kernel.
     fn live_parameters(&self) -> impl Iterator<Item = (&String, &String)> {
         self.values.in_order().filter(|_| self.live && self.ensure == Presence::Present)
     }
+}
+
+/// Returns the name and the value in a line. In a name whose first separator is `/`, dots and slashes change places.
+fn parameter(line: &str) -> Option<(String, String)> {
+    let (name, value) = line.split_once('=')?;
+    let name = name.trim().trim_start_matches('-');
+    let name = match name.matches(['.', '/']).next()? {
+        "/" => Vec::from_iter(name.split('/').map(|part| part.replace('.', "/"))).join("."),
+        _ => name.to_owned(),
+    };
+    Some((name, single_spaced(value)))
 }
 
 fn path(FileName(name): &FileName) -> String {
@@ -233,6 +271,9 @@ impl Definition for Sysctl {
 #[derive(Debug, Clone, Serialize)]
 pub struct State {
     files: Vec<FoundFile>,
+    /// The file as it must be.
+    #[serde(skip)]
+    declared: [OwnedFile; 1],
     /// Values in the running kernel. `None` if it has no such parameter.
     live: BTreeMap<String, Option<String>>,
     /// Reason why a value would not be in force after the next boot.
@@ -243,8 +284,17 @@ pub struct State {
 impl StateType for Sysctl {
     type State = State;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let files = owned_files::read(&desired.file())?;
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
+        let path = path(&desired.name);
+        let mode = text_file::observe(&path)?.map_or(0o644, |found| found.mode);
+        let text =
+            TextFile { path: &path, create: true, validate: None }.read()?.unwrap_or_default();
+        let text = desired.edit(&text, context.last_desired().as_ref());
+        let declared = [OwnedFile {
+            mode,
+            ..OwnedFile::new(&path, "values", text.as_deref().map(text_file::content))
+        }];
+        let files = owned_files::read(&declared)?;
         let mut live = BTreeMap::new();
         for (name, declared) in desired.live_parameters().filter(|(name, _)| !is_action(name)) {
             let value = match kernel::read_parameter(name) {
@@ -260,15 +310,20 @@ impl StateType for Sysctl {
                 ),
             );
         }
-        let path = path(&desired.name);
-        let overridden = Reader::of(&path)
-            .zip(desired.text())
-            .map(|(reader, text)| reader.overridden(&path, &text, &|_| true, read_text));
-        Ok(State { files, live, overridden: overridden.transpose()?.flatten() })
+        let overridden = match (Reader::of(&path), text, desired.ensure) {
+            (Some(reader), Some(text), Presence::Present) => reader.overridden(
+                &path,
+                &text,
+                &|line| desired.values.0.contains_key(&line.name),
+                read_text,
+            )?,
+            _ => None,
+        };
+        Ok(State { files, declared, live, overridden })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes = owned_files::changes(&desired.file(), &state.files)?;
+        let mut changes = owned_files::changes(&state.declared, &state.files)?;
         for (name, value) in desired.live_parameters() {
             if let Some(found) = state.live.get(name).filter(|found| found.as_ref() != Some(value))
             {
@@ -302,7 +357,6 @@ impl StateType for Sysctl {
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
-        owned_files::apply(&desired.file(), &state.files, &mut progress)?;
         let differs = |(name, value): &(&String, &String)| {
             state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value))
         };
@@ -322,6 +376,8 @@ impl StateType for Sysctl {
                 result => progress.whole(&format!("set the parameter `{name}`"), result)?,
             }
         }
+        // The file comes last, so that a value which the kernel refuses does not stay in it.
+        owned_files::apply(&state.declared, &state.files, &mut progress)?;
         Ok(Outcome::changed())
     }
 
@@ -407,15 +463,30 @@ mod tests {
         };
         let file = |is_desired| vec![FoundFile { exists: true, is_desired }];
         assert_eq!(
-            names(&State { files: file(true), live: live("2 3"), overridden: None }),
+            names(&State {
+                declared: [OwnedFile::text("/a", "values", Some(String::new()))],
+                files: file(true),
+                live: live("2 3"),
+                overridden: None
+            }),
             Vec::<String>::new()
         );
         assert_eq!(
-            names(&State { files: file(true), live: live("0"), overridden: None }),
+            names(&State {
+                declared: [OwnedFile::text("/a", "values", Some(String::new()))],
+                files: file(true),
+                live: live("0"),
+                overridden: None
+            }),
             ["values.vm.b"]
         );
         assert_eq!(
-            names(&State { files: file(false), live: BTreeMap::new(), overridden: None }),
+            names(&State {
+                declared: [OwnedFile::text("/a", "values", Some(String::new()))],
+                files: file(false),
+                live: BTreeMap::new(),
+                overridden: None
+            }),
             ["values"]
         );
     }

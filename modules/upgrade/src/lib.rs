@@ -45,6 +45,10 @@ pub struct Desired {
     /// Packages to leave as they are. `*` matches any text, as in `postgresql-*`.
     #[attribute(default = Vec::<String>::new())]
     exclude: BTreeSet<String>,
+    /// If true, dependencies that no package needs any more are removed, such as old kernels. Needs apt.
+    #[attribute(identity, destructive, default = false)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    autoremove: bool,
     /// Seconds after which an apply fetches the package index again.
     #[attribute(default = 3600)]
     index_max_age: u32,
@@ -59,8 +63,13 @@ impl Desired {
     }
 }
 
-fn footprint() -> Footprint {
-    let actions = ["read", "upgrade"].map(str::to_owned).into();
+fn footprint(autoremove: bool) -> Footprint {
+    let actions = ["read"]
+        .into_iter()
+        .chain(autoremove.then_some("remove"))
+        .chain(["upgrade"])
+        .map(str::to_owned)
+        .collect();
     Footprint::empty().effect(Effect {
         domain: "package".to_owned(),
         key: "(all)".into(),
@@ -83,12 +92,18 @@ impl Definition for Upgrade {
             Capability::new("facts", "read", "*", "to select the package manager"),
             Capability::new("packages", "read", "*", "to list the upgrades"),
             Capability::new("packages", "upgrade", "*", "to upgrade all packages"),
+            Capability::new(
+                "packages",
+                "remove",
+                "*",
+                "to remove unneeded dependencies, with `autoremove`",
+            ),
             Capability::new("packages", REFRESH_INDEX, "*", "to fetch the package index"),
         ]
     }
 
-    fn footprint(_parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(footprint())
+    fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
+        Ok(footprint(Desired::autoremove(parameters)?))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -107,7 +122,7 @@ impl Definition for Upgrade {
             )
             .into());
         }
-        Ok(Semantics::new(footprint(), TIMEOUT)
+        Ok(Semantics::new(footprint(desired.autoremove), TIMEOUT)
             .prerequisite(REFRESH_INDEX)
             .capability("packages.read")
             .capability("packages.upgrade"))
@@ -145,14 +160,16 @@ fn manager() -> NodeResult<String> {
 }
 
 fn pending(desired: &Desired) -> NodeResult<Vec<Changed>> {
-    upgrades::pending(&manager()?, &desired.selection()).before_change("list the upgrades")
+    let pending =
+        if desired.autoremove { upgrades::pending_with_autoremove } else { upgrades::pending };
+    pending(&manager()?, &desired.selection()).before_change("list the upgrades")
 }
 
 fn changes(pending: &[Changed]) -> NodeResult<Vec<Change>> {
     let change = |package: &Changed| {
         let reason = match (&package.before, &package.after) {
             (None, _) => "a new dependency",
-            (_, None) => "another package replaces it",
+            (_, None) => "it is replaced, or no longer needed",
             _ => "a newer version exists",
         };
         Change::new(
@@ -192,16 +209,18 @@ impl ResourceType for Upgrade {
             irreversible: Some(
                 "an upgrade is neither undone nor removed with its resource".to_owned(),
             ),
-            needs_reboot: pending.iter().any(needs_reboot),
+            needs_reboot: pending
+                .iter()
+                .any(|package| package.after.is_some() && needs_reboot(package)),
             ..Needed::new(Action::Update, changes(&pending)?, ())
         }))
     }
 
     fn apply(desired: &Desired, (): &(), _context: &Context) -> NodeResult<(Outcome, ())> {
-        Progress::new().stepwise(
-            "upgrade the packages",
-            upgrades::upgrade(&manager()?, &desired.selection()),
-        )?;
+        let upgrade =
+            if desired.autoremove { upgrades::upgrade_with_autoremove } else { upgrades::upgrade };
+        Progress::new()
+            .stepwise("upgrade the packages", upgrade(&manager()?, &desired.selection()))?;
         Ok((Outcome::changed(), ()))
     }
 

@@ -16,7 +16,7 @@ use crate::{disable, home};
 /// groups: another resource may have changed the memberships in the meantime. The changes follow
 /// from the current state.
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
-    let now = state::read(desired)?;
+    let now = State { dropped_groups: checked.dropped_groups.clone(), ..state::read(desired)? };
     // A user must not be able to stay by changing the password or the shell all the time.
     let must_leave = desired.is_disabled() && now.user.is_some();
     if !must_leave && !now.matches_except_groups(checked) {

@@ -12,9 +12,21 @@ use crate::state::State;
 /// People lock an account with the day 1. With another day, `disabled = false` does not undo their lock.
 const DISABLED_SINCE: Expiry = Expiry::Day(2);
 
-/// Returns the desired state with the values that `disabled` stands for.
+/// Returns the desired state with the values that `disabled` and the dropped groups stand for.
 pub fn expand(desired: &Desired, state: &State) -> Desired {
     let mut desired = desired.clone();
+    if let Some(user) = &state.user
+        && !state.dropped_groups.is_empty()
+        && (desired.membership != Membership::Exact || desired.groups.is_none())
+    {
+        let kept = user
+            .groups
+            .iter()
+            .chain(&user.directory_groups)
+            .filter(|group| !state.dropped_groups.contains(group));
+        desired.groups.get_or_insert_default().extend(kept.cloned().map(runtime_sdk::AccountName));
+        desired.membership = Membership::Exact;
+    }
     match desired.disabled {
         Some(true) => {
             desired.expires = Some(DISABLED_SINCE);

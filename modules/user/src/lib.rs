@@ -108,8 +108,19 @@ impl StateType for User {
     }
 
     fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
-        let state = state::read(desired)?;
-        state::warn_of_dropped_groups(desired, &state, context);
+        let state = State {
+            dropped_groups: state::dropped_groups(desired, context),
+            ..state::read(desired)?
+        };
+        if let Some((user, home)) = state.user.as_ref().zip(desired.home.as_ref())
+            && user.home != home.0
+            && desired.ensure == Presence::Present
+        {
+            log::warning(&format!(
+                "the files in `{}` are not moved, so the SSH keys there stop working; move them to `{}`",
+                user.home, home.0
+            ));
+        }
         if desired.is_disabled() && state.user.is_none() && context.prior.is_none() {
             log::warning(&format!(
                 "there is no account `{}` to disable; if that person had an account here, correct the name",

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use runtime_sdk::{
-    Conflict, Context, HostCall as _, NodeResult, Presence, ResourceId, Safety, accounts, json, log,
+    Conflict, Context, HostCall as _, NodeResult, Presence, ResourceId, Safety, accounts, log,
 };
 use serde::Serialize;
 
 use crate::ages::Ages;
-use crate::attributes::Membership;
 use crate::expiry::Expiry;
 use crate::primary::PrimaryGroup;
 use crate::{Desired, home};
@@ -33,6 +32,9 @@ pub struct State {
     pub home_users: Vec<String>,
     /// True if a new user gets an existing group, because the group has the user's name.
     pub has_own_group: bool,
+    /// Result of [`dropped_groups`]. The user leaves them.
+    #[serde(skip)]
+    pub dropped_groups: Vec<String>,
 }
 
 /// User account on the node.
@@ -137,25 +139,14 @@ pub fn is_shut_out(desired: &Desired, state: &State) -> bool {
     is_open && state.user.is_some() && login().is_some_and(|it| it.locked && it.expires == Some(1))
 }
 
-/// Names the groups that have left `groups` since the last run, and that keep the user.
-pub fn warn_of_dropped_groups(desired: &Desired, state: &State, context: &Context) {
-    let last = context.prior.as_ref().and_then(|prior| json::parse::<Desired>(&prior.inputs).ok());
-    let (Some(last), Some(user)) = (last, &state.user) else { return };
-    if desired.membership == Membership::Exact
-        || desired.is_disabled()
-        || desired.ensure == Presence::Absent
-    {
-        return;
-    }
-    for group in last.groups.iter().flatten().filter(|group| user.groups.contains(&group.0)) {
-        if !desired.groups.iter().flatten().any(|listed| listed == group) {
-            log::warning(&format!(
-                "the user stays in the group `{}`; `membership = \"exact\"` removes a user from the groups \
-                 that it does not list",
-                group.0
-            ));
-        }
-    }
+/// Returns the groups that the last run has listed for this user, and this run does not.
+pub fn dropped_groups(desired: &Desired, context: &Context) -> Vec<String> {
+    let last = context.last_desired::<Desired>().filter(|last| last.name == desired.name);
+    let earlier = last.and_then(|last| last.groups).unwrap_or_default().into_iter();
+    earlier
+        .filter(|group| !desired.groups.iter().flatten().any(|listed| listed == group))
+        .map(|group| group.0)
+        .collect()
 }
 
 /// Reads the managed parts of the account.
@@ -187,6 +178,7 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
         has_home: owner.map(|owner| owner.is_some()),
         home_is_foreign: false,
         home_users: Vec::new(),
+        dropped_groups: Vec::new(),
         has_own_group: !removed
             && user.is_none()
             && desired.group.is_none()

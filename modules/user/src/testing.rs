@@ -58,5 +58,6 @@ pub fn state(user: Option<ObservedUser>) -> State {
         home_is_foreign: false,
         home_users: Vec::new(),
         has_own_group: false,
+        dropped_groups: Vec::new(),
     }
 }

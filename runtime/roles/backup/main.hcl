@@ -35,6 +35,11 @@ variable "password" {
   type        = string
   sensitive   = true
   description = "Password that encrypts the repository."
+
+  validation {
+    condition     = !isgenerated(var.password)
+    error_message = "a generated secret is lost with the server, and then nobody can restore its backup; pass a password that you keep elsewhere"
+  }
 }
 
 variable "paths" {

@@ -3,6 +3,7 @@
 mod after_failure;
 pub(crate) mod fetch;
 mod hostile_roles;
+mod notations;
 mod other_users;
 mod permissions;
 pub(crate) mod programs;

@@ -21,7 +21,7 @@ fn try_file(flaw: &str) -> String {
     );
     let two = resource("flawed", "two", &two);
     format!(
-        "setup = [\"mkdir /srv/one /srv/two\"]\nspoil = [\"echo b > /srv/two/data\"]\nstep \"new\" {{\n{one}{two}}}\n"
+        "setup = [\"mkdir /srv/one /srv/two\"]\nreset = \"rm -f /srv/*/*; touch /srv/foreign\"\nread = \"grep . /srv/*/data\"\nbystanders = \"ls /srv/foreign\"\nspoil = [\"echo b > /srv/two/data\"]\nstep \"new\" {{\n{one}{two}}}\n"
     )
 }
 
@@ -49,16 +49,22 @@ fn sound_module_passes_all_rules() {
     let machine = node_without_init();
     let stdout = try_module(&machine, "none").success().stdout;
     insta::with_settings!({ filters => [("sha256:[0-9a-f]{64}", "DIGEST")] }, { insta::assert_snapshot!(stdout, @r#"
-    step "new"
+    all steps
       passed     plan-changes-nothing
       passed     converges
       passed     plan-was-true
       passed     second-run-idle
+      passed     keeps-to-effects
       passed     repairs
-      passed     recovers
-    all steps
+      passed     undoes
       passed     deletes
+      passed     way-does-not-matter
+      passed     bystanders-survive
+      passed     blames-nobody
+      passed     cures
       passed     secret-stays
+    step "new"
+      passed     recovers
 
     warning: no step has needed the request `processes.run /bin/sh`
     the module has run under this rule:
@@ -73,7 +79,7 @@ fn sound_module_passes_all_rules() {
       }
     }
 
-    8 passed, 0 failed, 0 not tried
+    14 passed, 0 failed, 0 not tried
     "#) });
     assert!(!machine.has("/srv/one") && !machine.has("/var/lib/runtime-try"));
 }
@@ -118,12 +124,14 @@ fn declared_type_is_tried_on_a_server() {
     let psql = |sql: &str| format!("[\"cd /; runuser -u postgres -- psql -c '{sql}'\"]");
     let step = resource("postgres_schema", "a", "name = \"app\"; database = \"postgres\"");
     let text = format!(
-        "setup = [\"pg_ctlcluster 15 main start\"]\nspoil = {}\ncheck = {}\nstep \"new\" {{\n{step}}}\n",
+        "setup = [\"pg_ctlcluster 15 main start\"]\nbystanders = []\nkept = [\"app\"]\nreset = {}\nread = {}\nspoil = {}\ncheck = {}\nstep \"new\" {{\n{step}}}\n",
+        psql("drop schema if exists app"),
+        psql("copy (select nspname from pg_namespace) to stdout"),
         psql("drop schema app"),
         psql("comment on schema app is null"),
     );
     node.machine.write("/root/schema/try.hcl", text);
-    assert_contains(&node.run(&["module", "try", "/root/schema"]).success(), "8 passed");
+    assert_contains(&node.run(&["module", "try", "/root/schema"]).success(), "14 passed");
 }
 
 #[test]

@@ -181,6 +181,45 @@ impl Driver for Apt {
         Ok(upgrades)
     }
 
+    fn with_autoremove(
+        &self,
+        tools: &dyn Tools,
+        table: &PackageTable,
+        mut upgrades: Vec<PackageChange>,
+        must_stay: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        // apt keeps each package that the command names, with its dependencies.
+        let staying = Vec::from_iter(table.packages().filter(|package| {
+            package.automatic
+                && package.state == super::PackageState::Installed
+                && must_stay(&package.name)
+        }));
+        let unneeded = |upgrades: &[PackageChange]| {
+            let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &APT_GET_OPTIONS)
+                .and(["-s", "--auto-remove", "install", "--"])
+                .and(staying.iter().map(|package| {
+                    format!("{}:{}={}", package.name, package.architecture, package.version)
+                }))
+                .and(upgrades.iter().map(change_argument));
+            run_simulation(tools, invocation)
+                .map(|steps| Vec::from_iter(steps.into_iter().filter(|step| step.after.is_none())))
+        };
+        let before = unneeded(&[])?;
+        upgrades.retain(|upgrade| !before.iter().any(|step| step.name == upgrade.subject.name));
+        for TransactionStep { name, architecture, .. } in unneeded(&upgrades)? {
+            upgrades.push(PackageChange {
+                subject: PackageName { name, architecture },
+                verb: PackageVerb::Remove,
+                version: None,
+            });
+        }
+        Ok(upgrades)
+    }
+
+    fn is_dead_source(&self, error: &HostCallError) -> bool {
+        matches!(error, HostCallError::Other(output) if ["E: Some index files failed", "E: The repository '"].iter().any(|words| output.contains(words)))
+    }
+
     fn providers(&self, tools: &dyn Tools, name: &str) -> Result<Vec<String>, HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["showpkg", "--", name]);
         Ok(parse::providers(&tools.run(&invocation)?.text(), name))

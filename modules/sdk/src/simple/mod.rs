@@ -54,7 +54,7 @@ pub use self::need::Need;
 pub use self::order::Order;
 pub use self::request::{Request, url_encoded};
 pub use self::secret::{IfMatches, Scheme, Secret};
-pub use self::simple_type::{SimpleType, is_live};
+pub use self::simple_type::{SimpleType, is_live, is_removal};
 pub use self::tool::{Call, Tool, shell_quoted};
 use crate::bindings::exports::runtime::module::definition::Description;
 pub use crate::{AttributeType, Diagnostic, Encoding, Text, Value};
@@ -155,6 +155,10 @@ pub trait Simple: Resource {
 
     /// Attributes that change by themselves, as `running` does at a crash. A difference there does not stop a removal.
     const VOLATILE: &[&str] = &[];
+
+    /// Optional attributes that give rights, as `true`, a list or a map. If a manifest drops one, the next run sets it to
+    /// `false` or empty. After that it is not managed, like any omitted attribute.
+    const RIGHTS: &[&str] = &[];
 
     /// True if a wrong change can lock the operator out. `--on` then confirms the run with a new login.
     const MAY_END_LOGIN: bool = false;

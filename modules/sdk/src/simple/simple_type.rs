@@ -192,11 +192,46 @@ fn normalized<T: Simple>(resource: &T) -> DefinitionResult<Values> {
 
 thread_local! {
     static IS_LIVE: Cell<bool> = const { Cell::new(true) };
+    static IS_REMOVAL: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Returns false if the run manages another root than `/`, which has no kernel and no servers.
 pub fn is_live() -> bool {
     IS_LIVE.get()
+}
+
+/// Returns true if the object is deleted because its resource has left the manifest, and not for `ensure = "absent"`.
+pub fn is_removal() -> bool {
+    IS_REMOVAL.get()
+}
+
+/// Returns `desired`, with an empty value for each of the [`Simple::RIGHTS`] that only the last run has declared.
+fn without_dropped_rights<T: Simple>(desired: &Values, context: &Context) -> Values {
+    let mut desired = desired.clone();
+    let Some(last) = (!T::RIGHTS.is_empty()).then(|| context.last_desired::<Values>()).flatten()
+    else {
+        return desired;
+    };
+    let is_other = |attribute: &Attribute| {
+        attribute.is_identity() && last.get(attribute.name()) != desired.get(attribute.name())
+    };
+    if is_absent(&desired) || is_absent(&last) || T::attributes().iter().any(is_other) {
+        return desired;
+    }
+    for name in T::RIGHTS {
+        let nothing = match last.get(*name).filter(|value| !is_empty(value)) {
+            Some(Value::Bool(true)) => Value::Bool(false),
+            Some(Value::Array(_)) => serde_json::json!([]),
+            Some(Value::Object(_)) => serde_json::json!({}),
+            _ => continue,
+        };
+        desired.entry((*name).to_owned()).or_insert(nothing);
+        // The account through which the type works cannot lose its rights.
+        if !declaration::<T>(&desired).is_ok_and(|declared| declared.check_attributes().is_ok()) {
+            desired.remove(*name);
+        }
+    }
+    desired
 }
 
 /// The object on the node, compared with its declaration.
@@ -314,6 +349,8 @@ impl Error {
 
 /// What the check of a [`Simple`] type passes to its change.
 pub struct SimpleWork<T> {
+    /// The desired state, which also ends the dropped rights.
+    desired: Values,
     found: Option<T>,
     /// True if the change makes a new object, which needs no refresh.
     is_new: bool,
@@ -325,14 +362,14 @@ impl<T: Simple> ResourceType for SimpleType<T> {
 
     fn check(desired: &Values, context: &Context) -> NodeResult<CheckResult<SimpleWork<T>>> {
         IS_LIVE.set(context.live);
-        let Comparison { found, observed, changes } = match compare::<T>(
-            desired,
-            context.more.iter().any(|(key, _)| key == "precedes-removal"),
-        ) {
-            Err(Error::NotReady(reason)) => return Ok(CheckResult::CannotPlan(reason)),
-            Err(Error::Skipped(reason)) => return Ok(CheckResult::Skipped(reason)),
-            compared => compared.map_err(before_change)?,
-        };
+        IS_REMOVAL.set(context.is_removal);
+        let desired = &without_dropped_rights::<T>(desired, context);
+        let Comparison { found, observed, changes } =
+            match compare::<T>(desired, context.precedes_removal()) {
+                Err(Error::NotReady(reason)) => return Ok(CheckResult::CannotPlan(reason)),
+                Err(Error::Skipped(reason)) => return Ok(CheckResult::Skipped(reason)),
+                compared => compared.map_err(before_change)?,
+            };
         if changes.is_empty() {
             return Ok(CheckResult::InSync(Reading {
                 observed: Some(observed),
@@ -368,11 +405,12 @@ impl<T: Simple> ResourceType for SimpleType<T> {
             requests,
             handles_refresh: is_new,
             irreversible: declaration::<T>(desired)?.why_no_undo(action),
-            ..Needed::new(action, changes, SimpleWork { found, is_new })
+            ..Needed::new(action, changes, SimpleWork { desired: desired.clone(), found, is_new })
         }))
     }
 
-    fn apply(desired: &Values, work: &SimpleWork<T>, _: &Context) -> NodeResult<(Outcome, ())> {
+    fn apply(_: &Values, work: &SimpleWork<T>, _: &Context) -> NodeResult<(Outcome, ())> {
+        let desired = &work.desired;
         let declared = declaration::<T>(desired).map_err(before_change)?;
         if is_absent(desired) {
             return declared
@@ -391,14 +429,9 @@ impl<T: Simple> ResourceType for SimpleType<T> {
         Ok((set().map_err(Error::during_change)?, ()))
     }
 
-    fn verify(
-        desired: &Values,
-        _: &SimpleWork<T>,
-        (): &(),
-        _: &Context,
-    ) -> NodeResult<Verification> {
+    fn verify(_: &Values, work: &SimpleWork<T>, (): &(), _: &Context) -> NodeResult<Verification> {
         let Comparison { observed, changes, .. } =
-            compare::<T>(desired, false).map_err(Error::during_change)?;
+            compare::<T>(&work.desired, false).map_err(Error::during_change)?;
         Ok(match changes.is_empty() {
             true => Verification::Converged(Some(observed)),
             false => Verification::NotConverged(changes),

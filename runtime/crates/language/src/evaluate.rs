@@ -25,7 +25,7 @@ use host_access::text::{escape, truncate};
 use runtime_model::expression::{EachPart, Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
 use runtime_model::node_query::NodeQuery;
-use runtime_model::secret::{SECRET_FUNCTION, SecretValue};
+use runtime_model::secret::SecretValue;
 use serde_json::Value as Json;
 
 pub use self::limits::Budget;
@@ -134,10 +134,10 @@ pub trait EvaluationScope {
 
     /// Returns `secret(NAME)`. Only the node knows its value, so the default implementation defers
     /// it.
-    fn secret(&self, name: &SecretName, span: &SourceSpan) -> EvaluationResult {
+    fn secret(&self, function: &str, name: &SecretName, span: &SourceSpan) -> EvaluationResult {
         let name = Expression::new(ExpressionKind::Literal(Json::String(name.to_string())), span);
         let kind = ExpressionKind::Call {
-            name: SECRET_FUNCTION.to_owned(),
+            name: function.to_owned(),
             arguments: vec![name],
             expand: false,
         };

@@ -6,7 +6,7 @@ use runtime_model::expression::{Expression, ExpressionKind, ForForm, SourceSpan}
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
 use runtime_model::kind::RedactedJson;
 use runtime_model::node_query::NodeQuery;
-use runtime_model::secret::SECRET_FUNCTION;
+use runtime_model::secret::is_secret_function;
 use serde_json::Value as Json;
 
 use super::evaluate::{
@@ -128,7 +128,7 @@ impl EvaluationScope for NodeScopeAdapter<'_> {
         self.0.export(resource, attribute).map_err(|message| EvaluationError::fatal(span, message))
     }
 
-    fn secret(&self, name: &SecretName, span: &SourceSpan) -> EvaluationResult {
+    fn secret(&self, _function: &str, name: &SecretName, span: &SourceSpan) -> EvaluationResult {
         let json = self.0.secret(name).map_err(|message| EvaluationError::fatal(span, message))?;
         Value::from_json(&json).map_err(|error| EvaluationError::catchable(span, error.to_string()))
     }
@@ -187,7 +187,7 @@ pub(crate) fn check<'e>(
             return Err(NodeExpressionError::Unbound(name.clone()));
         }
         ExpressionKind::Hidden(_) => return Err(NodeExpressionError::PlainSensitiveValue),
-        ExpressionKind::Call { name, arguments, expand } if name == SECRET_FUNCTION => {
+        ExpressionKind::Call { name, arguments, expand } if is_secret_function(name) => {
             return match arguments.as_slice() {
                 [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }]
                     if !expand =>

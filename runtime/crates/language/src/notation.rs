@@ -75,10 +75,31 @@ impl Value {
         }
     }
 
-    /// Returns a whole number or a boolean as a string, if the attribute takes only that. `1.10`
+    /// Returns a whole number or a boolean as a string, also in a map, if the attribute takes only that. `1.10`
     /// would lose a digit, and a mode could be meant as decimal, so these stay numbers.
     #[must_use]
     pub fn converted_for(self, attribute: &Attribute) -> Self {
+        let accepts_member =
+            |member: Json| attribute.attribute_type.accepts(&serde_json::json!({ "a": member }));
+        if let ValueData::Object(members) = self.data()
+            && members
+                .values()
+                .any(|member| matches!(member.data(), ValueData::Number(_) | ValueData::Bool(_)))
+            && accepts_member("".into())
+            && !accepts_member(0.into())
+        {
+            let text = Attribute {
+                attribute_type: runtime_model::description::AttributeType::String,
+                ..attribute.clone()
+            };
+            let converted = Self::object(
+                members
+                    .iter()
+                    .map(|(name, member)| (name.clone(), member.clone().converted_for(&text)))
+                    .collect(),
+            );
+            return converted.map(|map| map.marked(self.own_marks())).unwrap_or(self);
+        }
         let is_exact = matches!(self.notation, Notation::Usual)
             && !matches!(self.data(), ValueData::Number(number) if number.fract() != 0.0);
         let needs_text = || {

@@ -10,7 +10,7 @@ use runtime_model::attribute_path::AttributePath;
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{NameError, ResourceId, SecretSlot, slot_text};
 use runtime_model::secret;
-use runtime_model::secret::{ReservedKey, SECRET_FUNCTION, SecretReads, Secrets};
+use runtime_model::secret::{ReservedKey, SecretReads, Secrets, is_secret_function};
 use serde_json::{Map, Value as Json};
 
 use super::value::{Marks, Value, ValueData, ValueError};
@@ -141,7 +141,7 @@ pub fn outline(expression: &Expression) -> Option<Json> {
     match &expression.kind {
         ExpressionKind::Literal(json) => Some(json.clone()),
         ExpressionKind::Hidden(_) | ExpressionKind::Secret(_) => sensitive(),
-        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => {
+        ExpressionKind::Call { name, .. } if name == "sensitive" || is_secret_function(name) => {
             sensitive()
         }
         ExpressionKind::List(items) => items.iter().map(outline).collect(),
@@ -157,7 +157,7 @@ pub fn outline(expression: &Expression) -> Option<Json> {
 
 fn wrap_in_sensitive(expression: Expression, span: &SourceSpan) -> Expression {
     match &expression.kind {
-        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => {
+        ExpressionKind::Call { name, .. } if name == "sensitive" || is_secret_function(name) => {
             expression
         }
         _ => {

@@ -132,6 +132,8 @@ pub struct SecretReads<'e> {
     /// First arguments of `secret()`. `None` for an argument that is not constant, which catalogs
     /// may not have.
     pub names: BTreeSet<Option<&'e str>>,
+    /// Those of the names that `generated_secret()` reads.
+    pub generated: BTreeSet<&'e str>,
 }
 
 impl<'e> SecretReads<'e> {
@@ -141,8 +143,11 @@ impl<'e> SecretReads<'e> {
             ExpressionKind::Secret(slot) => {
                 self.slots.insert(slot);
             }
-            ExpressionKind::Call { name, arguments, .. } if name == SECRET_FUNCTION => {
+            ExpressionKind::Call { name, arguments, .. } if is_secret_function(name) => {
                 self.names.insert(constant_secret_name(arguments));
+                if name == GENERATED_SECRET_FUNCTION {
+                    self.generated.extend(constant_secret_name(arguments));
+                }
             }
             _ => {}
         });
@@ -155,6 +160,13 @@ impl<'e> SecretReads<'e> {
 
 /// Name of the function that reads a node secret.
 pub const SECRET_FUNCTION: &str = "secret";
+
+/// Name of the function that also creates the secret, if the node has never had it.
+pub const GENERATED_SECRET_FUNCTION: &str = "generated_secret";
+
+pub fn is_secret_function(name: &str) -> bool {
+    [SECRET_FUNCTION, GENERATED_SECRET_FUNCTION].contains(&name)
+}
 
 fn constant_secret_name(arguments: &[Expression]) -> Option<&str> {
     match arguments {

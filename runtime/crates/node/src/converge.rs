@@ -61,6 +61,7 @@ pub(crate) struct Convergence<'r> {
     /// Reports of the objects that are no longer declared, and cannot be deleted.
     stuck: Vec<ResourceReport>,
     needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
+    untouched: BTreeSet<ResourceId>,
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     /// True once a module has said that a change needs a reboot.
@@ -190,6 +191,7 @@ impl Work for Convergence<'_> {
             self.limit_removals(&mut kept, id.is_some())?;
             self.stuck = take(&mut kept.stuck);
             self.needed_by_stuck = take(&mut kept.needed_by_stuck);
+            self.untouched = take(&mut kept.untouched);
             self.gated_access = take(&mut kept.gated_access);
         }
         key.iter().for_each(|key| context.node.set_trace_key(key.for_traces()));
@@ -490,6 +492,7 @@ impl<'r> Convergence<'r> {
             release: ReleaseIdentity::default(),
             secrets: None,
             stuck: Vec::new(),
+            untouched: BTreeSet::new(),
             needed_by_stuck: BTreeMap::new(),
             gated_access: Vec::new(),
             confirmation: Arc::default(),
@@ -604,9 +607,10 @@ impl<'r> Convergence<'r> {
             .collect())
     }
 
-    fn read_secrets(&self, context: &RunContext) -> Result<RunSecrets, NodeError> {
-        let of_node =
-            secrets::read(&self.request.secrets_dir, &self.admitted.catalog.node_secrets)?;
+    fn read_secrets(&mut self, context: &RunContext) -> Result<RunSecrets, NodeError> {
+        let (of_node, notes) =
+            secrets::generated::read_or_generate(&self.admitted.catalog, self.request)?;
+        self.admitted.notes.extend(notes);
         let known = context.node.known_secrets();
         known.add(secrets::texts_to_mask(&self.request.secrets_dir));
         Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
@@ -745,6 +749,7 @@ impl<'r> Convergence<'r> {
             incompatible: earlier.records.incompatible,
             interrupted_creations: earlier.interrupted_creations,
             failed_deletions: earlier.failed_deletions,
+            untouched: self.untouched.clone(),
             needed_by_stuck: self.needed_by_stuck.clone(),
             modules: self
                 .admitted

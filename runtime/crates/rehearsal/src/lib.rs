@@ -11,6 +11,7 @@
 mod copy;
 pub mod image;
 pub mod imitate;
+pub mod laws;
 mod node_files;
 mod ports;
 mod processes;

@@ -1,12 +1,12 @@
 //! The part of `runtime module try` that needs machines: takes a module through its steps, rule by rule.
 #![allow(clippy::disallowed_methods, reason = "reads the files of its own bundles and machines")]
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Write as _;
 use std::os::fd::AsRawFd as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use host_access::PATH;
@@ -17,28 +17,30 @@ use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::output::CommandOutput;
 use runtime_command::progress::RunProgress;
-use runtime_controller::manifest_tests::{TRY_PREAMBLE, TryFile, TryStep, read_try_file};
+use runtime_controller::manifest_tests::{TryFile, TryStep, read_try_file};
 use runtime_controller::{CompileRequest, ControllerError, TargetFacts};
 use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::description::Description;
-use runtime_model::report::{Action, Outcome, Report, ResourceReport};
 use runtime_node::NodeError;
+use runtime_rehearsal::laws::{
+    self, Law, LawError, Laws, RunResult, STATE_DIRECTORY, Sequence, Testbed,
+};
 use runtime_rehearsal::written::{self, WrittenFiles};
 use runtime_rehearsal::{
-    CopyRequest, NodeCopy, image, imitate, report_of, repositories, unsettled,
+    CommandEnd, CopyRequest, NodeCopy, image, imitate, report_of, repositories,
 };
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde_json::Value as Json;
 
 use crate::cli::args::{ModuleTryArgs, RunArgs};
-use crate::cli::commands::module::trial::{TrialInput, TrialReport, TrialRule, Verdict};
+use crate::cli::commands::module::trial::{TrialInput, TrialReport, Verdict};
 use crate::cli::context;
 use crate::cli::render::description::policy_rule;
 
 const POLICY_PATH: &str = "/run/machine/policy.hcl";
 
-/// The state of the node itself may have claims on the same objects.
-const STATE_DIRECTORY: &str = "/var/lib/runtime-try";
+/// Number of random sequences, after those through each step and variant.
+const RANDOM_SEQUENCES: u32 = 10;
 
 /// Number of changing host calls of one step after which a run is killed.
 const MAX_KILLS: u64 = 50;
@@ -56,34 +58,29 @@ export LINKS='for link; do case $(readlink "$link") in *"$0"*) echo "$link";; es
 /// A compiled manifest.
 struct Declarations {
     bundle: Bundle,
-    catalog: Catalog,
-}
-
-/// The manifests that delete the objects of the last step.
-struct Deletions {
-    /// It declares nothing.
-    removal: Declarations,
-    /// It declares the objects absent. Not every type accepts that.
-    absence: Result<Declarations, CommandError>,
+    catalog: Rc<Catalog>,
 }
 
 struct Trial<'a> {
-    file: TryFile,
+    file: &'a TryFile,
+    input: &'a TrialInput,
     description: Description,
     rule: String,
     request: CopyRequest,
+    /// Has all but the text of the manifest.
+    compilation: CompileRequest,
     output: &'a CommandOutput,
     /// The value of `var.secret`.
     secret: String,
-    steps: Vec<Declarations>,
+    copy: NodeCopy,
+    /// True once `setup` has run on the copy.
+    is_copy_used: bool,
+    compiled: BTreeMap<String, Declarations>,
     /// Numbers of the module's requests that a call has needed.
-    used_requests: RefCell<BTreeSet<u64>>,
+    used_requests: BTreeSet<u64>,
     /// Places where the secret was seen.
-    leaks: RefCell<BTreeSet<String>>,
+    leaks: BTreeSet<String>,
 }
-
-/// A run that has ended with a report, or the reason why it has none.
-type RunResult = Result<Report, String>;
 
 pub(in crate::cli) fn run(
     input: &TrialInput,
@@ -99,88 +96,56 @@ pub(in crate::cli) fn run(
         CommandError::Refused(format!("no policy can grant all requests of the module: {problem}"))
     })?;
     let image = args.image.as_ref().map(|it| image::directory(it, environment)).transpose()?;
-    let mut trial = Trial {
-        file,
-        rule: policy_rule(&digest, &description),
-        description,
-        request: CopyRequest {
-            image,
-            state_dir: STATE_DIRECTORY.into(),
-            ..CopyRequest::plain((&args.options).into(), environment)?
-        },
-        output,
-        secret: format!("marked{}", runtime_controller::remote::random_run_id()),
-        steps: Vec::new(),
-        used_requests: RefCell::default(),
-        leaks: RefCell::default(),
+    let request = CopyRequest {
+        image,
+        state_dir: STATE_DIRECTORY.into(),
+        ..CopyRequest::plain((&args.options).into(), environment)?
     };
-    let copy = NodeCopy::start(&trial.request)?;
-    let deletions;
-    (trial.steps, deletions) = trial.compile(input, copy.facts()?, environment)?;
-    trial.prepare(&copy)?;
-    let mut report = TrialReport::with_rule(trial.rule.clone());
-    let is_complete = trial.try_steps(&copy, &mut report)?;
-    if is_complete {
-        report.add("", TrialRule::Deletes, trial.try_deletion(&copy, &deletions)?);
-        let requests = (0..).zip(&trial.description.capabilities);
-        let unused = requests.filter(|(number, _)| !trial.used_requests.borrow().contains(number));
-        report.unused =
-            unused.map(|(_, it)| format!("{}.{} {}", it.interface, it.action, it.scope)).collect();
+    let (copy, secret) = (
+        NodeCopy::start(&request)?,
+        format!("marked{}", runtime_controller::remote::random_run_id()),
+    );
+    let mut component = File::from(
+        memfd_create("module", MemfdFlags::CLOEXEC)
+            .map_err(|error| CommandError::Output(error.into()))?,
+    );
+    component.write_all(&input.component).map_err(CommandError::Output)?;
+    let mut run = RunArgs { subject: input.path.clone(), ..RunArgs::default() };
+    run.inputs.variables.push(("secret".to_owned(), secret.clone()));
+    run.inputs.modules.push((
+        description.type_name.to_string(),
+        format!("/proc/self/fd/{}", component.as_raw_fd()).into(),
+    ));
+    let compilation = CompileRequest {
+        facts: TargetFacts::Given(copy.facts()?),
+        ..context::run_inputs_request(&run, environment)?
+    };
+    let (rule, (compiled, used_requests, leaks)) =
+        (policy_rule(&digest, &description), Default::default());
+    Trial {
+        file: &file,
+        input,
+        description,
+        rule,
+        request,
+        compilation,
+        output,
+        secret,
+        copy,
+        is_copy_used: false,
+        compiled,
+        used_requests,
+        leaks,
     }
-    report.add("", TrialRule::SecretStays, trial.secret_verdict(is_complete));
-    Ok(report)
+    .report()
+}
+
+fn step_manifest(step: &TryStep, variant: Option<usize>) -> String {
+    laws::manifest(&step.declarations(variant, false, None), true)
 }
 
 fn verdict(fault: Option<String>) -> Verdict {
     fault.map_or(Verdict::Passed, Verdict::Failed)
-}
-
-/// Returns why a run has not succeeded.
-fn fault(run: &RunResult) -> Option<String> {
-    let report = match run {
-        Ok(report) => report,
-        Err(reason) => return Some(reason.clone()),
-    };
-    let failed = report
-        .resources
-        .iter()
-        .find(|it| !it.outcome.meets_requirement() || it.is_failed_deletion())?;
-    Some(format!(
-        "{}: {}",
-        runtime_report::outcome_sentence(failed),
-        runtime_report::failure_text(failed)
-    ))
-}
-
-/// Returns what a resource does or would do, in words that are equal for a plan and its apply.
-fn work(resource: &ResourceReport) -> String {
-    let names = Vec::from_iter(resource.changes.iter().map(|it| format!(" `{}`", it.attribute)));
-    match resource.outcome {
-        Outcome::Changed | Outcome::WouldChange => {
-            format!("{:?}{}", resource.action, names.join(",")).to_lowercase()
-        }
-        outcome => outcome.as_str().to_owned(),
-    }
-}
-
-/// Returns the first resource that two runs treat differently, with the work of each.
-fn difference<'r>(
-    plan: &'r Report,
-    other: &Report,
-) -> Option<(&'r ResourceReport, String, String)> {
-    let is_certain = |it: &&ResourceReport| {
-        it.incomplete_preview.is_none()
-            && it.pending.is_empty()
-            && it.outcome != Outcome::CannotPlan
-    };
-    let pairs = plan.resources.iter().filter(is_certain).map(|planned| {
-        (
-            planned,
-            work(planned),
-            other.resources.iter().find(|it| it.id == planned.id).map(work).unwrap_or_default(),
-        )
-    });
-    pairs.into_iter().find(|(_, first, second)| first != second)
 }
 
 fn is_claimed(catalog: &Catalog, path: &Path) -> bool {
@@ -198,48 +163,13 @@ fn claimed_files(copy: &NodeCopy, catalog: &Catalog) -> WrittenFiles {
     files
 }
 
-impl Trial<'_> {
-    fn compile(
-        &self,
-        input: &TrialInput,
-        facts: Json,
-        environment: &Environment,
-    ) -> Result<(Vec<Declarations>, Deletions), CommandError> {
-        let component =
-            memfd_create("module", MemfdFlags::CLOEXEC).map(File::from).map_err(Into::into);
-        let component = component
-            .and_then(|mut it| it.write_all(&input.component).map(|()| it))
-            .map_err(CommandError::Output)?;
-        let mut args = RunArgs { subject: input.path.clone(), ..RunArgs::default() };
-        args.inputs.variables.push(("secret".to_owned(), self.secret.clone()));
-        args.inputs.modules.push((
-            self.description.type_name.to_string(),
-            format!("/proc/self/fd/{}", component.as_raw_fd()).into(),
-        ));
-        let shared = CompileRequest {
-            facts: TargetFacts::Given(facts),
-            ..context::run_inputs_request(&args, environment)?
-        };
-        let compile = |text: &str| {
-            let request = CompileRequest {
-                unsaved: Arc::new([(input.path.clone(), text.to_owned())].into()),
-                ..shared.clone()
-            };
-            let (bundle, _) =
-                runtime_controller::compile_here(&request, &|_| None, self.output.download_bar())?;
-            let catalog = bundle.catalog().map_err(NodeError::from)?;
-            Ok(Declarations { bundle, catalog })
-        };
-        let steps = self.file.steps.iter().map(|step| compile(&step.manifest));
-        let steps = steps.collect::<Result<_, CommandError>>()?;
-        let last = self.file.steps.last().expect("the file has a step");
-        let absence =
-            compile(&last.manifest_with_ensure(self.description.type_name.as_str(), "absent"));
-        Ok((steps, Deletions { removal: compile(TRY_PREAMBLE)?, absence }))
-    }
-
-    fn prepare(&self, copy: &NodeCopy) -> Result<(), CommandError> {
-        let catalog = &self.steps[0].catalog;
+impl Testbed for Trial<'_> {
+    fn start(&mut self) -> Result<(), CommandError> {
+        if std::mem::replace(&mut self.is_copy_used, true) {
+            self.copy = NodeCopy::start(&self.request)?;
+        }
+        let (catalog, copy) =
+            (&self.compile(&step_manifest(&self.file.steps[0], None))?, &self.copy);
         repositories::open(copy)?;
         imitate::prepare(copy, catalog, Default::default())?;
         copy.configure(|settings| settings.logs_requests = true)?;
@@ -262,173 +192,186 @@ impl Trial<'_> {
         })
     }
 
-    /// Runs `plan` or `apply`. `None` if the run was killed.
-    fn try_run(
-        &self,
-        copy: &NodeCopy,
-        command: &str,
-        Declarations { bundle, catalog }: &Declarations,
-    ) -> Result<Option<RunResult>, CommandError> {
-        let arguments =
-            [format!("--policy={POLICY_PATH}"), "--allow-removals".to_owned(), "--full".to_owned()];
-        let progress = RunProgress::new(self.output, command).without_records();
-        let (records, end) =
-            copy.try_converge(&["RUNTIME_LOG=json"], command, &arguments, bundle, &progress)?;
-        let events = end.stderr.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok());
-        let used = events.filter(|it| {
-            it["message"] == REQUEST_USED && it["module"] == self.description.type_name.as_str()
-        });
-        self.used_requests.borrow_mut().extend(used.filter_map(|it| it["number"].as_u64()));
-        if end.stdout.contains(&self.secret) || end.stderr.contains(&self.secret) {
-            self.leaks.borrow_mut().insert(format!("the output of `{command}`"));
+    fn script(&mut self, script: &str) -> Result<CommandEnd, CommandError> {
+        self.copy.script(&format!("set -e\n{script}"), &[], "")
+    }
+
+    fn compile(&mut self, manifest: &str) -> Result<Rc<Catalog>, CommandError> {
+        if !self.compiled.contains_key(manifest) {
+            let request = CompileRequest {
+                unsaved: Arc::new([(self.input.path.clone(), manifest.to_owned())].into()),
+                ..self.compilation.clone()
+            };
+            let (bundle, _) =
+                runtime_controller::compile_here(&request, &|_| None, self.output.download_bar())?;
+            let catalog = bundle.catalog().map_err(NodeError::from)?.into();
+            self.compiled.insert(manifest.to_owned(), Declarations { bundle, catalog });
         }
-        if command == "apply" && self.has_secret() {
-            self.search_secret(copy, catalog)?;
+        Ok(Rc::clone(&self.compiled[manifest].catalog))
+    }
+
+    fn converge(&mut self, command: &str, manifest: &str) -> Result<RunResult, CommandError> {
+        Ok(self.run_until_killed(command, manifest)?.expect("no kill is due"))
+    }
+
+    fn undo(&mut self) -> Result<RunResult, CommandError> {
+        Ok(laws::run_result(&self.script(&format!(
+            "runtime --json undo --yes --policy={POLICY_PATH} --state-dir={STATE_DIRECTORY}"
+        ))?))
+    }
+
+    fn watched_paths(&self) -> Vec<String> {
+        let claims = self
+            .compiled
+            .values()
+            .flat_map(|compiled| &compiled.catalog.resources)
+            .flat_map(Resource::all_claims);
+        let paths = claims
+            .filter(|claim| claim.domain == PATH)
+            .map(|claim| claim.key.display().trim_end_matches("/**").to_owned());
+        Vec::from_iter(BTreeSet::from_iter(paths.chain(["/etc".to_owned()])))
+    }
+}
+
+impl Trial<'_> {
+    fn report(mut self) -> Result<TrialReport, CommandError> {
+        let mut report = TrialReport::with_rule(self.rule.clone());
+        let broken = match self.try_laws() {
+            Ok(()) => None,
+            Err(LawError::Broken { law, message }) => Some((law, message)),
+            Err(LawError::Testbed(error)) => return Err(error),
+        };
+        let lacks = |attribute| Verdict::NotTried(format!("`try.hcl` has no `{attribute}`"));
+        for (law, name) in Law::ALL {
+            report.add(
+                "",
+                name,
+                match (law, &broken) {
+                    (_, Some((broken, message))) if *broken == law => {
+                        Verdict::Failed(message.clone())
+                    }
+                    // The search ends at the first broken law, so it says nothing about the others.
+                    (_, Some(_)) => continue,
+                    (Law::Repairs, _)
+                        if self.file.steps.iter().all(|step| step.spoil.is_empty()) =>
+                    {
+                        lacks("spoil")
+                    }
+                    (Law::WayDoesNotMatter, _) if self.file.read.is_empty() => lacks("read"),
+                    (Law::BystandersSurvive, _) if self.file.bystanders.is_none() => {
+                        lacks("bystanders")
+                    }
+                    _ => Verdict::Passed,
+                },
+            );
+        }
+        let steps = if broken.is_none() { &self.file.steps[..] } else { &[] };
+        let recoveries = (0..steps.len())
+            .map(|index| self.try_recovery(index))
+            .collect::<Result<Vec<_>, _>>()?;
+        report.add("", "secret-stays", self.secret_verdict(broken.is_none()));
+        steps
+            .iter()
+            .zip(recoveries)
+            .for_each(|(step, verdict)| report.add(&step.name, "recovers", verdict));
+        if broken.is_none() {
+            let unused = (0..)
+                .zip(&self.description.capabilities)
+                .filter(|(number, _)| !self.used_requests.contains(number));
+            report.unused = unused
+                .map(|(_, request)| {
+                    format!("{}.{} {}", request.interface, request.action, request.scope)
+                })
+                .collect();
+        }
+        Ok(report)
+    }
+
+    fn try_laws(&mut self) -> Result<(), LawError> {
+        let mut file = self.file.clone();
+        for step in &mut file.steps {
+            // This finds each mistake in the file before the first run, and all paths to watch.
+            let count = step.varied_attributes().len();
+            for variant in (0..count).map(Some).chain([None]) {
+                self.compile(&step_manifest(step, variant))?;
+            }
+            // Not every type can be declared absent.
+            let extended = step.clone().with_absence();
+            if self.compile(&step_manifest(&extended, Some(count))).is_ok() {
+                *step = extended;
+            }
+        }
+        let mut laws = Laws::new(&file, self);
+        laws.check(&Sequence::through_steps(&file))?;
+        Sequence::through_variants(&file).iter().try_for_each(|sequence| laws.check(sequence))?;
+        laws.search(RANDOM_SEQUENCES, 1)
+    }
+
+    /// Runs `plan` or `apply`. `None` if the run was killed.
+    fn run_until_killed(
+        &mut self,
+        command: &str,
+        manifest: &str,
+    ) -> Result<Option<RunResult>, CommandError> {
+        let bundle = &self.compiled[manifest].bundle;
+        let arguments =
+            [&format!("--policy={POLICY_PATH}"), "--allow-removals", "--again", "--full"]
+                .map(str::to_owned);
+        let progress = RunProgress::new(self.output, command).without_records();
+        let (records, end) = self.copy.try_converge(
+            &["RUNTIME_LOG=json"],
+            command,
+            &arguments,
+            bundle,
+            &progress,
+        )?;
+        let events = end.stderr.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok());
+        let used = events.filter(|event| {
+            event["message"] == REQUEST_USED
+                && event["module"] == self.description.type_name.as_str()
+        });
+        self.used_requests.extend(used.filter_map(|event| event["number"].as_u64()));
+        if end.stdout.contains(&self.secret) || end.stderr.contains(&self.secret) {
+            self.leaks.insert(format!("the output of `{command}`"));
         }
         let is_killed =
-            records.result.is_none() && copy.settings.borrow().kill_after_changes.is_some();
-        Ok((!is_killed)
-            .then(|| report_of(records, &end, bundle).map_err(|error| error.to_string())))
-    }
-
-    fn run(
-        &self,
-        copy: &NodeCopy,
-        command: &str,
-        declarations: &Declarations,
-    ) -> Result<RunResult, CommandError> {
-        Ok(self.try_run(copy, command, declarations)?.expect("no kill is due"))
-    }
-
-    /// Applies a step. Returns why that has failed, or why the commands of `check` disagree.
-    fn converge(&self, copy: &NodeCopy, index: usize) -> Result<RunResult, CommandError> {
-        let run = self.run(copy, "apply", &self.steps[index])?;
-        Ok(match fault(&run) {
-            Some(fault) => Err(fault),
-            None => copy
-                .first_failure(&self.file.steps[index].check)?
-                .map_or(run, |it| Err(format!("`check`: {it}"))),
-        })
-    }
-
-    /// Returns false if a step has not converged, so that nothing after it can be tried.
-    fn try_steps(&self, copy: &NodeCopy, report: &mut TrialReport) -> Result<bool, CommandError> {
-        for (index, step) in self.file.steps.iter().enumerate() {
-            let mut passes = |rule, verdict: Verdict| {
-                let has_failed = matches!(verdict, Verdict::Failed(_));
-                report.add(&step.name, rule, verdict);
-                !has_failed
-            };
-            let (plan, plan_fault) = self.try_plan(copy, index)?;
-            if !passes(TrialRule::PlanChangesNothing, verdict(plan_fault)) {
-                return Ok(false);
-            }
-            let applied = self.converge(copy, index)?;
-            passes(TrialRule::Converges, verdict(applied.as_ref().err().cloned()));
-            let Ok(applied) = applied else { return Ok(false) };
-            let untruth = plan.as_ref().ok().and_then(|plan| difference(plan, &applied));
-            let untruth = untruth.map(|(it, planned, done)| {
-                format!("`{}`: the plan says {planned}, and the apply {done}", it.id)
-            });
-            passes(TrialRule::PlanWasTrue, verdict(untruth.or(plan.err())));
-            let files = claimed_files(copy, &self.steps[index].catalog);
-            let second = self.run(copy, "apply", &self.steps[index])?;
-            let change = second
-                .iter()
-                .flat_map(unsettled)
-                .next()
-                .map(|it| format!("`{}` {}", it.subject, it.message));
-            if !passes(TrialRule::SecondRunIdle, verdict(change.or(second.err()))) {
-                return Ok(false);
-            }
-            let is_intact = passes(TrialRule::Repairs, self.try_repairs(copy, index, step)?);
-            passes(TrialRule::Recovers, self.try_recovery(index, &files)?);
-            if !is_intact {
-                return Ok(false);
-            }
+            records.result.is_none() && self.copy.settings.borrow().kill_after_changes.is_some();
+        let result = (!is_killed)
+            .then(|| report_of(records, &end, bundle).map_err(|error| error.to_string()));
+        if command == "apply" && self.has_secret() {
+            self.search_secret()?;
         }
-        Ok(true)
+        Ok(result)
     }
 
-    /// Returns the plan, and how it has changed something.
-    fn try_plan(
-        &self,
-        copy: &NodeCopy,
-        index: usize,
-    ) -> Result<(RunResult, Option<String>), CommandError> {
-        let before = claimed_files(copy, &self.steps[index].catalog);
-        let (first, second) = (
-            self.run(copy, "plan", &self.steps[index])?,
-            self.run(copy, "plan", &self.steps[index])?,
-        );
-        let (Ok(plan), Ok(again)) = (&first, &second) else { return Ok((first, None)) };
-        let is_change = |it: &&ResourceReport| {
-            it.failure.as_ref().is_some_and(|failure| failure.is_change_in_check)
-        };
-        let denied = plan
-            .resources
+    /// Starts a new machine, and applies the first `count` steps.
+    fn replay(&mut self, count: usize) -> Result<(), CommandError> {
+        self.start()?;
+        self.script(&self.file.reset.join("\n"))?;
+        self.file.steps[..count]
             .iter()
-            .find(is_change)
-            .map(|it| format!("`{}`: {}", it.id, runtime_report::failure_text(it)));
-        let after = claimed_files(copy, &self.steps[index].catalog);
-        let written = written::since(&before, &after)
-            .next()
-            .map(|(path, _)| format!("the plan has written `{}`", path.display()));
-        let differs = |(one, other): (&ResourceReport, &ResourceReport)| {
-            (work(one) != work(other) || one.changes != other.changes)
-                .then(|| format!("`{}`: a second plan differs from the first", one.id))
-        };
-        let fault = denied
-            .or(written)
-            .or_else(|| plan.resources.iter().zip(&again.resources).find_map(differs));
-        Ok((first, fault))
+            .try_for_each(|step| self.converge("apply", &step_manifest(step, None)).map(drop))
     }
 
-    fn try_repairs(
-        &self,
-        copy: &NodeCopy,
-        index: usize,
-        step: &TryStep,
-    ) -> Result<Verdict, CommandError> {
-        for command in &step.spoil {
-            if let Some(failure) = copy.first_failure(std::slice::from_ref(command))? {
-                return Ok(Verdict::NotTried(format!("`spoil`: {failure}")));
-            }
-            match self.converge(copy, index)? {
-                Ok(report) if report.summary().changed > 0 => {}
-                Ok(_) => {
-                    return Ok(Verdict::Failed(format!(
-                        "after `{command}`, an apply finds nothing to do"
-                    )));
-                }
-                Err(fault) => return Ok(Verdict::Failed(format!("after `{command}`: {fault}"))),
-            }
-        }
-        Ok(if step.spoil.is_empty() {
-            Verdict::NotTried("the step has no `spoil`".to_owned())
-        } else {
-            Verdict::Passed
-        })
-    }
-
-    /// Kills the apply of a step after each of its changes, on a new machine each. `expected` are the files
-    /// that an undisturbed apply leaves.
-    fn try_recovery(&self, index: usize, expected: &WrittenFiles) -> Result<Verdict, CommandError> {
+    /// Kills the apply of a step after each of its changes, on a new machine each.
+    fn try_recovery(&mut self, index: usize) -> Result<Verdict, CommandError> {
+        let manifest = step_manifest(&self.file.steps[index], None);
+        let catalog = self.compile(&manifest)?;
+        self.replay(index + 1)?;
+        let expected = claimed_files(&self.copy, &catalog);
         for count in 1..=MAX_KILLS {
-            let copy = NodeCopy::start(&self.request)?;
-            self.prepare(&copy)?;
-            (0..index)
-                .try_for_each(|earlier| self.run(&copy, "apply", &self.steps[earlier]).map(drop))?;
-            copy.configure(|settings| settings.kill_after_changes = Some(count))?;
-            if self.try_run(&copy, "apply", &self.steps[index])?.is_some() {
+            self.replay(index)?;
+            self.copy.configure(|settings| settings.kill_after_changes = Some(count))?;
+            if self.run_until_killed("apply", &manifest)?.is_some() {
                 return Ok(Verdict::Passed);
             }
-            copy.configure(|settings| settings.kill_after_changes = None)?;
-            let fault = self.converge(&copy, index)?.err();
-            let found = claimed_files(&copy, &self.steps[index].catalog);
+            self.copy.configure(|settings| settings.kill_after_changes = None)?;
+            let fault = laws::fault(&self.converge("apply", &manifest)?)
+                .or(self.copy.first_failure(&self.file.steps[index].check)?);
+            let found = claimed_files(&self.copy, &catalog);
             let lost = expected
                 .iter()
-                .find(|(path, file)| found.get(*path).is_none_or(|it| it.mode != file.mode));
+                .find(|(path, file)| found.get(*path).is_none_or(|other| other.mode != file.mode));
             let lost = lost.map(|(path, _)| {
                 format!(
                     "the next apply succeeds, but `{}` is missing or has another mode",
@@ -442,73 +385,30 @@ impl Trial<'_> {
         Ok(Verdict::NotTried(format!("only the first {MAX_KILLS} changes were tried")))
     }
 
-    fn try_deletion(
-        &self,
-        copy: &NodeCopy,
-        deletions: &Deletions,
-    ) -> Result<Verdict, CommandError> {
-        let mut catalog = self.steps.last().expect("the file has a step").catalog.clone();
-        catalog.resources.retain(|it| it.id.type_name == self.description.type_name);
-        if catalog.resources.is_empty() {
-            return Ok(Verdict::NotTried("the last step has no object of the type".to_owned()));
-        }
-        let removal = self.run(copy, "apply", &deletions.removal)?;
-        if let Some(fault) = fault(&removal) {
-            return Ok(Verdict::Failed(fault));
-        }
-        let deleted =
-            removal.iter().flat_map(|it| &it.resources).filter(|it| it.action == Action::Delete);
-        let deleted = BTreeSet::from_iter(deleted.map(|it| &it.id));
-        // A removal keeps some objects, such as those with a secret.
-        if let Some(remaining) = catalog.resources.iter().find(|it| !deleted.contains(&it.id)) {
-            let absence = match &deletions.absence {
-                Ok(absence) => absence,
-                Err(error) => {
-                    return Ok(Verdict::NotTried(format!(
-                        "a removal keeps `{}`, and `ensure = \"absent\"` is refused: {}",
-                        remaining.id,
-                        error.to_string().lines().next().unwrap_or_default()
-                    )));
-                }
-            };
-            if let Some(fault) = fault(&self.run(copy, "apply", absence)?) {
-                return Ok(Verdict::Failed(fault));
-            }
-        }
-        let is_new = |path: &&PathBuf| !copy.had(path);
-        let owns_whole = |path: &&PathBuf| {
-            let mut claims = catalog.resources.iter().flat_map(Resource::all_claims);
-            !claims.any(|it| it.is_on_part_of_file() && Path::new(&it.key.display()) == *path)
-        };
-        let left = claimed_files(copy, &catalog).keys().filter(is_new).find(owns_whole).cloned();
-        Ok(verdict(left.map(|path| format!("`{}` is left", path.display()))))
-    }
-
     fn has_secret(&self) -> bool {
-        self.file.steps.iter().any(|step| step.manifest.contains("var.secret"))
+        self.compiled.keys().any(|manifest| manifest.contains("var.secret"))
     }
 
-    fn search_secret(&self, copy: &NodeCopy, catalog: &Catalog) -> Result<(), CommandError> {
+    fn search_secret(&mut self) -> Result<(), CommandError> {
         // An undo needs the old contents.
         let undo_logs = Path::new(STATE_DIRECTORY).join("undo");
         let is_named = |path: &Path| {
             path.starts_with(&undo_logs)
                 || self.file.secret_paths.iter().any(|it| path.starts_with(it))
-                || is_claimed(catalog, path)
-                || self.steps.iter().any(|step| is_claimed(&step.catalog, path))
+                || self.compiled.values().any(|step| is_claimed(&step.catalog, path))
         };
-        let files = written::list(&copy.machine);
+        let files = written::list(&self.copy.machine);
         let existing = files.iter().filter(|(_, file)| !file.is_deleted);
         let names = String::from_iter(existing.map(|(path, _)| format!("{}\0", path.display())));
-        let found = copy.script(SEARCH_SCRIPT, &[&self.secret], &names)?.stdout;
-        self.leaks.borrow_mut().extend(
+        let found = self.copy.script(SEARCH_SCRIPT, &[&self.secret], &names)?.stdout;
+        self.leaks.extend(
             found.lines().filter(|it| !is_named(Path::new(it))).map(|it| format!("`{it}`")),
         );
         Ok(())
     }
 
     fn secret_verdict(&self, is_complete: bool) -> Verdict {
-        let leaks = imitate::list(self.leaks.borrow().iter().cloned());
+        let leaks = imitate::list(self.leaks.iter().cloned());
         match self.description.attributes.iter().find(|it| it.sensitive) {
             Some(attribute) if !self.has_secret() => {
                 Verdict::NotTried(format!("no step sets `{}` to `var.secret`", attribute.name))

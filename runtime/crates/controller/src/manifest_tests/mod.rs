@@ -26,7 +26,7 @@ use runtime_model::catalog::{Catalog, CatalogState, Resource, Semantics};
 use runtime_model::description::{Attribute, Description, is_secret_slot};
 use runtime_model::ids::{ResourceId, TypeName};
 use serde_json::Value as Json;
-pub use try_file::{TRY_PREAMBLE, TryFile, TryStep, read_try_file};
+pub use try_file::{TryFile, TryStep, read_try_file};
 
 /// A compiled manifest with its modules and assets.
 #[derive(Clone, Copy)]

@@ -13,7 +13,17 @@ use crate::manifest::reader::ManifestReader;
 
 const FILE: AllowedNames = AllowedNames {
     block: "`try.hcl`",
-    attributes: &["setup", "spoil", "check", "secret_paths"],
+    attributes: &[
+        "setup",
+        "reset",
+        "read",
+        "bystanders",
+        "kept",
+        "refusals",
+        "spoil",
+        "check",
+        "secret_paths",
+    ],
     blocks: &["step"],
     later: &[],
 };
@@ -21,47 +31,96 @@ const FILE: AllowedNames = AllowedNames {
 const STEP: AllowedNames = AllowedNames {
     block: "a `step` block",
     attributes: &["spoil", "check"],
-    blocks: &["resource"],
+    blocks: &["resource", "vary"],
     later: &[],
 };
 
-/// End of the manifest of each step. Alone, it is the manifest that deletes everything.
-pub const TRY_PREAMBLE: &str = "\nmanifest {\n  name = \"module-try\"\n  removed = \"delete\"\n}\nvariable \"secret\" { sensitive = true }\n";
-
 /// All commands are shell scripts.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct TryFile {
     /// Commands that prepare each machine.
     pub setup: Vec<String>,
+    /// Commands that give the objects their first state. With them, one machine serves all sequences.
+    pub reset: Vec<String>,
+    /// Commands that print the objects as their real reader sees them, one fact on each line.
+    pub read: Vec<String>,
+    /// Commands that print other people's entries.
+    pub bystanders: Option<Vec<String>>,
+    /// Parts of the facts and paths that a removal or an undo may leave.
+    pub kept: Vec<String>,
+    /// Parts of the messages with which a run may refuse a change.
+    pub refusals: Vec<String>,
     /// Files and directories that may hold the secret, although no resource claims them.
     pub secret_paths: Vec<String>,
     pub steps: Vec<TryStep>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct TryStep {
     pub name: String,
     /// Its declarations, at the lines that they have in the file.
-    pub manifest: String,
+    manifest: String,
     /// Commands that each damage the objects.
     pub spoil: Vec<String>,
     /// Commands that succeed if the objects are as declared.
     pub check: Vec<String>,
+    /// Other values for the last resource. Each gives one more state.
+    variants: Vec<Attribute>,
     resources: Vec<Block>,
 }
 
 impl TryStep {
-    /// Returns its manifest, with this value of `ensure` for each resource of a type.
-    pub fn manifest_with_ensure(&self, type_name: &str, ensure: &str) -> String {
-        let blocks = self.resources.iter().cloned().map(|mut block| {
-            if block.labels.first().is_some_and(|label| label.as_str() == type_name) {
-                block.body.remove_attribute("ensure");
-                block.body.push(Attribute::new(Ident::new("ensure"), ensure));
-                block.body.set_prefer_oneline(false);
+    /// Returns the name of the attribute that each variant changes.
+    pub fn varied_attributes(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.variants.iter().map(|variant| variant.key.as_str())
+    }
+
+    /// Returns the name and the expression of each attribute that the step or a variant gives its last resource.
+    pub fn attributes(&self) -> impl Iterator<Item = (&str, String)> {
+        let declared = self.resources.last().into_iter().flat_map(|block| block.body.attributes());
+        declared.chain(&self.variants).map(|attribute| {
+            (attribute.key.as_str(), attribute.value.to_string().trim().to_owned())
+        })
+    }
+
+    /// Returns the step with one more variant, which declares its last resource absent.
+    #[must_use]
+    pub fn with_absence(mut self) -> Self {
+        self.variants.push(Attribute::new(Ident::new("ensure"), "absent"));
+        self
+    }
+
+    /// Returns the `resource` blocks. The last block has the value of `variant`, and another label if it `is_renamed`.
+    /// It requires the resource `required`, unless it has its own `meta`.
+    pub fn declarations(
+        &self,
+        variant: Option<usize>,
+        is_renamed: bool,
+        required: Option<&str>,
+    ) -> String {
+        let mut blocks = self.resources.clone();
+        let is_edited = variant.is_some() || is_renamed || required.is_some();
+        let (true, Some(last)) = (is_edited, blocks.last_mut()) else {
+            return self.manifest.clone();
+        };
+        last.body.set_prefer_oneline(false);
+        if let Some(attribute) = variant.map(|index| &self.variants[index]) {
+            last.body.remove_attribute(attribute.key.as_str());
+            if !attribute.value.is_null() {
+                last.body.push(attribute.clone());
             }
-            block
-        });
-        Body::from_iter(blocks).to_string() + TRY_PREAMBLE
+        }
+        if is_renamed && let Some(label) = last.labels.last_mut() {
+            *label = format!("{}_renamed", label.as_str()).into();
+        }
+        if let Some(required) = required
+            && !last.body.has_blocks("meta")
+        {
+            last.body.extend(
+                format!("meta {{ require = [{required}] }}").parse::<Body>().unwrap_or_default(),
+            );
+        }
+        Body::from_iter(blocks).to_string()
     }
 }
 
@@ -73,12 +132,24 @@ pub fn read_try_file(file: &str, text: &str) -> Result<TryFile, Diagnostics> {
     let (mut found, mut shared) = (TryFile::default(), TryStep::default());
     for structure in body.iter() {
         match structure {
-            Structure::Attribute(it) if it.has_key("setup") => found.setup = reader.texts(it),
-            Structure::Attribute(it) if it.has_key("secret_paths") => {
-                found.secret_paths = reader.texts(it)
+            Structure::Attribute(attribute) => {
+                let list = match attribute.key.as_str() {
+                    "setup" => &mut found.setup,
+                    "reset" => &mut found.reset,
+                    "read" => &mut found.read,
+                    "bystanders" => found.bystanders.get_or_insert_default(),
+                    "kept" => &mut found.kept,
+                    "refusals" => &mut found.refusals,
+                    "secret_paths" => &mut found.secret_paths,
+                    "spoil" => &mut shared.spoil,
+                    "check" => &mut shared.check,
+                    _ => {
+                        reader.unknown_part(structure, &FILE);
+                        continue;
+                    }
+                };
+                *list = reader.texts(attribute);
             }
-            Structure::Attribute(it) if it.has_key("spoil") => shared.spoil = reader.texts(it),
-            Structure::Attribute(it) if it.has_key("check") => shared.check = reader.texts(it),
             Structure::Block(block) if block.has_ident("step") => {
                 found.steps.extend(reader.try_step(block, source.text()))
             }
@@ -111,6 +182,9 @@ impl ManifestReader<'_> {
                 Structure::Block(inner) if inner.has_ident("resource") => {
                     step.resources.push(inner.clone())
                 }
+                Structure::Block(inner) if inner.has_ident("vary") => {
+                    step.variants.extend(inner.body.attributes().cloned())
+                }
                 other => self.unknown_part(other, &STEP),
             }
         }
@@ -118,7 +192,7 @@ impl ManifestReader<'_> {
         let blanked = |(at, c): (usize, char)| {
             if c == '\n' || ranges.iter().any(|it| it.contains(&at)) { c } else { ' ' }
         };
-        step.manifest = String::from_iter(text.char_indices().map(blanked)) + TRY_PREAMBLE;
+        step.manifest = String::from_iter(text.char_indices().map(blanked));
         Some(step)
     }
 }

@@ -296,7 +296,13 @@ impl Evaluator<'_> {
             SpecialFunction::Sensitive => self.sensitive(first, at(0), span),
             SpecialFunction::Nonsensitive => self.nonsensitive(first, at(0), span),
             SpecialFunction::IsSensitive => Ok(Value::bool(first.marks().is_sensitive())),
-            SpecialFunction::Secret => self.secret(first, at(0), span),
+            SpecialFunction::IsGenerated => {
+                let (expression, mut reads) =
+                    (first.to_expression(span), runtime_model::secret::SecretReads::default());
+                reads.add(&expression);
+                Ok(Value::bool(!reads.generated.is_empty()))
+            }
+            SpecialFunction::Secret(function) => self.secret(function, first, at(0), span),
             SpecialFunction::Query(query) => self.query(query, first, at(0), span),
             SpecialFunction::File => {
                 let text = self.scope.file(&self.file_path(first, at(0))?, at(0))?;
@@ -411,6 +417,7 @@ impl Evaluator<'_> {
 
     fn secret(
         &mut self,
+        function: &str,
         name: &Value,
         written: &SourceSpan,
         span: &SourceSpan,
@@ -438,7 +445,7 @@ impl Evaluator<'_> {
             .map_err(|error: NameError| EvaluationError::fatal(written, error.to_string()))?;
         Ok(self
             .scope
-            .secret(&name, span)?
+            .secret(function, &name, span)?
             .marked(&Marks::sensitive())
             .marked(&Marks::tainted(self.scope.taint(&[]))))
     }

@@ -49,9 +49,10 @@ pub enum SpecialFunction {
     /// Removes the sensitive mark.
     Nonsensitive,
     /// Returns a secret of the node.
-    Secret,
+    Secret(&'static str),
     /// Returns true if a value is sensitive.
     IsSensitive,
+    IsGenerated,
     /// Returns the text of a file.
     File,
     /// Returns the digest or another form of a file's bytes.

@@ -1,7 +1,7 @@
 //! Descriptions of the functions that the evaluator implements.
 
 use runtime_model::node_query::NodeQuery;
-use runtime_model::secret::SECRET_FUNCTION;
+use runtime_model::secret::{GENERATED_SECRET_FUNCTION, SECRET_FUNCTION};
 
 use super::digests::DigestFormat;
 use super::function::{Function, SpecialFunction};
@@ -32,7 +32,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         SECRET_FUNCTION,
         &["name"],
         "Returns a secret of the node as a sensitive string. Only the node knows it. Its name must be known on the controller.",
-        SpecialFunction::Secret,
+        SpecialFunction::Secret(SECRET_FUNCTION),
+),
+Function::special(GENERATED_SECRET_FUNCTION, &["name"], "Like `secret`, but the first apply creates the secret on the node, with 32 random hex digits. No run changes or deletes it.", SpecialFunction::Secret(GENERATED_SECRET_FUNCTION)),
+Function::special("isgenerated", &["value"], "Returns true if the value contains a `generated_secret`, which is lost with its node.", SpecialFunction::IsGenerated,
     ),
     Function::special(
         NodeQuery::PathExists.as_str(),

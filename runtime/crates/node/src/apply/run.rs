@@ -60,6 +60,8 @@ pub struct WalkState {
     pub failed_deletions: BTreeMap<ResourceId, String>,
     /// Deletions that must wait, each with the stuck resource that has required its object.
     pub needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
+    /// Deletions whose files only runs have changed.
+    pub untouched: BTreeSet<ResourceId>,
     pub modules: BTreeMap<runtime_model::ids::TypeName, runtime_engine::Module>,
     /// Units that a resource starts or stops itself.
     pub controlled_units: BTreeSet<String>,

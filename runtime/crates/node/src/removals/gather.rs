@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{Domain, PATH};
 use host_functions::Node;
+use host_functions::retire::Retirement;
 use runtime_model::catalog::{CatalogState, Claim, DIRECTORY_QUALIFIER, REST_QUALIFIER, Resource};
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::ids::ResourceId;
 use runtime_model::properties::Properties;
-use runtime_model::report::Outcome;
 use runtime_model::secret::has_slot;
 use runtime_state::ClaimHolding;
 use runtime_state::journal::ResourceRecord;
 
 use super::commands;
 use super::decide::{Account, Departure, Heir};
+use super::history::RunTimes;
 use super::history::{ClaimsOf, LastApply, own_claim};
 use super::old_objects::{content_claims, heirs, may_be_respelled, with_real_paths};
 use crate::admission::{AdmittedBundle, AdmittedModule};
@@ -39,7 +40,8 @@ impl Undeclared<'_> {
 /// What a run knows about the manifest, the records and the node, before its first change.
 pub(super) struct Survey<'r> {
     admitted: &'r AdmittedBundle,
-    node: &'r Node,
+    node: &'r std::sync::Arc<Node>,
+    times: RunTimes<'r>,
     recorded: &'r BTreeMap<ResourceId, ResourceRecord>,
     of_other_manifests: &'r [ClaimHolding],
     last_apply: &'r LastApply,
@@ -54,7 +56,8 @@ pub(super) struct Survey<'r> {
 impl<'r> Survey<'r> {
     pub(super) fn new(
         admitted: &'r AdmittedBundle,
-        node: &'r Node,
+        node: &'r std::sync::Arc<Node>,
+        times: RunTimes<'r>,
         recorded: &'r BTreeMap<ResourceId, ResourceRecord>,
         (own, of_other_manifests): (&ClaimsOf, &'r [ClaimHolding]),
         last_apply: &'r LastApply,
@@ -64,10 +67,11 @@ impl<'r> Survey<'r> {
             resources.iter().flat_map(|it| with_real_paths(node, it.all_claims())).collect();
         let contents =
             with_real_paths(node, resources.iter().flat_map(|it| content_claims(admitted, it)));
-        let renamed = heirs(&admitted.catalog, own, |id| recorded.contains_key(id));
+        let renamed = heirs(admitted, own, |id| recorded.contains_key(id));
         Self {
             admitted,
             node,
+            times,
             recorded,
             of_other_manifests,
             last_apply,
@@ -256,23 +260,55 @@ impl<'r> Survey<'r> {
         if recorded.secrets.is_none() || has_only_credentials {
             return None;
         }
-        // An old object or a part has had the address of its successor.
-        let successor = recorded.removal.successor.as_ref();
-        let outcome = self.last_apply.outcome(id).or_else(|| self.last_apply.outcome(successor?));
+        let is_changed = self.changed_by_hand(object);
         let directory = &own_claim(id, claims)?.key;
         let listed = properties.files.iter().flatten().map(|name| format!("{directory}/{name}"));
         let claimed =
             claims.iter().filter(|claim| claim.domain == PATH).map(|it| it.key.to_string());
-        listed.chain(claimed).find_map(|path| {
-            let (_, changed_at) = self.node.file_size_and_ctime(path.as_bytes())?;
-            if changed_at > self.last_apply.ended_at {
-                Some(format!("somebody has changed `{path}` since the last run"))
-            } else if matches!(outcome, Some(Outcome::Changed | Outcome::Unchanged)) {
-                None
-            } else {
-                Some(format!("the last run has not compared `{path}` with its secret"))
+        listed
+            .chain(claimed)
+            .find(|path| is_changed(path.as_bytes()))
+            .map(|path| format!("somebody has changed `{path}` since the last run"))
+    }
+
+    /// Returns a test for a file that has changed since the resource last converged, and not in an undo.
+    fn changed_by_hand(&self, object: Undeclared<'_>) -> impl Fn(&[u8]) -> bool + use<'_, 'r> {
+        // An old object or a part has had the address of its successor.
+        let removal = &object.recorded.removal;
+        let converged = self.times.last_converged(&Vec::from_iter(
+            [object.id].into_iter().chain(&removal.successor).chain(&removal.former_addresses),
+        ));
+        move |path| {
+            self.node.file_size_and_ctime(path).is_some_and(|(_, time)| {
+                Some(time) > converged && !self.times.undos().any(|undo| undo.contains(&time))
+            })
+        }
+    }
+
+    /// Returns true if nothing but runs and undos has changed the directory that the resource fills. A module that goes by the
+    /// times of its files would take a restored file for an edited one.
+    pub(super) fn is_restored_tree(&self, object: Undeclared<'_>) -> bool {
+        const MAX_ENTRIES: usize = 100_000;
+        let mut open = Vec::from_iter(
+            object
+                .claims
+                .iter()
+                .filter(|claim| claim.qualifier == REST_QUALIFIER)
+                .filter_map(|claim| claim.key.0.strip_suffix(b"/**").map(Vec::from)),
+        );
+        if open.is_empty() || self.times.undos().next().is_none() {
+            return false;
+        }
+        let (is_changed, retirement) =
+            (self.changed_by_hand(object), Retirement::new(self.node, "", &[]));
+        for _ in 0..MAX_ENTRIES {
+            match open.pop() {
+                None => return true,
+                Some(path) if is_changed(&path) => break,
+                Some(path) => open.extend(retirement.entries(&path)),
             }
-        })
+        }
+        false
     }
 }
 

@@ -1,9 +1,11 @@
 //! What earlier runs have left on record about the objects of a manifest.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 
 use host_access::PATH;
 use runtime_model::catalog::{Catalog, Claim};
+use runtime_model::ids::RunId;
 use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_model::report::{Outcome, ResourceReport};
 use runtime_state::{ClaimHolding, MAX_STORED_RUNS, RunKind, StateView};
@@ -17,8 +19,6 @@ pub(crate) type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
 /// The newest complete apply that has a report.
 #[derive(Default)]
 pub(crate) struct LastApply {
-    /// Unix time in milliseconds.
-    pub(super) ended_at: i64,
     pub(crate) reports: BTreeMap<ResourceId, ResourceReport>,
 }
 
@@ -38,12 +38,48 @@ pub(crate) fn last_apply(view: &StateView, owner: &OwnerName) -> Result<LastAppl
             if !report.selection.is_everything() {
                 continue;
             }
-            let ended_at = run.ended_at.unwrap_or(run.began_at);
             let reports = report.resources.into_iter().map(|it| (it.id.clone(), it)).collect();
-            return Ok(LastApply { ended_at, reports });
+            return Ok(LastApply { reports });
         }
     }
     Ok(LastApply::default())
+}
+
+/// Tells from the time of a file's last change whether a run has written or compared its present content.
+pub(super) struct RunTimes<'v> {
+    view: &'v StateView,
+    /// Newest first, with their times in Unix milliseconds.
+    runs: Vec<(RunId, RunKind, RangeInclusive<i64>)>,
+}
+
+impl<'v> RunTimes<'v> {
+    pub(super) fn read(view: &'v StateView, owner: &OwnerName) -> Result<Self, NodeError> {
+        let runs = view.runs(Some(owner), MAX_STORED_RUNS)?.into_iter();
+        Ok(Self {
+            view,
+            runs: runs
+                .filter_map(|run| Some((run.run, run.kind, run.began_at..=run.ended_at?)))
+                .collect(),
+        })
+    }
+
+    /// Returns the end of the last apply in which a resource has converged. In each report, the first of its `addresses` counts.
+    pub(super) fn last_converged(&self, addresses: &[&ResourceId]) -> Option<i64> {
+        self.runs.iter().filter(|(_, kind, _)| *kind == RunKind::Apply).find_map(
+            |(run, _, time)| {
+                let report = stored_report::decode(run, &self.view.report(run).ok()??).ok()?;
+                let resource = addresses
+                    .iter()
+                    .find_map(|id| report.resources.iter().find(|resource| resource.id == **id))?;
+                matches!(resource.outcome, Outcome::Changed | Outcome::Unchanged)
+                    .then_some(*time.end())
+            },
+        )
+    }
+
+    pub(super) fn undos(&self) -> impl Iterator<Item = &RangeInclusive<i64>> {
+        self.runs.iter().filter(|(_, kind, _)| *kind == RunKind::Undo).map(|(.., time)| time)
+    }
 }
 
 /// Returns the objects that the last apply has failed to delete, with the reason.

@@ -32,10 +32,12 @@ use runtime_state::{ClaimHolding, DroppedPart, OldObjects, StateView, Store};
 pub(crate) use self::access::GatedAccess;
 use self::decide::{Account, Departure, Fate, Heir, decide};
 use self::gather::{Survey, Undeclared};
+use self::history::RunTimes;
 use self::history::{ClaimsOf, claims_by_holder, last_apply, own_claim};
 use self::old_objects::{
     dropped_parts, heirs, moved_resources, renames_left_to_rules, with_real_paths,
 };
+pub(crate) use self::order::is_nested;
 pub(crate) use self::secrets::SecretSources;
 use crate::admission::{
     AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules,
@@ -57,6 +59,8 @@ pub(crate) struct KeptObjects {
     pub(crate) stuck: Vec<ResourceReport>,
     /// Deletions that must wait, each with the stuck resource that has required its object.
     pub(crate) needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
+    /// Deletions whose files only runs have changed, so that no module needs to compare them.
+    pub(crate) untouched: BTreeSet<ResourceId>,
     pub(crate) gated_access: Vec<GatedAccess>,
     pub(crate) old: OldObjects,
     /// Result of [`history::outdated_claims`].
@@ -219,7 +223,14 @@ impl Planner<'_> {
         }
         let last_apply = last_apply(view, owner)?;
         let claims = (&inventory.own, inventory.of_other_manifests.as_slice());
-        let survey = Survey::new(admitted, node, &inventory.recorded, claims, &last_apply);
+        let survey = Survey::new(
+            admitted,
+            node,
+            RunTimes::read(view, owner)?,
+            &inventory.recorded,
+            claims,
+            &last_apply,
+        );
         for object in objects {
             let (id, claim) = (object.id, own_claim(object.id, object.claims));
             let mut departure = survey.departure(object, self.modules(id).ok().map(|it| it.module));
@@ -236,7 +247,10 @@ impl Planner<'_> {
                 }
             }
             match decide(&departure) {
-                Fate::Delete => deleted.push(object),
+                Fate::Delete => {
+                    kept.untouched.extend(survey.is_restored_tree(object).then(|| id.clone()));
+                    deleted.push(object);
+                }
                 Fate::LeaveInPlace(None) => {}
                 Fate::LeaveInPlace(Some(why)) => {
                     let is_news = last_apply.outcome(id).is_some()
@@ -406,6 +420,29 @@ impl Planner<'_> {
         Ok(TypeModules { module, providers: builtins.providers.get(name) })
     }
 
+    /// Returns true if this run may change a link above the path of `deletion`, which would then reach another file.
+    fn may_redirect(&self, deletion: &Resource) -> bool {
+        let is_above = |link: &Claim| {
+            deletion.claims.iter().any(|claim| {
+                claim
+                    .key
+                    .0
+                    .strip_prefix(link.key.0.as_slice())
+                    .is_some_and(|rest| rest.starts_with(b"/"))
+            })
+        };
+        let is_as_recorded = |resource: &Resource| {
+            self.view.recorded(&self.admitted.catalog.owner, &resource.id).is_ok_and(|last| {
+                last.is_some_and(|last| resource.state.desired() == Some(&last.inputs))
+            })
+        };
+        self.admitted
+            .catalog
+            .resources
+            .iter()
+            .any(|resource| resource.claims.iter().any(is_above) && !is_as_recorded(resource))
+    }
+
     fn last_refresh(&self, id: &ResourceId, recorded: &ResourceRecord) -> Option<Deletion> {
         let modules = self.modules(id).ok()?;
         let (module, resource) = (modules.module, last_refresh(id, recorded, modules)?);
@@ -448,10 +485,10 @@ impl Planner<'_> {
         // A key or a sudo rule must not outlive its declaration only because a link is on its path.
         let gives_access = recorded.removal.access.is_some();
         let revokes_entry = gives_access && resource.claims.iter().any(Claim::is_on_part_of_file);
-        let deleted = match gives_access {
-            true => with_real_paths(&self.context.node, &resource.claims),
-            false => resource.claims.clone(),
-        };
+        let mut deleted = with_real_paths(&self.context.node, &resource.claims);
+        if !gives_access && deleted.len() > resource.claims.len() && self.may_redirect(&resource) {
+            deleted.clone_from(&resource.claims);
+        }
         match uncovered_claim(id, claims, &deleted) {
             Some(_) if follows_home || revokes_entry => {}
             Some(other) if other.domain == PATH => {
@@ -639,9 +676,8 @@ pub(crate) fn renamed_records(
     let recorded = view.recorded_of(&admitted.catalog.owner)?;
     let (own, _) = claims_by_holder(view, &admitted.catalog.owner)?;
     let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;
-    let mut renamed = heirs(&admitted.catalog, &own, |id| {
-        recorded.contains_key(id) || interrupted.contains_key(id)
-    });
+    let mut renamed =
+        heirs(admitted, &own, |id| recorded.contains_key(id) || interrupted.contains_key(id));
     rename(&mut renamed, moved);
     Ok(renamed
         .into_iter()
@@ -652,17 +688,16 @@ pub(crate) fn renamed_records(
 /// Returns a claim of the kind that names the object, but on something that the deletion does not
 /// cover, such as the destination of a link. Backups (`PATH.~1~`) stay, so their claims do not
 /// count.
-///
-/// The real path of an object below a symbolic link counts on purpose: the link may lead elsewhere
-/// by the time of the deletion.
 fn uncovered_claim<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Option<&'c Claim> {
     let own = own_claim(id, deleted)?;
     let backup = [own.key.0.as_slice(), b".~"].concat();
     // Of a file that the resource had to itself, only the declared keys go.
     let is_covered = |claim: &Claim| {
-        deleted
-            .iter()
-            .any(|other| other.covers(claim) || (own.is_on_part_of_file() && claim.covers(other)))
+        deleted.iter().any(|other| {
+            other.covers(claim)
+                || (own.is_on_part_of_file() && claim.covers(other))
+                || (other.key == claim.key && other.qualifier.is_empty())
+        })
     };
     held.iter().find(|claim| {
         claim.domain == own.domain && !claim.key.0.starts_with(&backup) && !is_covered(claim)

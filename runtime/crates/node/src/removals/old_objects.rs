@@ -10,8 +10,7 @@ use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::{Module, canonical_json, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    Catalog, CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER,
-    Resource,
+    CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER, Resource,
 };
 use runtime_model::description::ABSENT;
 use runtime_model::digest::AssetDigest;
@@ -47,7 +46,13 @@ pub(crate) fn moved_resources(
             held.domain == claim.domain
                 || (held.domain == PATH && claim.domain != Domain::User.as_str())
         };
-        let is_shared = |held: &Claim| resource.all_claims().any(|claim| claim.overlaps(held));
+        // A share of a directory does not include the files that others have there.
+        let are_neighbours = |new: &Claim, old: &Claim| {
+            new.is_on_part_of_file() != old.is_on_part_of_file() && new.can_coexist_with(old)
+        };
+        let is_shared = |held: &Claim| {
+            resource.all_claims().any(|claim| claim.overlaps(held) && !are_neighbours(claim, held))
+        };
         let is_other = held.domain == claim.domain
             && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
             && !own[id].iter().filter(is_part).any(is_shared);
@@ -65,9 +70,19 @@ pub(crate) fn may_be_respelled(old: &Claim, new: &Claim) -> bool {
     old.key == new.key && name(old).is_some() && name(old) == name(new)
 }
 
+/// Returns true if the object is one part of a file, and no list of parts. Its claims are then names of the same part.
+pub(super) fn has_single_part(admitted: &AdmittedBundle, resource: &Resource) -> bool {
+    let (module, desired) =
+        (admitted.modules.get(&resource.id.type_name), resource.state.desired());
+    resource.claims.iter().all(Claim::is_on_part_of_file)
+        && module.zip(desired).is_some_and(|(admitted, desired)| {
+            attribute_with_parts(&admitted.module, &desired.json()).is_none()
+        })
+}
+
 /// Returns the resources whose object another one of their type declares now, each with that heir.
 pub(crate) fn heirs(
-    catalog: &Catalog,
+    admitted: &AdmittedBundle,
     own: &ClaimsOf,
     is_recorded: impl Fn(&ResourceId) -> bool,
 ) -> BTreeMap<ResourceId, ResourceId> {
@@ -81,15 +96,28 @@ pub(crate) fn heirs(
             .filter(|held| Some(&held.domain) == domain)
             .any(|held| resource.all_claims().any(|claim| claim.overlaps(held)))
     };
-    let (keeping, others): (Vec<_>, Vec<_>) = catalog.resources.iter().partition(keeps_object);
+    let (keeping, others): (Vec<_>, Vec<_>) =
+        admitted.catalog.resources.iter().partition(keeps_object);
     let keeping: BTreeSet<&ResourceId> = keeping.into_iter().map(|resource| &resource.id).collect();
     let new = others.into_iter().filter(|resource| !resource.is_removal);
     let mut new: BTreeMap<_, _> = new
-        .filter_map(|it| Some(((&it.id.type_name, own_claim(&it.id, it.all_claims())?), &it.id)))
+        .filter_map(|it| Some(((&it.id.type_name, own_claim(&it.id, it.all_claims())?), it)))
         .collect();
     let left = own.iter().filter(|(id, _)| is_recorded(id) && !keeping.contains(id));
     left.filter_map(|(id, claims)| {
-        Some((id.clone(), new.remove(&(&id.type_name, own_claim(id, claims)?))?.clone()))
+        let own = own_claim(id, claims)?;
+        let shares_name = |heir: &Resource| {
+            heir.id.type_name == id.type_name
+                && heir.claims.iter().any(|claim| claims.contains(claim))
+                && has_single_part(admitted, heir)
+        };
+        let heir = match new.remove(&(&id.type_name, own)) {
+            None if own.is_on_part_of_file() => {
+                new.extract_if(.., |_, heir| shares_name(heir)).next()?.1
+            }
+            heir => heir?,
+        };
+        Some((id.clone(), heir.id.clone()))
     })
     .collect()
 }
@@ -133,7 +161,7 @@ pub(crate) fn renames_left_to_rules(
     }
     if !resources.is_empty() {
         // An heir gets another record, so it cannot replace its old object.
-        for heir in heirs(&admitted.catalog, &own()?, |_| true).values() {
+        for heir in heirs(admitted, &own()?, |_| true).values() {
             resources.remove(heir);
         }
     }

@@ -11,6 +11,7 @@ use runtime_state::journal::{Removal, ResourceRecord};
 
 use super::gather::may_take_over;
 use super::history::own_claim;
+use super::old_objects::has_single_part;
 use crate::admission::AdmittedBundle;
 
 /// Two resources, of which the first has its turn first.
@@ -84,14 +85,16 @@ impl<'r> Orders<'r> {
     /// The old object of a resource that names another one goes once the new one exists.
     fn of_successor(&self, deletion: &'r Resource) -> Vec<Order<'r>> {
         let removal = self.removal(deletion);
-        let is_nested = |old: &Claim, new: &Claim| {
-            old.is_on_part_of_file()
-                && old.key == new.key
-                && (is_within(&old.qualifier, &new.qualifier)
-                    || is_within(&new.qualifier, &old.qualifier))
-        };
         match removal.successor.as_ref().and_then(|id| self.declared.get(id)) {
             None => Vec::new(),
+            // Such a line is deleted by its pattern, which may also match its successor.
+            Some(new)
+                if (removal.access.is_some() || self.recorded[&deletion.id].secrets.is_some())
+                    && has_single_part(self.admitted, new)
+                    && path_of(deletion) == path_of(new) =>
+            {
+                vec![(&deletion.id, &new.id)]
+            }
             // A revoked key waits for nothing that may fail.
             Some(_) if removal.access.is_some() => Vec::new(),
             // A value is in the way of the values that are nested under its name.
@@ -215,6 +218,12 @@ impl<'r> Orders<'r> {
         });
         objects.chain(new).map(|later| (&deletion.id, &later.id)).collect()
     }
+}
+
+pub(crate) fn is_nested(old: &Claim, new: &Claim) -> bool {
+    old.is_on_part_of_file()
+        && old.key == new.key
+        && (is_within(&old.qualifier, &new.qualifier) || is_within(&new.qualifier, &old.qualifier))
 }
 
 fn path_of(resource: &Resource) -> Option<&[u8]> {

@@ -112,12 +112,21 @@ pub(crate) fn notes(
                 .flat_map(|resource| content_claims(admitted, resource))
                 .any(|other| other.covers(claim))
     };
+    let keeps_a_name = |held: &[Claim]| {
+        held.iter().all(Claim::is_on_part_of_file)
+            && resources.iter().any(|resource| {
+                resource.claims.iter().any(|claim| held.contains(claim))
+                    && super::old_objects::has_single_part(admitted, resource)
+            })
+    };
     let mut files = Vec::new();
     let by_id = LazyCell::new(|| {
         BTreeMap::from_iter(resources.iter().map(|resource| (&resource.id, resource)))
     });
-    let held =
-        outdated.iter().flat_map(|(id, held)| held.iter().map(|claim| (id.clone(), claim.clone())));
+    let held = outdated
+        .iter()
+        .filter(|(_, held)| !keeps_a_name(held))
+        .flat_map(|(id, held)| held.iter().map(|claim| (id.clone(), claim.clone())));
     for (resource, claim) in held {
         // A resource that `control` skips on every node has no claims, but is still declared.
         let is_skipped = by_id.get(&resource).is_some_and(|it| it.state == CatalogState::Skipped)

@@ -17,6 +17,21 @@ pub enum SecretError {
     #[error("this node has no secret `{name}`: `{}` does not exist", display_path(path))]
     Missing { name: SecretName, path: PathBuf },
     #[error(
+        "the generated secret `{}` is missing, and earlier runs have used it",
+        display_path(path)
+    )]
+    Lost { path: PathBuf, record: PathBuf },
+    #[error(
+        "the secret `{name}` cannot be generated in an image, since all its copies would share it"
+    )]
+    InImage { name: SecretName },
+    #[error("cannot generate the secret `{}`", display_path(path))]
+    NotGenerated {
+        path: PathBuf,
+        #[source]
+        source: std::io::Error,
+    },
+    #[error(
         "`{}` belongs to user id {owner}, but must belong to root or the current user",
         display_path(path)
     )]
@@ -58,7 +73,14 @@ impl SecretError {
             Self::TooLarge { .. } | Self::NotText { .. } => {
                 Some("a secret is a short text, such as a password or a key".to_owned())
             }
-            Self::Io { .. } => None,
+            Self::Lost { record, .. } => Some(format!(
+                "restore it from a backup; to get a new value instead, delete `{}`",
+                display_path(record)
+            )),
+            Self::InImage { .. } => {
+                Some("apply the resources that read it on each machine".to_owned())
+            }
+            Self::Io { .. } | Self::NotGenerated { .. } => None,
         }
     }
 }

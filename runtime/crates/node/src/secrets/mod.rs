@@ -2,9 +2,10 @@
 //!
 //! [`read`] returns the secrets that a bundle names. It accepts a file only if no user except root
 //! and the user of this process could have written or read it. Policy decides which resources may
-//! use a secret. Nothing here writes one.
+//! use a secret.
 
 mod error;
+pub(crate) mod generated;
 
 use std::collections::BTreeMap;
 use std::fs::File;

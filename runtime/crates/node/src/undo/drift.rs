@@ -57,7 +57,8 @@ fn has_drifted(session: &Session<'_>, owner: &OwnerName, id: &ResourceId) -> Opt
             .await
             .ok()?
         {
-            CheckResult::InSync(_) => Some(false),
+            _ if attempt.host().missing_answer.is_some() => None,
+CheckResult::InSync(_) => Some(false),
             CheckResult::NeedsApply(_) => Some(true),
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => None,
         }

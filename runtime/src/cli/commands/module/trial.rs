@@ -25,19 +25,6 @@ pub(in crate::cli) struct TrialInput {
     pub(in crate::cli) text: String,
 }
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(in crate::cli) enum TrialRule {
-    PlanChangesNothing,
-    Converges,
-    PlanWasTrue,
-    SecondRunIdle,
-    Repairs,
-    Recovers,
-    Deletes,
-    SecretStays,
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "status", content = "reason")]
 pub(in crate::cli) enum Verdict {
@@ -50,7 +37,7 @@ pub(in crate::cli) enum Verdict {
 struct RuleResult {
     /// Empty for a rule about all steps.
     step: String,
-    rule: TrialRule,
+    rule: String,
     #[serde(flatten)]
     verdict: Verdict,
 }
@@ -71,8 +58,8 @@ impl TrialReport {
     }
 
     #[cfg(target_os = "linux")]
-    pub(in crate::cli) fn add(&mut self, step: &str, rule: TrialRule, verdict: Verdict) {
-        self.rules.push(RuleResult { step: step.to_owned(), rule, verdict });
+    pub(in crate::cli) fn add(&mut self, step: &str, rule: &str, verdict: Verdict) {
+        self.rules.push(RuleResult { step: step.to_owned(), rule: rule.to_owned(), verdict });
     }
 
     fn answer(&self) -> CommandResult {
@@ -89,7 +76,7 @@ impl TrialReport {
                     Verdict::NotTried(reason) => (2, "not tried", Some(reason)),
                 };
                 counts[index] += 1;
-                lines.push(format!("  {word:9}  {}", json!(rule).as_str().unwrap_or_default()));
+                lines.push(format!("  {word:9}  {}", line(rule)));
                 lines.extend(reason.iter().flat_map(|reason| paragraph("     ", reason, "      ")));
             }
         }

@@ -13,7 +13,7 @@ use runtime_model::description::{LABEL_RULE, is_label};
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
 use runtime_model::node_query::NodeQuery;
-use runtime_model::secret::SECRET_FUNCTION;
+use runtime_model::secret::is_secret_function;
 
 use super::evaluation_stack::{EvaluationFrame, EvaluationStack};
 use super::roles::{expand_role_relations, with_member};
@@ -488,7 +488,7 @@ fn deferred_value_error(attribute: &str, expression: &Expression) -> EvaluationE
                 let hint = "use constant keys, and the function in `control`";
                 (format!("only the node can answer `{}`", query.as_str()), hint)
             }
-            ExpressionKind::Call { name, .. } if name == SECRET_FUNCTION => {
+            ExpressionKind::Call { name, .. } if is_secret_function(name) => {
                 let hint =
                     "use constant keys, and read the secret in an attribute: `secret(each.key)`";
                 ("a secret is known only on the node".to_owned(), hint)

@@ -285,10 +285,20 @@ impl<'a> ResourceTurn<'a> {
             }
             self.note_memory(attempt.memory_used());
             self.report.log.extend(attempt.host().take_log());
+            if let Some(reason) = attempt.host().shortfall.take()
+                && matches!(self.report.outcome, Outcome::Changed | Outcome::Unchanged)
+            {
+                (self.report.outcome, self.report.reason) = (Outcome::Stuck, Some(reason));
+            }
             if let AfterCheck::Finished = next? {
                 break;
             }
         }
+        // The check and the verification of a module give the same warnings.
+        let mut warnings = std::collections::BTreeSet::new();
+        self.report
+            .log
+            .retain(|line| !line.starts_with("warning: ") || warnings.insert(line.clone()));
         self.finish_deletion(departing_user);
         self.run.traces.module_ended();
         self.report_open_obligations().await
@@ -402,6 +412,13 @@ impl<'a> ResourceTurn<'a> {
             }
         }
         match result {
+            Err(error) if self.run.mode == RunMode::Noop && self.follows_nested_deletion() => {
+                self.end(
+                    Outcome::CannotPlan,
+                    Action::Skip,
+                    format!("an old value must be deleted first: {error}"),
+                );
+            }
             Err(error) => {
                 self.fail_call(ReportedPhase::Check, error, attempt);
                 self.note_obstacle();

@@ -1,6 +1,8 @@
 //! Reads and writes the recorded state of a resource.
 
+use host_access::PATH;
 use runtime_engine::declaration::comparison::StateComparison;
+use runtime_engine::on_large_stack;
 use runtime_engine::{InSyncReading, PriorState, canonical_json};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Removed;
@@ -12,6 +14,7 @@ use runtime_state::journal::{JournalError, Removal, ResourceRecord};
 use serde_json::Value as Json;
 
 use super::ResourceTurn;
+use crate::removals::history::own_claim;
 
 impl ResourceTurn<'_> {
     pub(super) fn record(
@@ -68,8 +71,14 @@ impl ResourceTurn<'_> {
                 || self.run.node.path_exists(&path.0).unwrap_or(true)
         };
         let new = self.created_paths.iter().cloned().map(Key);
-        removal.created_paths =
-            earlier.into_iter().flatten().filter(exists).cloned().chain(new).collect();
+        removal.created_paths = earlier
+            .into_iter()
+            .flatten()
+            .chain(self.inherited_paths())
+            .filter(exists)
+            .cloned()
+            .chain(new)
+            .collect();
         removal.former_addresses = self
             .recorded()
             .map(|recorded| recorded.removal.former_addresses.clone())
@@ -110,9 +119,44 @@ impl ResourceTurn<'_> {
             false => {
                 self.has_recorded_id()
                     || StateComparison(self.resolved.module()).has_same_name(&last, &desired)
+                    || self.has_same_file(&last)
             }
         };
         last["ensure"] != ABSENT && desired["ensure"] != ABSENT && is_same()
+    }
+
+    /// Returns true if the object is a whole file, and `last` has named the same. Other names of the object, such as the
+    /// parameters in that file, may have changed.
+    fn has_same_file(&self, last: &Json) -> bool {
+        let (module, id) = (self.resolved.module(), self.resolved.id());
+        let file = own_claim(id, &self.resolved.resource().claims)
+            .filter(|claim| claim.domain == PATH && claim.qualifier.is_empty());
+        module.is_builtin()
+            && file.is_some()
+            && on_large_stack(|| module.validate(last))
+                .is_ok_and(|last| own_claim(id, &last.footprint.claims) == file)
+    }
+
+    /// Returns the paths that runs have created for earlier objects of this resource, and that hold its present object.
+    fn inherited_paths(&self) -> impl Iterator<Item = &Key> {
+        let deletions = (!self.run.removed_paths.is_empty()
+            && self.report.action != Action::Unchanged)
+            .then(|| self.run.recorded.values());
+        let old_objects = deletions
+            .into_iter()
+            .flatten()
+            .filter(|record| record.removal.successor.as_ref() == Some(self.resolved.id()));
+        let holds_object = |path: &&Key| {
+            self.resolved.claims().any(|claim| {
+                claim.key.0.strip_prefix(path.0.as_slice()).is_some_and(|rest| {
+                    rest.starts_with(b"/") || (rest.is_empty() && claim.is_on_part_of_file())
+                })
+            })
+        };
+        old_objects
+            .chain(self.recorded())
+            .flat_map(|record| &record.removal.created_paths)
+            .filter(holds_object)
     }
 
     /// Returns true if the resource has no object but the effect of a command.

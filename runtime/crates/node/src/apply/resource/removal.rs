@@ -18,7 +18,7 @@ use runtime_state::journal::Removal;
 use super::ResourceTurn;
 use super::identity::other_object_reason;
 use crate::removals::decide::{Departure, Fate, REMOVE_BY_HAND, decide};
-use crate::removals::{commands, stuck_report};
+use crate::removals::{commands, is_nested, stuck_report};
 use crate::resolve::is_configuration_slot;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
@@ -31,6 +31,16 @@ const LOST_SECRET: &str =
 impl ResourceTurn<'_> {
     pub(super) fn is_undeclared(&self) -> bool {
         self.resolved.is_removal() && !self.is_replacement
+    }
+
+    /// Returns true if this run first deletes a value that is in the way of this resource's values.
+    pub(super) fn follows_nested_deletion(&self) -> bool {
+        let mut deleted = self
+            .resolved
+            .other_resources()
+            .filter(|other| other.is_removal)
+            .flat_map(|other| &other.claims);
+        deleted.any(|old| self.resolved.claims().any(|new| is_nested(old, new)))
     }
 
     fn retirement(&self) -> Retirement {
@@ -96,7 +106,10 @@ impl ResourceTurn<'_> {
             ..Departure::default()
         };
         // The comparison runs the module, so it comes only if nothing else decides.
-        if decide(&departure) == Fate::Delete && !departure.gives_access {
+        if decide(&departure) == Fate::Delete
+            && !departure.gives_access
+            && !self.run.untouched.contains(self.resolved.id())
+        {
             departure.change = self.change_since_last_run().await;
         }
         match decide(&departure) {
@@ -436,12 +449,7 @@ impl ResourceTurn<'_> {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object_reason(self.selectors())),
             // The deletion fails too, if it needs the missing secret.
-            (_, Err(_))
-                if has_only_credentials
-                    || (!is_comparable && !self.resolved.module().is_builtin()) =>
-            {
-                None
-            }
+            (_, Err(_)) if has_only_credentials || !is_comparable => None,
             _ if !is_comparable && has_id => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
                 // A deletion is meant to end a password, so it does not matter who has set it.

@@ -1,0 +1,516 @@
+//! Takes a machine through one sequence, and checks the laws after each event.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::rc::Rc;
+
+use runtime_controller::manifest_tests::TryFile;
+use runtime_model::catalog::{Catalog, Resource};
+use runtime_model::description::ABSENT;
+use runtime_model::ids::RunId;
+use runtime_model::report::{Action, LEFT_IN_PLACE, NoteKind, Outcome, Report, ResourceReport};
+
+use super::observation::{Facts, Observation, permits};
+use super::{Event, Law, LawError, Laws, RunResult, manifest};
+
+/// A resource that fails, and changes nothing.
+const NEIGHBOUR: &str =
+    "\nresource \"file\" \"failing\" {\n  path = \"/no-such-directory/file\"\n}\n";
+
+/// Number of facts or paths in one message.
+const MAX_LISTED: usize = 8;
+
+/// A step of the file, or one of its variants.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Declaration {
+    pub(super) step: usize,
+    pub(super) variant: Option<usize>,
+}
+
+impl Declaration {
+    pub(super) fn after(self, event: Event, file: &TryFile) -> Self {
+        match event {
+            Event::Declare(step) => Self { step: step % file.steps.len(), variant: None },
+            Event::Change(variant) | Event::FailNeighbour { variant, .. } => Self {
+                variant: variant.checked_rem(file.steps[self.step].varied_attributes().len()),
+                ..self
+            },
+            _ => self,
+        }
+    }
+}
+
+/// An apply that an undo can roll back.
+struct PastRun {
+    before: Observation,
+    /// True if its plan has said that an undo cannot roll it back.
+    is_irreversible: bool,
+}
+
+pub(super) struct Life<'l, 't> {
+    laws: &'l mut Laws<'t>,
+    deletes: bool,
+    declaration: Declaration,
+    is_renamed: bool,
+    start: Observation,
+    now: Observation,
+    /// The catalogs of all runs so far. A run may delete what an earlier one has declared.
+    catalogs: Vec<Rc<Catalog>>,
+    /// The runs since the last change that no undo takes back.
+    past_runs: BTreeMap<RunId, PastRun>,
+    /// Facts and paths that may stay: a person has made them, or a run has said that it cannot remove them.
+    excused: Facts,
+    has_drifted: bool,
+    /// The law that the next apply breaks if it does not converge.
+    due: Law,
+    /// The manifests and commands so far.
+    history: String,
+}
+
+impl<'l, 't> Life<'l, 't> {
+    pub(super) fn new(laws: &'l mut Laws<'t>, start: Observation, deletes: bool) -> Self {
+        Self {
+            laws,
+            deletes,
+            declaration: Declaration::default(),
+            is_renamed: false,
+            now: start.clone(),
+            start,
+            catalogs: Vec::new(),
+            past_runs: BTreeMap::new(),
+            excused: Facts::new(),
+            has_drifted: false,
+            due: Law::Converges,
+            history: format!("# with removed = \"{}\"\n", if deletes { "delete" } else { "keep" }),
+        }
+    }
+
+    pub(super) fn run(mut self, events: &[Event]) -> Result<(), LawError> {
+        for event in events {
+            self.declaration = self.declaration.after(*event, self.laws.file);
+            self.is_renamed ^= *event == Event::Rename;
+            match *event {
+                Event::Declare(_) | Event::Change(_) | Event::Rename | Event::DeclareAgain => {
+                    self.declare()?
+                }
+                Event::Remove => self.remove()?,
+                Event::Drift(command) => self.drift(command)?,
+                Event::FailNeighbour { is_required, .. } => {
+                    self.apply(
+                        &(self.declarations(is_required.then_some("file.failing")) + NEIGHBOUR),
+                    )?
+                    .ok();
+                    self.due = Law::Cures;
+                }
+                Event::Undo => self.undo()?,
+            }
+        }
+        Ok(())
+    }
+
+    fn declarations(&self, required: Option<&str>) -> String {
+        self.laws.file.steps[self.declaration.step].declarations(
+            self.declaration.variant,
+            self.is_renamed,
+            required,
+        )
+    }
+
+    fn declare(&mut self) -> Result<(), LawError> {
+        let (due, file) = (self.due, self.laws.file);
+        let Some(report) = self.converge(&self.declarations(None))? else { return Ok(()) };
+        if self.declaration.variant.is_none() {
+            for command in &file.steps[self.declaration.step].check {
+                let end = self.laws.testbed.script(command)?;
+                self.forbid(
+                    due,
+                    &format!("`{command}` of `check` ends with"),
+                    (!end.status.success()).then(|| end.failure()),
+                )?;
+            }
+            let is_blind =
+                due == Law::Repairs && file.read.is_empty() && report.summary().changed == 0;
+            self.forbid(
+                due,
+                "after a change by hand",
+                is_blind.then_some("the apply finds nothing to do"),
+            )?;
+        }
+        self.check_absence(&report)?;
+        if self.catalogs.last().is_some_and(|catalog| catalog.resources.iter().any(is_absent)) {
+            // `absent` keeps the directories around an object, and no later run deletes them.
+            self.excused.extend(self.now.files.keys().cloned());
+        }
+        let Some(Some(alone)) = self.laws.references.get(&self.declaration) else { return Ok(()) };
+        let law = if due == Law::Converges { Law::WayDoesNotMatter } else { due };
+        let (start, now) = (&self.start.facts, &self.now.facts);
+        self.forbid(law, "this manifest alone would also give", &(alone - start) - now)?;
+        self.forbid(law, "this manifest alone would remove", &(start - alone) & now)?;
+        self.forbid_leftovers(
+            law,
+            now.iter().filter(|fact| !alone.contains(*fact) && !start.contains(*fact)),
+        )
+    }
+
+    /// The deletion of an object that is declared absent leaves none of its new files.
+    fn check_absence(&self, report: &Report) -> Result<(), LawError> {
+        let is_deleted = |resource: &&Resource| {
+            is_absent(resource)
+                && report
+                    .resources
+                    .iter()
+                    .any(|done| done.id == resource.id && done.action == Action::Delete)
+        };
+        let deleted = self
+            .catalogs
+            .last()
+            .into_iter()
+            .flat_map(|catalog| &catalog.resources)
+            .filter(is_deleted);
+        for claim in
+            deleted.flat_map(Resource::all_claims).filter(|claim| !claim.is_on_part_of_file())
+        {
+            let key = claim.key.to_string();
+            let is_claimed = |path: &String| {
+                key.strip_suffix("**").map_or(*path == key, |tree| path.starts_with(tree))
+            };
+            self.forbid_leftovers(
+                Law::Deletes,
+                self.new_paths().filter(|path| {
+                    is_claimed(path) && !self.now.files[*path].attributes.starts_with('d')
+                }),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self) -> Result<(), LawError> {
+        let before = self.now.clone();
+        let Some(report) = self.converge("")? else { return Ok(()) };
+        if !self.deletes {
+            return self.forbid(
+                Law::Deletes,
+                "nothing may be deleted, but these have changed",
+                &before.facts_with_files() ^ &self.now.facts_with_files(),
+            );
+        }
+        // A file that a run or a person has replaced since the start may be a new object.
+        let is_lost = |path: &&String| {
+            before.files.get(*path) == self.start.files.get(*path)
+                && !self.now.files.contains_key(*path)
+                && !self.is_kept(path)
+        };
+        self.forbid(
+            Law::Deletes,
+            "these were there before the first run",
+            self.start.files.keys().filter(is_lost),
+        )?;
+        self.forbid_leftovers(Law::Deletes, self.now.facts.difference(&self.start.facts))?;
+        if serde_json::json!(report).to_string().contains(LEFT_IN_PLACE) {
+            self.excused.extend(self.now.files.keys().cloned());
+        }
+        self.forbid_leftovers(Law::Deletes, self.new_paths())
+    }
+
+    fn drift(&mut self, index: usize) -> Result<(), LawError> {
+        let commands = &self.laws.file.steps[self.declaration.step].spoil;
+        let Some(command) = index.checked_rem(commands.len()).map(|index| &commands[index]) else {
+            return Ok(());
+        };
+        self.history += &format!("# by hand: {command}\n");
+        // The command fails if its object is missing.
+        if self.laws.testbed.script(command)?.status.success() {
+            self.due = Law::Repairs;
+        }
+        let before = self.observe()?;
+        self.excused.extend(
+            self.now
+                .facts
+                .difference(&before.facts)
+                .chain(self.now.changed_paths(&before))
+                .cloned(),
+        );
+        self.start.bystanders.retain(|fact| self.now.bystanders.contains(fact));
+        self.has_drifted = true;
+        self.past_runs.clear();
+        Ok(())
+    }
+
+    fn undo(&mut self) -> Result<(), LawError> {
+        self.history += "# runtime undo\n";
+        let result = self.laws.testbed.undo()?;
+        self.observe()?;
+        self.check_any_run(&result)?;
+        self.due = Law::Converges;
+        let report = match result {
+            Ok(report) => report,
+            Err(error) => {
+                return self.forbid(
+                    Law::Undoes,
+                    "the undo fails",
+                    (!self.past_runs.is_empty()).then_some(error),
+                );
+            }
+        };
+        let past = report.notes.iter().find_map(|note| match &note.kind {
+            Some(NoteKind::Undoes { run, .. }) => self.past_runs.remove(run),
+            _ => None,
+        });
+        let problems = problems(&report);
+        match past {
+            Some(past) if problems.is_empty() => {
+                let differences = &past.before.facts_with_files() ^ &self.now.facts_with_files();
+                // `kept` excuses what is left, but no fact that is missing.
+                let is_wrong =
+                    |fact: &&String| past.before.facts.contains(*fact) || !self.is_kept(fact);
+                return self.forbid(
+                    Law::Undoes,
+                    "these differ from the state before that run",
+                    differences.iter().filter(is_wrong),
+                );
+            }
+            Some(past) if !past.is_irreversible => self.forbid(
+                Law::Undoes,
+                "the plan has not warned of this",
+                problems.iter().filter(|problem| !self.is_refusal(problem)),
+            )?,
+            _ => {}
+        }
+        self.past_runs.clear();
+        self.excuse_all();
+        Ok(())
+    }
+
+    /// Applies a right manifest. Returns `None` if the run has refused it for a documented reason.
+    fn converge(&mut self, declarations: &str) -> Result<Option<Report>, LawError> {
+        let due = std::mem::replace(&mut self.due, Law::Converges);
+        let result = self.apply(declarations)?;
+        let problems = result.as_ref().map_or_else(|error| vec![error.clone()], problems);
+        if !problems.is_empty() {
+            // An object that a person has changed is stuck, and not deleted.
+            let is_documented = |problem: &String| {
+                self.is_refusal(problem) || (self.has_drifted && is_blame(problem))
+            };
+            if !problems.iter().any(is_documented) {
+                self.forbid(due, "the apply fails", &problems)?;
+            }
+            self.due = Law::Cures;
+            self.excuse_all();
+            return Ok(None);
+        }
+        let plan = self.laws.testbed.converge("plan", &manifest(declarations, self.deletes))?;
+        let planned =
+            plan.iter().flat_map(|plan| &plan.resources).filter(|resource| resource.is_planned());
+        let planned = planned.map(|resource| format!("`{}`: {}", resource.id, work(resource)));
+        self.forbid(Law::SecondRunIdle, "the next plan is not empty", planned.chain(fault(&plan)))?;
+        Ok(result.ok())
+    }
+
+    /// Plans and applies, and checks the laws that also hold for a run that fails.
+    fn apply(&mut self, declarations: &str) -> Result<RunResult, LawError> {
+        self.history +=
+            if declarations.is_empty() { "# apply without resources\n" } else { "# apply\n" };
+        self.history.extend(
+            declarations
+                .lines()
+                .map(str::trim_end)
+                .filter(|line| !line.is_empty())
+                .flat_map(|line| [line, "\n"]),
+        );
+        let text = manifest(declarations, self.deletes);
+        self.catalogs.push(self.laws.testbed.compile(&text)?);
+        let plan = self.laws.testbed.converge("plan", &text)?;
+        let planned = plan.as_ref().map_or(&[][..], |plan| &plan.resources);
+        let denied = planned.iter().filter(|resource| {
+            resource.failure.as_ref().is_some_and(|failure| failure.is_change_in_check)
+        });
+        self.forbid(
+            Law::PlanChangesNothing,
+            "the plan tries a change",
+            denied.map(runtime_report::failure_text),
+        )?;
+        let before = self.observe()?;
+        self.forbid(
+            Law::PlanChangesNothing,
+            "the plan has changed",
+            before
+                .facts
+                .symmetric_difference(&self.now.facts)
+                .chain(before.changed_paths(&self.now)),
+        )?;
+
+        let result = self.laws.testbed.converge("apply", &text)?;
+        self.observe()?;
+        self.check_any_run(&result)?;
+        let changed = before.changed_paths(&self.now);
+        self.forbid(
+            Law::KeepsToEffects,
+            "no effect of a resource covers",
+            changed.iter().filter(|path| !self.is_in_effects(path) && !self.is_kept(path)),
+        )?;
+        let Ok(report) = &result else { return Ok(result) };
+        if problems(report).is_empty() {
+            self.forbid(
+                Law::PlanWasTrue,
+                "the plan was wrong",
+                untruths(planned, report).chain(plan.as_ref().err().cloned()),
+            )?;
+            if report.summary().changed == 0 {
+                self.forbid(
+                    Law::PlanWasTrue,
+                    "the apply reports no change, but has changed",
+                    changed,
+                )?;
+            }
+        }
+        if let Some(run) = report.run.clone()
+            && report.summary().changed > 0
+        {
+            self.laws.changing_runs += 1;
+            let is_irreversible = planned.iter().any(|resource| resource.irreversible.is_some());
+            self.past_runs.insert(run, PastRun { before, is_irreversible });
+        }
+        Ok(result)
+    }
+
+    fn check_any_run(&self, result: &RunResult) -> Result<(), LawError> {
+        self.forbid(
+            Law::BystandersSurvive,
+            "these are lost",
+            self.start.bystanders.difference(&self.now.bystanders),
+        )?;
+        let (false, Ok(report)) = (self.has_drifted, result) else { return Ok(()) };
+        let drifted = report
+            .resources
+            .iter()
+            .filter(|resource| resource.drift)
+            .map(|resource| format!("`{}` has drifted", resource.id));
+        self.forbid(
+            Law::BlamesNobody,
+            "nothing was changed by hand",
+            drifted.chain(problems(report).into_iter().filter(|problem| is_blame(problem))),
+        )
+    }
+
+    /// Looks at the machine again, and returns its earlier state.
+    fn observe(&mut self) -> Result<Observation, LawError> {
+        Ok(std::mem::replace(&mut self.now, Observation::take(self.laws.testbed, self.laws.file)?))
+    }
+
+    fn new_paths(&self) -> impl Iterator<Item = &String> {
+        self.now.files.keys().filter(|path| !self.start.files.contains_key(*path))
+    }
+
+    fn excuse_all(&mut self) {
+        self.excused.extend(self.now.facts.iter().chain(self.now.files.keys()).cloned());
+    }
+
+    fn is_kept(&self, fact: &str) -> bool {
+        self.laws.file.kept.iter().any(|part| fact.contains(part))
+    }
+
+    fn is_refusal(&self, message: &str) -> bool {
+        self.laws.file.refusals.iter().any(|part| message.contains(part))
+    }
+
+    fn is_in_effects(&self, path: &str) -> bool {
+        self.catalogs
+            .iter()
+            .flat_map(|catalog| &catalog.resources)
+            .flat_map(Resource::all_effects)
+            .any(|effect| permits(effect, path))
+    }
+
+    fn forbid_leftovers<'f>(
+        &self,
+        law: Law,
+        found: impl Iterator<Item = &'f String>,
+    ) -> Result<(), LawError> {
+        self.forbid(
+            law,
+            "an earlier manifest has left",
+            found.filter(|fact| {
+                self.deletes && !self.excused.contains(*fact) && !self.is_kept(fact)
+            }),
+        )
+    }
+
+    /// Fails if there is any finding.
+    fn forbid(
+        &self,
+        law: Law,
+        what: &str,
+        findings: impl IntoIterator<Item = impl Display>,
+    ) -> Result<(), LawError> {
+        let list = String::from_iter(
+            findings.into_iter().take(MAX_LISTED).map(|finding| format!("  {finding}\n")),
+        );
+        if list.is_empty() {
+            Ok(())
+        } else {
+            Err(LawError::Broken { law, message: format!("{what}:\n{list}{}", self.history) })
+        }
+    }
+}
+
+fn is_absent(resource: &Resource) -> bool {
+    resource.state.desired().is_some_and(|state| state.json()["ensure"] == ABSENT)
+}
+
+fn is_blame(message: &str) -> bool {
+    message.contains("somebody has")
+}
+
+/// Describes each resource that has failed, is blocked or is stuck.
+fn problems(report: &Report) -> Vec<String> {
+    let failed = report.resources.iter().filter(|resource| {
+        !resource.outcome.meets_requirement() || resource.outcome == Outcome::Stuck
+    });
+    failed
+        .map(|resource| {
+            format!(
+                "{}: {}",
+                runtime_report::outcome_sentence(resource),
+                runtime_report::failure_text(resource)
+            )
+        })
+        .collect()
+}
+
+/// Returns why a run has not succeeded.
+pub fn fault(run: &RunResult) -> Option<String> {
+    run.as_ref()
+        .map_or_else(|error| Some(error.clone()), |report| problems(report).into_iter().next())
+}
+
+/// Describes each resource that the apply has treated otherwise than its plan has said.
+fn untruths(planned: &[ResourceReport], applied: &Report) -> impl Iterator<Item = String> {
+    let certain = planned.iter().filter(|resource| {
+        resource.incomplete_preview.is_none()
+            && resource.pending.is_empty()
+            && resource.outcome != Outcome::CannotPlan
+    });
+    certain.filter_map(|resource| {
+        let done = applied
+            .resources
+            .iter()
+            .find(|done| done.id == resource.id)
+            .map(work)
+            .unwrap_or_default();
+        (work(resource) != done).then(|| {
+            format!("`{}`: the plan says {}, and the apply {done}", resource.id, work(resource))
+        })
+    })
+}
+
+/// Returns what a resource does or would do, in words that are equal for a plan and its apply.
+fn work(resource: &ResourceReport) -> String {
+    let names =
+        Vec::from_iter(resource.changes.iter().map(|change| format!(" `{}`", change.attribute)));
+    match resource.outcome {
+        Outcome::Changed | Outcome::WouldChange => {
+            format!("{:?}{}", resource.action, names.join(",")).to_lowercase()
+        }
+        outcome => outcome.as_str().to_owned(),
+    }
+}

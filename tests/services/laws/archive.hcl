@@ -1,0 +1,31 @@
+# Not varied: checksum: only the controller reads it.
+
+setup      = "people; mkdir -p app/sub; echo 1 | tee app/a > app/sub/b; tar -cf one.tar app; rm -r app/sub; echo 2 | tee app/a > app/c; tar -cf two.tar app"
+reset      = "empty /srv/t; mkdir /srv/t/shared; echo foreign > /srv/t/shared/foreign"
+read       = "lines /srv/t; attributes /srv/t"
+bystanders = "attributes /srv/t/*/foreign"
+spoil      = ["echo 9 > /srv/t/shared/app/a", "rm -r /srv/t/shared/app"]
+
+step "unpacked" {
+  resource "archive" "a" {
+    path   = "/srv/t/shared"
+    source = "one.tar"
+    owner  = "ann"
+    group  = "ann"
+  }
+  vary {
+    source  = "two.tar"
+    path    = "/srv/t/new"
+    strip   = 1
+    include = ["app/a"]
+    owner   = "bob"
+    group   = "bob"
+  }
+}
+
+step "absent" {
+  resource "archive" "a" {
+    path   = "/srv/t/shared"
+    ensure = "absent"
+  }
+}
