@@ -71,7 +71,7 @@ pub struct HostContext {
     /// Reason why the resource could do only a part of its work. The run reports it as stuck.
     pub shortfall: Option<String>,
     /// The asset that `copies.open-source` has made.
-    pub(crate) node_source: Option<AssetName>,
+    pub node_source: Option<AssetName>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold
     /// yet.
     pub adds_secret: bool,

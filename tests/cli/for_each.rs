@@ -271,7 +271,7 @@ fn hint_never_suggests_destructive_attributes() {
     4 |           forced     = true
       |           ^^^^^^
       |
-      = help: known here: `backup`, `checksum`, `content`, `ensure`, `group`, `if_exists`, `leads_to`, `links`, `mode`, `owner`, `parents`, `path`, `source`, `target`, `validate`, `write`
+      = help: known here: `backup`, `checksum`, `content`, `ensure`, `group`, `if_exists`, `if_missing`, `leads_to`, `links`, `mode`, `node_source`, `owner`, `parents`, `path`, `source`, `target`, `validate`, `write`
 
     error: the resource type `file` has no attribute `count`
      --> site.hcl:5:11
@@ -311,6 +311,6 @@ fn hint_never_suggests_destructive_attributes() {
     9 |           zzz        = 1
       |           ^^^
       |
-      = help: known here: `backup`, `checksum`, `content`, `ensure`, `group`, `if_exists`, `leads_to`, `links`, `mode`, `owner`, `parents`, `path`, `source`, `target`, `validate`, `write`
+      = help: known here: `backup`, `checksum`, `content`, `ensure`, `group`, `if_exists`, `if_missing`, `leads_to`, `links`, `mode`, `node_source`, `owner`, `parents`, `path`, `source`, `target`, `validate`, `write`
     "#);
 }

@@ -72,39 +72,43 @@ fn inspect_describes_built_in_module() {
     digest   sha256:[digest]
 
     attributes
-      path       string                                                   required, identity, exported
+      path         string                                                   required, identity, exported
           Absolute path on the node, without `.`, `..`, double or trailing slashes. `links` controls the handling of a symbolic link at this path.
-      ensure     "file" | "directory" | "symlink" | "absent" | "present"  identity, nullable, exported, default "file"
+      ensure       "file" | "directory" | "symlink" | "absent" | "present"  identity, nullable, exported, default "file"
           Type of object that must exist at the path, or `absent`.
-      force      boolean                                                  identity, destructive, nullable, default false
+      force        boolean                                                  identity, destructive, nullable, default false
           If true, an object of another type may be replaced, and a directory may be removed with all its contents.
-      links      "refuse" | "replace" | "follow"                          identity, nullable, default "refuse"
+      links        "refuse" | "replace" | "follow"                          identity, nullable, default "refuse"
           Handling of a symbolic link at the path if `ensure` is `file` or `directory`. `refuse` fails, `replace` puts the file or directory in place of the link, and `follow` manages the destination of the link, which must be listed in `leads_to`.
-      leads_to   list of string                                           identity, nullable
+      leads_to     list of string                                           identity, nullable
           Allowed destinations of a link at the path, with `links = "follow"`: absolute paths that contain no links. The resource claims them like the path itself, so no other resource can manage them.
-      parents    boolean                                                  identity, nullable, default false
+      parents      boolean                                                  identity, nullable, default false
           If true, missing parent directories are created with mode 0755. In a directory of `owner` they belong to that user, elsewhere to the user of the run (root). They are not managed further: declare a directory if its owner or mode matters.
-      if_exists  boolean                                                  nullable, default false
+      if_exists    boolean                                                  nullable, default false
           If true, nothing is created: a missing object needs no change. Existing objects are managed as usual.
-      content    string                                                   nullable
+      if_missing   boolean                                                  nullable, default false
+          If true, the content is written only if the file is missing. An existing file keeps its content.
+      content      string                                                   nullable
           Content of the file, as text. Cannot be combined with `source`.
-      source     string                                                   source, nullable
+      source       string                                                   source, nullable
           File with the content: a path beneath the manifest's directory, or an `https` URL. Cannot be combined with `content`.
-      checksum   string                                                   nullable, checksum of source
+      checksum     string                                                   nullable, checksum of source
           Expected digest of `source`: `sha256:` and 64 lower-case hex digits, or `sha512:` and 128. A URL needs it, or a pin from `runtime fetch`.
-      owner      string or integer                                        nullable, exported
+      node_source  string                                                   identity, nullable
+          Absolute path of a file on the node whose content is copied. Without `mode`, the copy of a private file gets 0600.
+      owner        string or integer                                        nullable, exported
           Owner of the object: a user name or a numeric id. Names are looked up on the node.
-      group      string or integer                                        nullable, exported
+      group        string or integer                                        nullable, exported
           Group of the object: a name or a numeric id. Names are looked up on the node.
-      mode       string                                                   nullable, exported
-          Permissions: octal, as `0644` or `644`, or symbolic for all three classes, as `u=rw,go=r`. Other resources read the value as four octal digits.
-      write      "atomic" | "in-place"                                    nullable, default "atomic"
+      mode         string                                                   nullable, exported
+          Permissions: octal, as `0644` or `644`, or symbolic as for `chmod`, such as `u=rw,go=r` or `go-w`. Other resources read a mode that sets all bits as four octal digits.
+      write        "atomic" | "in-place"                                    nullable, default "atomic"
           Method of replacing existing content. `atomic` puts a complete new file in place. `in-place` overwrites the existing file, so readers may briefly see a mixture. A mounted file is always written in place.
-      backup     integer                                                  identity, nullable, default 0
+      backup       integer                                                  identity, nullable, default 0
           Number of replaced versions to keep next to the file, from 0 to 100. `NAME.~1~` is the newest. No other resource can manage these files. Sensitive content is never kept.
-      validate   list of string                                           identity, nullable
+      validate     list of string                                           identity, nullable
           Program that must accept the change, by its absolute path, and its arguments: `["/usr/sbin/nginx", "-t"]`. `{}` in an argument is replaced by the path of the file. The program runs before anything is written, also in a plan. It sees a private copy of the node in which every file of the manifest has its planned content. Unless it exits with code 0, the change fails. Files of sshd, sudo and apt have a default.
-      target     string                                                   nullable, exported
+      target       string                                                   nullable, exported
           Destination of a symbolic link, stored exactly as written.
 
     ensure
@@ -149,7 +153,7 @@ fn new_never_overwrites_crate() {
     assert_snapshot!(node.run(&["module", "new", "greeting"]), @r"
     exit 0
     --- stderr
-    wrote a crate for `greeting` to `greeting`, 117 files
+    wrote a crate for `greeting` to `greeting`, 119 files
     next: edit `src/lib.rs`, then run
       cargo test --lib --manifest-path greeting/Cargo.toml
       runtime module build greeting -o greeting.wasm

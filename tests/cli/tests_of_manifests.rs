@@ -75,7 +75,7 @@ fn failures_name_expected_and_found() {
       FAILED  failing
         site.test.hcl:22:15: `file.conf`: `mode` is "0640", expected "0600"
         site.test.hcl:23:15: the attribute `content` of `file.conf` cannot be tested: test the managed content instead
-        site.test.hcl:24:15: `file.conf` has no attribute `colour`; it has `path`, `ensure`, `force`, `links`, `leads_to`, `parents`, `if_exists`, `content`, `source`, `checksum`, `owner`, `group`, `mode`, `write`, `backup`, `validate`, `target`
+        site.test.hcl:24:15: `file.conf` has no attribute `colour`; it has `path`, `ensure`, `force`, `links`, `leads_to`, `parents`, `if_exists`, `if_missing`, `content`, `source`, `checksum`, `node_source`, `owner`, `group`, `mode`, `write`, `backup`, `validate`, `target`
         site.test.hcl:26:37: `file.directory` is not applied after `file.conf`
         site.test.hcl:27:3: `file.none` is not declared
       FAILED  invalid

@@ -165,7 +165,7 @@ fn invalid_expectations_are_errors() {
     let site = site();
     assert_eq!(
         site.refusal("file.motd", &attributes(json!({"colour": null}))),
-        "`file.motd` has no attribute `colour`; it has `path`, `ensure`, `force`, `links`, `leads_to`, `parents`, `if_exists`, `content`, `source`, `checksum`, `owner`, `group`, `mode`, `write`, `backup`, `validate`, `target`"
+        "`file.motd` has no attribute `colour`; it has `path`, `ensure`, `force`, `links`, `leads_to`, `parents`, `if_exists`, `if_missing`, `content`, `source`, `checksum`, `node_source`, `owner`, `group`, `mode`, `write`, `backup`, `validate`, `target`"
     );
     assert!(
         site.refusal("file.motd", &attributes(json!({"content": "x"})))

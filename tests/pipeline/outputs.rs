@@ -249,7 +249,8 @@ fn sensitive_output_is_never_recorded() {
         let report_text = serde_json::to_string(&report).unwrap();
         assert!(!hidden || !report_text.contains(value), "a sensitive output is in the report");
         let search = std::process::Command::new("grep")
-            .args(["-rlF", "-e", value])
+            // The stored module has this text as a constant.
+            .args(["-rlF", "--exclude-dir=modules", "-e", value])
             .arg(node.path("state"))
             .output()
             .unwrap();

@@ -55,6 +55,11 @@ fn copy_is_as_private_as_source() {
         ln -s /etc/shadow planted; chown -h daemon planted; touch denied; ln -s denied alias");
     node.settles(&copy("link"));
     assert_eq!(shell("cmp large copy; stat -c %a copy"), "644\n");
+    shell("echo more >> large");
+    assert_contains(&node.converges(DELETING), "1 deleted");
+    shell("install -o daemon -m 4777 /bin/true copy");
+    node.settles(&site("file", r#"path = "/srv/copy"; owner = "root"; mode = "go-w""#));
+    assert_eq!(shell("stat -c %a copy"), "755\n");
     assert!(!node.settles(&copy("closed/file")).contains("hidden-word"));
     assert_eq!(shell("cmp closed/file copy; stat -c %a copy"), "600\n");
     let _ = node.manifest("apply", &copy("planted")).exits_with(1);
@@ -150,6 +155,12 @@ fn foreign_notation_is_accepted_or_refused() {
     for (type_name, attributes, text) in [
         ("file", r#"path = "/srv/c"; content = "c"; force = false"#, "if_missing = true"),
         ("file", r#"path = "/etc/ssh/sshd_config.d/local"; content = "c""#, "ends in `.conf`"),
+        (
+            "line",
+            r#"path = "/srv/c"; pattern = "a"; replacement = "b"; after = "c""#,
+            "does not limit",
+        ),
+        ("setting", r#"path = "/srv/c.ini"; values = { "[a]" = { b = 1 } }"#, "brackets"),
         ("exec", r#"shell = "true"; creates = "/srv/app-*.jar""#, "no pattern"),
         ("exec", r#"command = ["/bin/echo", "hi", ">", "/f"]; always = true"#, "in `shell`"),
         (

@@ -240,6 +240,11 @@ impl HostContext {
                     .filter(|_| !has_mode)
                     .map(|limit| limit.mode | 0o7000);
                 let mode = attributes.mode.map(|mode| mode & widest.unwrap_or(mode));
+                if let Some(narrowed) = mode
+                    && mode != attributes.mode
+                {
+                    self.log.add(Level::Warning, &format!("the policy's rule for the secret narrows the mode to {narrowed:04o}; if another user must read the file, set `mode` and `accounts` in that rule"));
+                }
                 if !has_mode
                     && self.is_secret(content)
                     && mode.is_some_and(|mode| mode & 0o004 != 0)

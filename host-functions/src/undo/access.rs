@@ -85,7 +85,11 @@ impl Log {
                 && (lists_access(path) || key_files.contains(path))
                 && let Some(earlier) = self.old_content(earlier, MAX_FILE_BYTES)
             {
-                let present = node.access_lines(path);
+                // A key that has left `authorized_keys2` may still be declared for the file beside it.
+                let mut present = node.access_lines(path);
+                if path.ends_with(b"/authorized_keys2") {
+                    present.extend(node.access_lines(&path[..path.len() - 1]));
+                }
                 let present =
                     BTreeSet::from_iter(present.iter().flat_map(|line| key_data(&line.text)));
                 keys.extend(

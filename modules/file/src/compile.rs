@@ -449,8 +449,8 @@ mod tests {
         let diagnostic = refusal(&file().set("ensure", "directory").set("content", "x"));
         assert_eq!(diagnostic.message, "`content` has no effect when `ensure` is `directory`");
         assert_eq!(diagnostic.hint.as_deref(), Some("remove `content`, or change `ensure`"));
-        let diagnostic = refusal(&file().set("mode", "u+x"));
-        assert_eq!(diagnostic.message, "a symbolic mode accepts only `=`, not `+` or `-`");
+        let diagnostic = refusal(&file().set("mode", "rw"));
+        assert_eq!(diagnostic.message, "the mode is neither octal nor symbolic");
         assert_eq!(diagnostic.hint.as_deref(), Some(runtime_sdk::mode::HINT));
     }
 

@@ -2,7 +2,9 @@
 
 use runtime_sdk::files::Kind;
 use runtime_sdk::unstable::copies;
-use runtime_sdk::{Asset, HostCall as _, HostError, Mode, NodeResult};
+use runtime_sdk::{
+    Asset, Context, HostCall as _, HostError, Mode, NodeResult, Value, json, values,
+};
 
 use crate::desired::{Desired, Ensure};
 use crate::state;
@@ -48,4 +50,33 @@ pub fn resolve(desired: &Desired) -> NodeResult<Option<Desired>> {
         concrete.mode = desired.mode.or(Mode::from_bits(PRIVATE_MODE));
     }
     Ok(Some(concrete))
+}
+
+/// Clears the set-ID bits that a relative mode would carry over to a new owner or group, as `chown` does.
+pub fn drop_inherited_set_id(desired: &mut Desired, state: &state::State) {
+    let is_given_away = |object: &state::Object| {
+        object.kind == Kind::File
+            && (state.owner.is_some_and(|owner| owner != object.owner)
+                || state.group.is_some_and(|group| group != object.group))
+    };
+    if let (Some(change), Some(mode)) = (&desired.mode_change, desired.mode)
+        && state.object.as_ref().is_some_and(is_given_away)
+    {
+        desired.mode = Mode::from_bits(change.apply(mode.bits() & !0o6000, false));
+    }
+}
+
+/// Makes a copy compare with the content that the last run has left, since its source may have changed.
+pub fn use_recorded_content(desired: &mut Desired, context: &Context) {
+    let observed = context
+        .prior
+        .as_ref()
+        .and_then(|prior| json::parse::<Value>(prior.observed.as_ref()?).ok())
+        .unwrap_or_default();
+    if let Some(digest) =
+        observed["object"]["digest"].as_str().filter(|name| values::is_digest(name))
+        && desired.node_source.is_some()
+    {
+        desired.content.insert(Asset::pending()).assign(digest.to_owned());
+    }
 }

@@ -114,12 +114,17 @@ impl StateType for File {
 
     fn read(declared: &Desired, context: &Context) -> NodeResult<CheckedState> {
         let concrete = concrete::resolve(declared)?;
-        let desired = concrete.as_ref().unwrap_or(declared);
-        let state = state::read(desired)?;
+        let (lacks_source, mut desired) =
+            (concrete.is_none(), concrete.unwrap_or_else(|| declared.clone()));
+        if context.precedes_removal() {
+            concrete::use_recorded_content(&mut desired, context);
+        }
+        let state = state::read(&desired)?;
+        concrete::drop_inherited_set_id(&mut desired, &state);
         let is_managed = state.object.is_some() || !desired.if_exists;
         let mut answers =
-            if is_managed { reader::query(desired)? } else { reader::ReaderAnswers::default() };
-        if concrete.is_none() && is_managed {
+            if is_managed { reader::query(&desired)? } else { reader::ReaderAnswers::default() };
+        if lacks_source && is_managed {
             let reason = format!("`{}` does not exist", declared.copied_path().unwrap_or_default());
             // This file may be the last copy.
             if context.precedes_removal() && state.object.is_some() {
@@ -127,7 +132,7 @@ impl StateType for File {
             }
             answers.overridden = Some(reason);
         }
-        Ok(CheckedState { state, answers, desired: concrete.unwrap_or_else(|| declared.clone()) })
+        Ok(CheckedState { state, answers, desired })
     }
 
     fn expected_changes(

@@ -201,13 +201,17 @@ fn parse(attribute: &'static str, pattern: Option<&str>) -> Result<Option<Patter
     pattern.map(|pattern| Pattern::new(attribute, pattern)).transpose()
 }
 
+fn is_comment(line: &str) -> bool {
+    line.trim_start().starts_with(['#', ';'])
+}
+
 /// Returns those of the `matches` that give way to `line`. A comment does so only if nothing else matches.
 fn replaced_lines(
     lines: &[String],
     matches: &[usize],
     line: &str,
 ) -> Result<Vec<usize>, Diagnostic> {
-    let is_active = |index: &usize| !lines[*index].trim_start().starts_with(['#', ';']);
+    let is_active = |index: &usize| !is_comment(&lines[*index]);
     let active = Vec::from_iter(matches.iter().copied().filter(is_active));
     if let Some([first, second]) = active
         .windows(2)
@@ -218,7 +222,7 @@ fn replaced_lines(
             first + 1,
             second + 1
         );
-        return Err(Diagnostic::at("pattern", message).hint("make the pattern match one line; to change all of them, use `replacement` or `setting`"));
+        return Err(Diagnostic::at("pattern", message).hint("make the pattern match one line, or write its `[section]` in `after`; to change all lines, use `replacement`"));
     }
     let own = Vec::from_iter(
         matches.iter().copied().filter(|index| is_active(index) || lines[*index] == line),
@@ -292,8 +296,22 @@ impl Definition for Line {
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let compiled = Compiled::from_attributes::<Self>(parameters)?;
+        let is_section = |after: &LineText| {
+            after.is_header()
+                || (after.0.starts_with("Match ") && Reader::of(&compiled.desired.path).is_some())
+        };
         if compiled.desired.replacement.is_some() && compiled.desired.ensure == Presence::Absent {
             return Err(Diagnostic::at("ensure", "a replacement cannot be absent").into());
+        }
+        if compiled.desired.replacement.is_some()
+            && !compiled.desired.after.as_ref().is_some_and(is_section)
+            && let Some(place) = compiled.desired.places().first()
+        {
+            let error = Diagnostic::at(
+                place,
+                format!("`{place}` places a new line, and does not limit `replacement`"),
+            );
+            return Err(error.hint("make `pattern` match only your lines, or write the header of their section in `after`").into());
         }
         Ok(compiled)
     }
@@ -437,12 +455,14 @@ impl TextFileType for Line {
         desired.text() == format!("{prefix}{}{suffix}", value.as_deref().unwrap_or_default())
     }
 
-    /// A line that has replaced another one must not be deleted later.
+    /// A line that has replaced another one must not be deleted later, unless that was a comment.
     fn action(desired: &Desired, text: &str) -> Action {
-        let replaces =
-            desired.parsed_pattern().ok().flatten().is_some_and(|pattern| {
-                text.lines().any(|line| pattern.is_match(line).unwrap_or(true))
-            });
+        let replaces = desired.parsed_pattern().ok().flatten().is_some_and(|pattern| {
+            text.lines().any(|line| {
+                (desired.replacement.is_some() || !is_comment(line))
+                    && pattern.is_match(line).unwrap_or(true)
+            })
+        });
         match desired.ensure {
             Presence::Absent => Action::Delete,
             Presence::Present if replaces => Action::Update,

@@ -38,6 +38,17 @@ fn settings(dialect: Dialect, values: &Settings) -> Option<Vec<Setting<'_>>> {
 
 /// Checks that the dialect can represent all values.
 pub fn check(dialect: Dialect, values: &Settings) -> Result<(), Diagnostic> {
+    for (section, members) in
+        values.0.iter().filter_map(|(name, value)| Some((name, value.as_object()?)))
+    {
+        if (members.is_empty() && values.0.len() == 1) || section.starts_with('[') {
+            return Err(Diagnostic::at(
+                "values",
+                format!("the section `{section}` has no values, or has brackets in its name"),
+            )
+            .hint("write `SECTION = { NAME = VALUE }`; for a header alone, use `line`"));
+        }
+    }
     edit(dialect, values, "").map(drop)
 }
 

@@ -47,7 +47,7 @@ pub struct Desired {
     exclude: BTreeSet<String>,
     /// If true, dependencies that no package needs any more are removed, such as old kernels. Needs apt.
     #[attribute(identity, destructive, default = false)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     autoremove: bool,
     /// Seconds after which an apply fetches the package index again.
     #[attribute(default = 3600)]

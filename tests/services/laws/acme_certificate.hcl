@@ -6,11 +6,14 @@ setup      = <<-EOT
 EOT
 reset      = "rm -r /etc/letsencrypt; cp -a /root/site/letsencrypt /etc"
 read       = <<-EOT
-  for file in /etc/letsencrypt/live/*/cert.pem; do openssl x509 -in $file -noout -ext subjectAltName | grep -o 'DNS:[a-z.]*' | sed "s|^|$file |"; done
+  cd /etc/letsencrypt/live; for file in */cert.pem; do openssl x509 -in $file -noout -ext subjectAltName | grep -o 'DNS:[a-z.]*' | sed "s|^|$file |"; done
 EOT
 bystanders = "openssl x509 -in /etc/letsencrypt/live/www.test/cert.pem -noout -ext subjectAltName | grep -o shop.test"
 spoil      = ["certbot delete -nq --cert-name new"]
-refusals   = ["would lose"]
+
+# certbot is unconfined, and the type declares its paths only during the change.
+kept     = ["/etc/letsencrypt/"]
+refusals = ["would lose"]
 
 step "new" {
   resource "acme_certificate" "a" {

@@ -111,3 +111,15 @@ step "only if missing" {
   }
   vary { path = "/srv/t/old" }
 }
+
+step "source of a copy" {
+  resource "file" "copy" {
+    path        = "/srv/t/second"
+    node_source = "/srv/t/first"
+  }
+  resource "file" "a" {
+    path    = "/srv/t/first"
+    content = "one"
+  }
+  vary { content = "two" }
+}

@@ -1,7 +1,7 @@
 setup      = "people; cp /etc/sudoers ."
 reset      = <<-EOT
   empty /srv/t; cat /root/site/sudoers > /etc/sudoers
-  printf '# foreign\nport 1\nforeign = 1\nmirror a\nhost all foreign4\nhost all foreign6\n' | tee /srv/t/a > /srv/t/b
+  printf '# foreign\nport 1\nforeign = 1\nmirror a\n#listen 1\nhost all foreign4\nhost all foreign6\n' | tee /srv/t/a > /srv/t/b
 EOT
 read       = "lines /srv/t; attributes /srv/t/new; cvtsudoers -f sudoers /etc/sudoers"
 bystanders = "lines /srv/t | grep foreign; grep -v ^ann /etc/sudoers"
@@ -104,4 +104,13 @@ step "new file" {
     group = "bob"
     mode  = "0600"
   }
+}
+
+step "commented example" {
+  resource "line" "a" {
+    path    = "/srv/t/a"
+    line    = "listen 2"
+    pattern = "^#listen"
+  }
+  vary { line = "listen 3" }
 }

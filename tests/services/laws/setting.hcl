@@ -14,6 +14,7 @@ spoil      = ["sed -i 's/^x.*/x = 9/' /srv/t/*.ini"]
 
 # A value that was there before is left in place.
 kept = ["port = "]
+refusals = ["is declared as an object"]
 
 step "ini" {
   resource "setting" "a" {

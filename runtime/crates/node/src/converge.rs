@@ -749,6 +749,7 @@ impl<'r> Convergence<'r> {
             incompatible: earlier.records.incompatible,
             interrupted_creations: earlier.interrupted_creations,
             failed_deletions: earlier.failed_deletions,
+            written_files: Default::default(),
             untouched: self.untouched.clone(),
             needed_by_stuck: self.needed_by_stuck.clone(),
             modules: self

@@ -62,6 +62,8 @@ pub struct WalkState {
     pub needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
     /// Deletions whose files only runs have changed.
     pub untouched: BTreeSet<ResourceId>,
+    /// Files whose content a resource of this run has changed, or would change.
+    pub written_files: Mutex<BTreeSet<runtime_model::key::Key>>,
     pub modules: BTreeMap<runtime_model::ids::TypeName, runtime_engine::Module>,
     /// Units that a resource starts or stops itself.
     pub controlled_units: BTreeSet<String>,

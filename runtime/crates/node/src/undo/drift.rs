@@ -58,7 +58,7 @@ fn has_drifted(session: &Session<'_>, owner: &OwnerName, id: &ResourceId) -> Opt
             .ok()?
         {
             _ if attempt.host().missing_answer.is_some() => None,
-CheckResult::InSync(_) => Some(false),
+            CheckResult::InSync(_) => Some(false),
             CheckResult::NeedsApply(_) => Some(true),
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => None,
         }

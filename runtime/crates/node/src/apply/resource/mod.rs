@@ -277,6 +277,7 @@ impl<'a> ResourceTurn<'a> {
                 }
             };
             let next = self.check(&mut attempt).await;
+            self.note_written_files(attempt.host().node_source.is_some());
             if let Some(MissingAnswer::Undecided(cause)) = attempt.host().missing_answer.take()
                 && self.report.outcome == Outcome::WouldChange
             {
@@ -302,6 +303,29 @@ impl<'a> ResourceTurn<'a> {
         self.finish_deletion(departing_user);
         self.run.traces.module_ended();
         self.report_open_obligations().await
+    }
+
+    /// A copy follows a source that this run changes. That is no drift, and a plan cannot compare the two yet.
+    fn note_written_files(&mut self, is_copy: bool) {
+        let mut written =
+            self.run.written_files.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if is_copy
+            && self.resolved.resource().effects.iter().any(|effect| written.contains(&effect.key))
+        {
+            self.report.drift = false;
+            if self.run.mode == RunMode::Noop && self.report.outcome.meets_requirement() {
+                self.report.changes.clear();
+                self.report.incomplete_preview =
+                    Some("this run changes its source first".to_owned());
+                (self.report.outcome, self.report.is_undecided) = (Outcome::WouldChange, true);
+                if self.report.action == Action::Unchanged {
+                    self.report.action = Action::Update;
+                    self.report_planned_refresh(false);
+                }
+                written.extend(self.resolved.claims().map(|claim| claim.key.clone()));
+            }
+        }
+        written.extend(self.written_files.iter().cloned());
     }
 
     /// Says in a plan, at the first resource of a foreign type, that the host cannot keep its check
