@@ -86,7 +86,7 @@ fn one_apply_gives_nginx_a_public_certificate() {
         shell("certbot certificates | grep 'Certificate Name'").trim(),
         "Certificate Name: www.test"
     );
-    assert_contains(&node.manifest("plan", &site("null")), "loses shop.test");
+    assert_contains(&node.manifest("plan", &site("null")), "would lose shop.test");
     let _ = node.run(&["undo", "--yes"]).success();
     assert_eq!(served(), copied);
 }

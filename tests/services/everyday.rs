@@ -246,7 +246,7 @@ fn what_its_reader_would_misread_is_refused() {
         (file("a", "/etc/cron.daily/a.sh", r#"content = "true\n""#), "has a `.`"),
         (
             resource("cron", "a", r#"name = "jobs"; schedule = "@daily"; command = "c""#),
-            "several jobs",
+            "another job",
         ),
         (resource("host", "a", r#"timezone = "Europe""#), "does not have this time zone"),
         (

@@ -505,8 +505,13 @@ fn access_ends_or_is_named() {
         )
     };
     assert_contains(
-        &evolve(&node, "true", &[user("old", r#""sudo""#), user("old", "")], "true"),
-        "the user stays in the group `sudo`",
+        &evolve(
+            &node,
+            "true",
+            &[user("old", r#""sudo""#), user("old", "")],
+            "! id -Gn old | grep sudo",
+        ),
+        r#"["sudo"] -> []"#,
     );
     assert_contains(&apply(&node, &user("new", "")).success(), "`/home/u` passes to no other user");
     node.machine.shell("! id old && test $(stat -c %U /home/u) = root");

@@ -159,7 +159,7 @@ fn mariadb_account_has_its_password_and_grants() {
     };
     let with = |password: &str, privileges: &str| {
         let user = format!(
-            r#"name = "app"; password = sensitive("{password}"); grants = {{ "my_app.*" = {privileges} }}"#
+            r#"name = "app"; locked = false; password = sensitive("{password}"); grants = {{ "my_app.*" = {privileges} }}"#
         );
         site.converges(&[
             ("mysql_user", &user),

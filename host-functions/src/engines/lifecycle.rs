@@ -61,8 +61,25 @@ fn successor(name: &str) -> String {
 }
 
 impl EngineApi<'_> {
+    /// podman has no status for the moment between a crash and its restart. An undo would take that for a stopped container.
+    fn container_after_restart(&self, name: &str) -> Result<Option<Value>, HostCallError> {
+        const PAUSES: [Duration; 15] = [Duration::from_millis(200); 15];
+        let may_restart = |container: &Value| {
+            self.engine == Engine::Podman
+                && container["RestartCount"].as_u64() > Some(0)
+                && !matches!(text(&container["State"]["Status"]), "running" | "paused")
+        };
+        for pause in PAUSES {
+            match self.container(name)? {
+                Some(container) if may_restart(&container) => self.pause(pause)?,
+                found => return Ok(found),
+            }
+        }
+        self.container(name)
+    }
+
     pub(crate) fn state(&self, name: &str) -> Result<Option<ContainerState>, HostCallError> {
-        let Some(reported) = self.container(name)? else { return Ok(None) };
+        let Some(reported) = self.container_after_restart(name)? else { return Ok(None) };
         let inspection = self.inspection(&reported, None)?;
         let mut settings =
             inspection.settings(&Settings { engine: self.engine, ..Settings::default() });

@@ -105,12 +105,37 @@ impl HostContext {
             .iter()
             .filter(|(flag, _)| !options.iter().any(|option| option == flag))
             .map(|(_, opposite)| *opposite);
+        // Without `bind`, `ro` would also hit all other mounts of the file system. Only the table shows what a mount is.
+        let is_bind = self
+            .is_bind_in_table(path)?
+            .unwrap_or_else(|| options.iter().any(|option| option == "ro"));
+        // The kernel does not list the default size.
+        let has_default_size = kind == "tmpfs"
+            && !is_bind
+            && !options.iter().any(|option| option.starts_with("size="));
         let options: Vec<&str> = ["remount"]
             .into_iter()
+            .chain(is_bind.then_some("bind"))
+            .chain(has_default_size.then_some("size=50%"))
             .chain(cleared)
             .chain(options.iter().map(String::as_str))
             .collect();
         self.mount_tool(&[MOUNT, "-o", &options.join(","), path])
+    }
+
+    /// Returns `None` if `/etc/fstab` has no entry for the mount point.
+    fn is_bind_in_table(&self, path: &str) -> Result<Option<bool>, HostCallError> {
+        const MAX_TABLE_BYTES: u64 = 1 << 20;
+        let table =
+            self.node().root().read_file(b"/etc/fstab", MAX_TABLE_BYTES)?.unwrap_or_default();
+        Ok(String::from_utf8_lossy(&table).lines().rev().find_map(|line| {
+            match Vec::from_iter(line.split_whitespace())[..] {
+                [source, point, _, options, ..] if point == path && !source.starts_with('#') => {
+                    Some(options.split(',').any(|option| matches!(option, "bind" | "rbind")))
+                }
+                _ => None,
+            }
+        }))
     }
 
     fn mount_tool(&self, command: &[&str]) -> Result<(), HostCallError> {

@@ -36,10 +36,14 @@ impl wit::Host for HostContext {
         self.authorize(&request)?;
         self.spoil_trace();
         self.refuse_denied_path(&request, path.as_bytes())?;
+        // `/proc/1/root` leads to each denied path.
+        let leaves_kernel = path
+            .as_bytes()
+            .split(|byte| *byte == b'/')
+            .any(|name| matches!(name, b"root" | b"cwd" | b"fd"));
         if matches!(usage, PathUse::Data)
             && KERNEL_DIRECTORIES.iter().any(|directory| is_beneath(path.as_bytes(), directory))
-// `/proc/1/root` leads to each denied path.
-&& !path.as_bytes().split(|byte| *byte == b'/').any(|name| matches!(name, b"root" | b"cwd" | b"fd"))
+            && !leaves_kernel
         {
             return Ok(());
         }

@@ -195,12 +195,17 @@ impl Undo {
         };
         let value =
             if let ObjectState::Value(value) = &earlier { Some(value.as_str()) } else { None };
+        // systemd has deleted the directory with its last link. It makes both again when the unit is enabled.
+        let is_left_to_systemd = |path: &[u8]| {
+            let (directory, link) = host_access::split(path).unwrap_or_default();
+            let unit = ObjectName::Unit(String::from_utf8_lossy(link).into_owned());
+            super::record::is_enabling_link(directory)
+                && matches!(context.node().path_exists(directory), Ok(false))
+                && self.log.objects.iter().any(|other| other.name == unit)
+        };
         match (&object.name, &earlier) {
-            // systemd has deleted the directory with its last link. It makes both again when the unit is enabled.
-(ObjectName::Path(TextOrBytes(path)), _) if let Some((directory, link)) = host_access::split(path)
-&& super::record::is_enabling_link(directory) && matches!(context.node().path_exists(directory), Ok(false))
-&& self.log.objects.iter().any(|other| matches!(&other.name, ObjectName::Unit(unit) if unit.as_bytes() == link)) => Ok(()),
-(ObjectName::Path(TextOrBytes(path)), _) => {
+            (ObjectName::Path(TextOrBytes(path)), _) if is_left_to_systemd(path) => Ok(()),
+            (ObjectName::Path(TextOrBytes(path)), _) => {
                 context.restore_path(path, &earlier, &self.log.directory)
             }
             (ObjectName::Unit(name), ObjectState::Service(state)) => {

@@ -70,6 +70,19 @@ pub fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Wor
         }
     }
     let is_first = record == Record::default();
+    let known = BTreeSet::from_iter(&record.own);
+    let foreign = Vec::from_iter(
+        without_directories(&compared.changed)
+            .filter(|name| !known.contains(name))
+            .map(String::as_str),
+    );
+    if !foreign.is_empty() {
+        runtime_sdk::log::warning(&format!(
+            "the archive replaces files that it has not unpacked: `{}` ({} in all); to keep a file, declare it with `file`",
+            foreign[..foreign.len().min(MAX_FILES_NAMED_IN_PLAN)].join("`, `"),
+            foreign.len()
+        ));
+    }
     let created = record.own.into_iter().filter(|name| !record.adopted.contains(name));
     let own: BTreeSet<String> = created.chain(compared.missing.iter().cloned()).collect();
     if changes.is_empty() {

@@ -436,6 +436,9 @@ impl TextFileType for Line {
 
     /// Another line that matches the pattern is somebody else's. But a key or a rule of sudo also goes after an edit.
     fn for_removal(desired: &Desired) -> Option<Desired> {
+        if desired.ensure == Presence::Present {
+            return None;
+        }
         let line = desired.line.as_ref().filter(|line| !line.is_sensitive())?;
         Access::of_lines(&desired.path, line.as_str())
             .is_none()

@@ -93,9 +93,14 @@ impl Key {
         is_certificate_authority(line) == is_certificate_authority(&self.0) && self.is_used_in(line)
     }
 
+    /// Returns true if the absence of this key removes `line`. That of an authority leaves the plain key alone.
+    pub fn revokes(&self, line: &str) -> bool {
+        if is_certificate_authority(&self.0) { self.is_in(line) } else { self.is_used_in(line) }
+    }
+
     /// Returns true if `line` lets the holder of the key log in, directly or with a certificate
     /// that the key has signed.
-    pub fn is_used_in(&self, line: &str) -> bool {
+    fn is_used_in(&self, line: &str) -> bool {
         let own = key_numbers(self.data());
         !is_comment(line)
             && own.is_some()

@@ -179,7 +179,7 @@ impl Desired {
             }
             None if self.exclusive => keys::is_comment(line),
             None if self.ensure == Presence::Absent => {
-                !self.keys.iter().any(|key| key.is_used_in(line))
+                !self.keys.iter().any(|key| key.revokes(line))
             }
             None => !self.keys.iter().any(|key| key.is_in(line)),
         });

@@ -15,7 +15,7 @@
 # - Without `from`, the role opens nothing. With it, those networks can reach the databases of the role, with TLS and a password.
 #   For containers on this server, use `172.16.0.0/12`.
 # - A change of `extra_config`, and the first or last network in `from`, restart the server. A value from `ALTER SYSTEM` overrides `extra_config`.
-# - **No database is ever deleted.** If one leaves `databases`, its login is turned off, and each run fails until you drop the database by hand.
+# - **No database is ever deleted.** If one leaves `databases`, its login is turned off.
 # - Debian 12 has version 15, and Debian 13 has 17. `validate` and `compile` do not know the system, so they need `version` or `--target`.
 # - For backups, see `prepare` in the role `backup`.
 
@@ -125,6 +125,7 @@ resource "service" "postgresql" {
 resource "postgres_role" "owner" {
   for_each       = var.databases
   name           = local.owners[each.key]
+  login          = true
   password       = each.value.password
   allow_password = nonsensitive(each.value.password != null)
   meta {

@@ -1,5 +1,6 @@
 # These change the running kernel, so they run only in a virtual machine.
 
+setup      = "systemctl start dbus"
 reset      = "swapoff -a; modprobe -r dummy; sysctl -q vm.swappiness=60; rm -f /swapfile /etc/mod*/*runtime* /etc/sysctl.d/a.conf; echo '# foreign' > /etc/fstab"
 read       = "awk '{ print $1, $3 }' /proc/swaps; grep -o ^dummy /proc/modules; sysctl vm.swappiness"
 bystanders = "grep foreign /etc/fstab"

@@ -13,7 +13,7 @@ EOT
 spoil      = ["sed -i 's/^x.*/x = 9/' /srv/t/*.ini"]
 
 # A value that was there before is left in place.
-kept = ["port = "]
+kept     = ["port = "]
 refusals = ["is declared as an object"]
 
 step "ini" {

@@ -9,6 +9,7 @@ step "shared" {
     user = "ann"
     keys = [file("one.pub"), file("two.pub")]
   }
+  vary { keys = [file("one.pub"), file("two.pub"), "cert-authority ${file("one.pub")}"] }
   vary {
     keys   = [file("one.pub")]
     user   = "bob"

@@ -21,7 +21,7 @@ fn try_file(flaw: &str) -> String {
     );
     let two = resource("flawed", "two", &two);
     format!(
-        "setup = [\"mkdir /srv/one /srv/two\"]\nreset = \"rm -f /srv/*/*; touch /srv/foreign\"\nread = \"grep . /srv/*/data\"\nbystanders = \"ls /srv/foreign\"\nspoil = [\"echo b > /srv/two/data\"]\nstep \"new\" {{\n{one}{two}}}\n"
+        "setup = [\"mkdir /srv/one /srv/two\"]\nreset = \"rm -f /srv/one/* /srv/two/*; touch /srv/foreign\"\nread = \"grep . /srv/*/data\"\nbystanders = \"ls /srv/foreign\"\nspoil = [\"echo b > /srv/two/data\"]\nstep \"new\" {{\n{one}{two}}}\n"
     )
 }
 

@@ -20,10 +20,10 @@ change 'extensions =' 'password = sensitive("second"), &'
 # A login ends in a run that restarts the server.
 change 'blog = {}' 'blog = { password = sensitive("a\\n\\";b") }'
 blog() { PGPASSWORD=$(printf 'a\n";b') psql -h localhost -U blog -c 'select 1'; }; blog
-sed -i 's/, blog = .*/ }/; s/9MB/8MB/' site.hcl; exits 1 apply; not blog
+sed -i 's/, blog = .*/ }/; s/9MB/8MB/' site.hcl; exits 2 apply; not blog
 
 # Logins that own a database cannot be dropped.
 sed -i '5,$d' site.hcl; echo 'role "firewall" {}' >> site.hcl
-exits 1 apply --allow-removals
+exits 2 apply --allow-removals
 not is_open 5432; not env PGPASSWORD=second psql -h localhost -U shop -c 'select 1'
 test -d /var/lib/postgresql/*/main/base

@@ -1,6 +1,6 @@
 # Swap, and a hardened kernel. This script changes the kernel of the machine that runs it.
 [ "$(systemd-detect-virt)" = qemu ] || exit 1
-cd /root
+cd /root; systemctl start dbus
 printf 'resource "swap" "a" {\npath = "/swapfile"\nsize = "16MiB"\n}\n' > swap.hcl
 runtime apply swap.hcl | tail -n 1; grep -c swapfile /proc/swaps
 runtime undo | tail -n 1; grep -c swapfile /proc/swaps; ls /swapfile 2> /dev/null

@@ -275,13 +275,17 @@ impl<'r> Survey<'r> {
     fn changed_by_hand(&self, object: Undeclared<'_>) -> impl Fn(&[u8]) -> bool + use<'_, 'r> {
         // An old object or a part has had the address of its successor.
         let removal = &object.recorded.removal;
-        let converged = self.times.last_converged(&Vec::from_iter(
+        let last = self.times.last_converged(&Vec::from_iter(
             [object.id].into_iter().chain(&removal.successor).chain(&removal.former_addresses),
         ));
+        let (converged, was_repair) = last.unwrap_or_default();
+        // The undo of a repair brings the edit back.
+        let is_of_undo =
+            move |time| !was_repair && self.times.undos().any(|undo| undo.contains(&time));
         move |path| {
-            self.node.file_size_and_ctime(path).is_some_and(|(_, time)| {
-                Some(time) > converged && !self.times.undos().any(|undo| undo.contains(&time))
-            })
+            self.node
+                .file_size_and_ctime(path)
+                .is_some_and(|(_, time)| time > converged && !is_of_undo(time))
         }
     }
 

@@ -63,8 +63,9 @@ impl<'v> RunTimes<'v> {
         })
     }
 
-    /// Returns the end of the last apply in which a resource has converged. In each report, the first of its `addresses` counts.
-    pub(super) fn last_converged(&self, addresses: &[&ResourceId]) -> Option<i64> {
+    /// Returns the end of the last apply in which a resource has converged, and whether that apply has corrected drift.
+    /// In each report, the first of its `addresses` counts.
+    pub(super) fn last_converged(&self, addresses: &[&ResourceId]) -> Option<(i64, bool)> {
         self.runs.iter().filter(|(_, kind, _)| *kind == RunKind::Apply).find_map(
             |(run, _, time)| {
                 let report = stored_report::decode(run, &self.view.report(run).ok()??).ok()?;
@@ -72,7 +73,7 @@ impl<'v> RunTimes<'v> {
                     .iter()
                     .find_map(|id| report.resources.iter().find(|resource| resource.id == **id))?;
                 matches!(resource.outcome, Outcome::Changed | Outcome::Unchanged)
-                    .then_some(*time.end())
+                    .then_some((*time.end(), resource.drift))
             },
         )
     }

@@ -248,7 +248,16 @@ impl Planner<'_> {
             }
             match decide(&departure) {
                 Fate::Delete => {
-                    kept.untouched.extend(survey.is_restored_tree(object).then(|| id.clone()));
+                    // The second name of a part may find its successor, which is no change by hand.
+                    let has_two_names = |Deletion { resource, .. }: &Deletion| {
+                        resource.claims.len() > 1
+                            && old_objects::has_single_part(admitted, resource)
+                    };
+                    let is_replaced = object.recorded.removal.successor.is_some()
+                        && deletions.last().is_some_and(has_two_names);
+                    if is_replaced || survey.is_restored_tree(object) {
+                        kept.untouched.insert(id.clone());
+                    }
                     deleted.push(object);
                 }
                 Fate::LeaveInPlace(None) => {}

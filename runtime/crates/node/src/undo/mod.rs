@@ -403,16 +403,18 @@ pub(crate) fn remaining_key_notes(
         keys.extend(log.read()?.revoked_keys(node));
     }
     let accounts = if keys.is_empty() { Vec::new() } else { node.accounts_with_keys(&keys) };
-    let notes = accounts.into_iter().map(|(account, line)| {
-let end = line.text.char_indices().rev().nth(30).map_or(0, |(index, _)| index);
-Note {
-kind: None,
-severity: Severity::Warning,
-message: format!("the account `{account}` still accepts a revoked SSH key: `…{}` in {}", &line.text[end..], String::from_utf8_lossy(&line.path)),
-hint: Some(format!("to revoke the key there too, declare an `ssh_key` with `user = \"{account}\"` and `ensure = \"absent\"`")),
-}
-});
-    Ok(notes.collect())
+    let mut notes = Vec::new();
+    for (account, line) in accounts {
+        let end = line.text.char_indices().rev().nth(30).map_or(0, |(index, _)| index);
+        let (key, path) = (&line.text[end..], String::from_utf8_lossy(&line.path));
+        let message =
+            format!("the account `{account}` still accepts a revoked SSH key: `…{key}` in {path}");
+        let hint = format!(
+            "to revoke the key there too, declare an `ssh_key` with `user = \"{account}\"` and `ensure = \"absent\"`"
+        );
+        notes.push(Note { kind: None, severity: Severity::Warning, message, hint: Some(hint) });
+    }
+    Ok(notes)
 }
 
 /// The run to roll back.

@@ -11,6 +11,10 @@ use super::{LawError, Testbed, run_script};
 const ACCOUNT_FILES: [&str; 6] =
     ["/etc/passwd", "/etc/group", "/etc/shadow", "/etc/gshadow", "/etc/sub", "/etc/.pwd"];
 
+/// Makes `find` print the path and the two fields of a [`FileState`].
+const LISTING: &str =
+    r"-xdev -type d -printf '%p\t%y %m %U %G\t\n' -o -printf '%p\t%y %m %U %G %s %l\t%i %C@\n'";
+
 /// Lines that a reader has printed. A repeated line has its count at the end.
 pub(super) type Facts = BTreeSet<String>;
 
@@ -36,10 +40,12 @@ impl Observation {
         )
         .join(" ");
         // A reader may fail, since its object may be missing.
+        let (read, bystanders) =
+            (file.read.join("\n"), file.bystanders.as_deref().unwrap_or_default().join("\n"));
+        let listing = format!("find {roots} {LISTING}");
         let script = format!(
-"set +e; (:\n{}\n); printf '\\0'; (:\n{}\n); printf '\\0'
-find {roots} -xdev -type d -printf '%p\\t%y %m %U %G\\t\\n' -o -printf '%p\\t%y %m %U %G %s %l\\t%i %C@\\n'; true",
-file.read.join("\n"), file.bystanders.as_deref().unwrap_or_default().join("\n"));
+            "set +e; (:\n{read}\n); printf '\\0'; (:\n{bystanders}\n); printf '\\0'; {listing}; true"
+        );
         let output = run_script(testbed, "read", &script)?;
         let mut parts = output.splitn(3, '\0');
         let [facts, bystanders, files] = std::array::from_fn(|_| parts.next().unwrap_or_default());
