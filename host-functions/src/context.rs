@@ -82,6 +82,8 @@ pub struct HostContext {
     pub refresh_causes: Option<Vec<String>>,
     /// True once the guest has named the command that rolls its change back.
     pub(crate) has_undo_command: bool,
+    /// Slots whose values are in the steps that the module has named for an undo. `None` without such steps.
+    pub(crate) slots_of_undo: Option<std::collections::BTreeSet<String>>,
     /// Paths that unconfined programs write, each with the objects that it had at first.
     pub(crate) program_outputs: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
     /// Last error of a host call, which can be shown although the messages of the guest are
@@ -139,6 +141,7 @@ impl HostContext {
             secret_usage: SecretUsage::default(),
             refresh_causes: None,
             has_undo_command: false,
+            slots_of_undo: None,
             program_outputs: BTreeMap::new(),
             last_error: None,
             is_of_host: false,

@@ -52,6 +52,11 @@ fn declared_type_is_undone_in_its_sandbox() {
     assert_contains(&node.run(&["undo", "--yes"]).exits_with(3), "somebody has changed it since");
     assert_eq!(node.machine.shell("cat /srv/b/x; rm /srv/?/x"), "by hand");
 
+    let _ = node.converges(&site(r#"text = "not compared""#));
+    node.machine.shell("rm /var/lib/runtime/modules/*");
+    assert_contains(&node.run(&["undo", "--yes"]).exits_with(3), "cannot find out");
+    assert_eq!(node.machine.shell("cat /srv/b/x; rm /srv/?/x"), "not compared");
+
     let _ = node.converges(&site(r#"text = "three""#));
     node.machine.write("/etc/runtime/policy.hcl", policy + "deny { files = [\"/srv/b/other\"] }\n");
     assert_contains(&node.run(&["undo", "--yes"]).exits_with(1), "denies");

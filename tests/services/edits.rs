@@ -150,8 +150,53 @@ fn removed_firewall_restores_earlier_rules() {
 }
 
 #[test]
+fn undeclared_membership_is_stuck_until_it_ends() {
+    let node = ServiceTestMachine::without_init();
+    let (user, group) = (
+        site("user", r#"name = "games"; groups = ["sudo"]"#),
+        site("group", r#"name = "sudo"; members = ["games"]"#),
+    );
+    for [first, second] in [[&user, &group], [&group, &user]] {
+        let _ = [first, second].map(|manifest| node.manifest("apply", manifest));
+        let output = node.manifest("apply", DELETING).exits_with(3);
+        assert_contains(&output, "gpasswd --delete games sudo");
+        assert_contains(&output, "1 stuck");
+        node.machine.shell("gpasswd --delete games sudo");
+        let _ = node.site("apply").success();
+    }
+}
+
+#[test]
+fn undo_leaves_no_set_id_link() {
+    let node = ServiceTestMachine::without_init();
+    for (edit, other_link) in [("group", "755 root:root\n"), ("owner", "710 mail:root\n")] {
+        node.machine.shell("cd /srv; rm -f a b; cp /bin/true a; ln a b");
+        let set_id = r#"path = "/srv/a"; mode = "4710""#;
+        let _ = [set_id, &format!("{set_id}; {edit} = \"mail\"")]
+            .map(|state| node.converges(&site("file", state)));
+        for _ in 0..2 {
+            let _ = node.run(&["undo", "--yes"]).success();
+        }
+        assert_eq!(node.machine.shell("stat -c '%a %U:%G' /srv/b"), other_link);
+    }
+}
+
+#[test]
+fn undo_of_removed_command_runs_once() {
+    let node = ServiceTestMachine::without_init();
+    let command =
+        site("exec", r#"shell = "touch /srv/a"; creates = "/srv/a"; undo = ["/bin/rm", "/srv/a"]"#);
+    let _ = [&command, DELETING].map(|manifest| node.converges(manifest));
+    node.machine.write("/srv/a", "by hand");
+    let _ = node.run(&["undo", "--yes"]).exits_with(3);
+    assert_contains(&node.run(&["undo", "--yes"]).exits_with(3), "a later run");
+    assert!(node.machine.has("/srv/a"));
+}
+
+#[test]
 fn foreign_notation_is_accepted_or_refused() {
     let node = ServiceTestMachine::without_init();
+    node.machine.write("/srv/script", "echo \\\n a\n");
     for (type_name, attributes, text) in [
         ("file", r#"path = "/srv/c"; content = "c"; force = false"#, "if_missing = true"),
         ("file", r#"path = "/etc/ssh/sshd_config.d/local"; content = "c""#, "ends in `.conf`"),
@@ -167,6 +212,11 @@ fn foreign_notation_is_accepted_or_refused() {
             "cron",
             r#"name = "a"; schedule = "@daily"; command = "a"; environment = { PUID = 1000 }"#,
             "PUID=\"1000\"",
+        ),
+        (
+            "block",
+            r#"path = "/srv/script"; name = "b"; content = "b"; after_pattern = "^echo""#,
+            "would become a part of it",
         ),
         ("user", r#"name = "games"; home = "/srv/games""#, "are not moved"),
     ] {

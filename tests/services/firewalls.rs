@@ -113,6 +113,14 @@ fn rules_of_ufw_follow_their_declaration() {
     ];
     rules_follow_their_declaration(&node, "ufw", &accidents, "ufw reload");
 
+    node.machine.shell("iptables -I INPUT -p tcp --dport 83 -j ACCEPT");
+    let planned = node.manifest("plan", &resource("firewall_rule", "ssh", "port = 22"));
+    assert_contains(
+        &planned,
+        "a rule before ufw lets connections pass; delete it with `iptables -D INPUT",
+    );
+    node.machine.shell("iptables -D INPUT 1");
+
     node.compile(&resource("firewall", "main", ""));
     assert_contains(&node.site("plan").exits_with(1), "nftables and ufw would both filter");
 

@@ -334,6 +334,9 @@ fn declared_type_talks_to_a_server_with_its_token() {
         let _ = site.node.run(&["undo", "--yes"]).success();
         assert_eq!(site.node.machine.read("/srv/colour"), value);
     }
+    site.node.machine.write("/srv/colour", "by hand");
+    assert_contains(&site.node.run(&["undo", "--yes"]).exits_with(3), "somebody has changed it");
+    assert_eq!(site.node.machine.read("/srv/colour"), "by hand");
 
     let text = String::from_utf8_lossy(text).replace("= self.value", "= self.token");
     let site = ClientFixture::new(site.node, "consul_key", text.as_bytes(), r#""plain""#);

@@ -45,7 +45,7 @@ pub struct Permissions {
 
 /// Limits on the secrets of the node that a resource has read: their forms, and who may read a file
 /// that holds one.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SecretLimit {
     /// Widest mode.
     pub mode: u32,
@@ -56,7 +56,9 @@ pub struct SecretLimit {
     pub forms: Vec<AllowedForms>,
     /// Replaces `forms` for the slots whose value is one whole secret.
     pub forms_by_slot: BTreeMap<String, Vec<AllowedForms>>,
-    /// Patterns of the files that may hold each secret, by its name. `None` allows all.
+    /// Patterns of the files that may hold each secret, by its name. `None` allows all. It is not stored, because
+    /// a stored limit only serves a check, which writes no file.
+    #[serde(skip)]
     pub paths: BTreeMap<String, Option<Vec<PathPattern>>>,
 }
 

@@ -10,7 +10,9 @@ use crate::text::{escape, truncate};
 pub const SECRET: &str = "secret";
 
 /// Way to hash a password.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum HashScheme {
     /// PostgreSQL's SCRAM-SHA-256.
     ScramSha256,
@@ -60,7 +62,7 @@ impl HashScheme {
 }
 
 /// Form in which a secret leaves the host.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum SecretForm {
     /// The value itself, to any place that the module may use. It includes all other forms.
     Plain,
@@ -127,7 +129,7 @@ impl fmt::Display for SecretForm {
 }
 
 /// Forms that the rules of policy allow for one secret.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AllowedForms {
     /// Forms in `as`.
     pub listed: Vec<SecretForm>,

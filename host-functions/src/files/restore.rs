@@ -211,7 +211,27 @@ impl HostContext {
             return self.remove_object(&replacing, &object, false);
         };
         check_parents(&resolved, state)?;
-        let copy = state.copy_in(log);
+        let mut copy = state.copy_in(log);
+        // A set-ID file returns as a new file, since its present owner may hold the old one open. But other names keep the old one.
+        if let Some((handle, stat)) = &found
+            && copy.is_some()
+            && state.mode & SET_ID_BITS != 0
+            && stat.st_nlink > 1
+            && (stat.st_dev, stat.st_ino) == state.identity
+        {
+            let present = self.state_of_handle(&resolved, (handle, stat), state.extent(), false)?;
+            if present.owner == state.owner
+                && present.mode & 0o022 == 0
+                && present.kind == state.kind
+            {
+                copy = None;
+            } else {
+                let harmless =
+                    Attributes { mode: Some(present.mode & !SET_ID_BITS), ..Attributes::default() };
+                self.set_object_attributes(&modifying, &object, harmless)?;
+            }
+        }
+
         let must_go = match (&state.kind, kind) {
             (PathKind::Directory, Some(kind)) => kind != FileKind::Directory,
             (PathKind::Symlink(_), Some(kind)) => {

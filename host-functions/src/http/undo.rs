@@ -31,13 +31,14 @@ impl std::fmt::Debug for RecordedRequest {
 impl HostContext {
     /// Returns `None` if the resource may not send the request.
     pub(crate) fn recorded_request(
-        &self,
+        &mut self,
         request: wit::Request,
     ) -> Result<Option<RecordedRequest>, HostCallError> {
         let request = HttpRequest::try_from(request)?;
         if !self.authorization().permits(&requests::change(&request)) {
             return Ok(None);
         }
+        self.note_undo_step(request.texts().flat_map(GuestText::slots));
         let resolved = |text: &GuestText| {
             self.resolve_text(text).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
         };

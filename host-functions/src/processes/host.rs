@@ -164,6 +164,7 @@ impl HostContext {
             return Ok(());
         }
         self.has_undo_command = true;
+        self.note_undo_step(command.slots());
         self.record_action(action(self.recorded_command(&command)?))
     }
 

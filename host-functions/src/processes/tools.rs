@@ -106,6 +106,7 @@ impl wit::Host for HostContext {
                         return Ok(false);
                     }
                     self.check_files_run(&request, &command)?;
+                    self.note_undo_step(command.slots());
                     UndoAction::Undo(self.recorded_command(&command)?)
                 }
             });

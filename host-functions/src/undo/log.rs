@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use super::DeclaredState;
 use super::state::{Extent, ObjectName, ObjectState};
 use crate::processes::native::ProcessSpec;
 
@@ -46,6 +47,11 @@ pub(super) enum UndoEntry {
     Subscriber {
         resource: String,
         service: ObjectName,
+    },
+    /// Written when the object of a third-party module has reached its desired state.
+    Declared {
+        resource: String,
+        state: DeclaredState,
     },
     /// This resource ends the access of a person, who is not the login of the run.
     Leaver(String),
@@ -148,6 +154,10 @@ pub struct Log {
     pub(super) leavers: BTreeSet<String>,
     /// Resources whose files return together, or not at all.
     pub(super) indivisible: BTreeSet<String>,
+    /// By resource.
+    pub(super) declared: BTreeMap<String, DeclaredState>,
+    /// Resources that have run a program or sent a request, and have named no step that rolls it back.
+    irreversible: BTreeSet<String>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
@@ -169,7 +179,7 @@ impl Log {
     pub fn read(directory: &Path) -> io::Result<Self> {
         let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-        let mut indivisible = BTreeSet::new();
+        let (mut indivisible, mut declared) = (BTreeSet::new(), BTreeMap::new());
         let (mut subscribers, mut leavers) = (BTreeSet::new(), BTreeSet::new());
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
@@ -204,10 +214,20 @@ impl Log {
                 Ok(UndoEntry::Subscriber { resource, service }) => {
                     subscribers.insert((resource, service));
                 }
+                Ok(UndoEntry::Declared { resource, state }) => {
+                    drop(declared.insert(resource, state))
+                }
                 Ok(UndoEntry::Leaver(resource)) => drop(leavers.insert(resource)),
                 Ok(UndoEntry::Indivisible(resource)) => drop(indivisible.insert(resource)),
                 Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
+            }
+        }
+        let mut irreversible =
+            BTreeSet::from_iter(actions.iter().map(|(_, resource, _)| resource.clone()));
+        for (_, resource, action) in &actions {
+            if !matches!(action, UndoAction::Irreversible(_)) {
+                irreversible.remove(resource);
             }
         }
         actions.retain(|(index, ..)| !done.contains(index));
@@ -224,6 +244,8 @@ impl Log {
             subscribers,
             leavers,
             indivisible,
+            declared,
+            irreversible,
         })
     }
 
@@ -245,6 +267,17 @@ impl Log {
     /// Returns true if the run has certainly changed nothing.
     pub fn is_without_effect(&self) -> bool {
         self.actions.is_empty() && !self.has_changes()
+    }
+
+    /// Drops the inverse commands that no longer fit the node after a `later` apply, which may have run them already.
+    pub fn drop_outdated_commands(&mut self, later: &Self) {
+        for (_, resource, action) in &mut self.actions {
+            if action.is_inverse() && later.irreversible.contains(resource) {
+                *action = UndoAction::Irreversible(
+                    "a later run has run another of its commands".to_owned(),
+                );
+            }
+        }
     }
 
     /// Adds the refreshes that this run still owed at its end. A `later` run, a person or a reboot has made the service read the

@@ -5,6 +5,7 @@
 //! node. It records its own changes in the same way.
 
 mod access;
+mod declared_state;
 mod log;
 mod plan;
 mod policy;
@@ -13,6 +14,7 @@ pub(crate) mod recorder;
 mod restore;
 mod state;
 
+pub use declared_state::DeclaredState;
 pub use log::{Log, RecordedModule};
 pub(crate) use log::{RecordedCommand, UndoAction};
 pub use plan::{StepEffect, Undo, UndoStep};

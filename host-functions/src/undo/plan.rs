@@ -17,8 +17,7 @@ use crate::node::Node;
 /// Time limit of each step.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
-const NOT_COMPARED: &str =
-    "the object cannot be compared with the run, so this also replaces a later change by hand";
+const NOT_COMPARED: &str = "the undo cannot find out whether somebody has changed it since; apply the earlier manifest instead";
 const CHANGED_SINCE: &str = "somebody has changed it since";
 
 /// One thing that an undo does, or cannot do.
@@ -147,16 +146,7 @@ impl Undo {
                 ),
                 UndoAction::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
             };
-            let mut step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
-            if step.is_change()
-                && matches!(
-                    action,
-                    UndoAction::Send(_)
-                        | UndoAction::Undo(RecordedCommand { confined: Some(_), .. })
-                )
-            {
-                step.warning = Some(NOT_COMPARED);
-            }
+            let step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
             let is_same = |other: &UndoStep| {
                 (&other.resource, &other.subject, &other.effect)
                     == (resource, &step.subject, &step.effect)
@@ -172,6 +162,35 @@ impl Undo {
         };
         let interrupted_paths = half_restored.into_iter().filter_map(path).collect();
         Self { context, log, denied, grants, interrupted_paths, steps }
+    }
+
+    /// Keeps each object that only its module can read, unless `has_drifted` answers `Some(false)` for its resource.
+    pub fn keep_drifted_objects(
+        &mut self,
+        has_drifted: impl Fn(&str, &super::DeclaredState) -> Option<bool>,
+    ) {
+        let mut answers = BTreeMap::new();
+        for step in self.steps.iter_mut().filter(|step| step.is_change()) {
+            let LogPosition::Action(index) = step.source else { continue };
+            let (_, resource, action) = &self.log.actions[index];
+            let needs_module = match action {
+                UndoAction::Send(request) => !request.module.is_builtin,
+                UndoAction::Undo(command) => {
+                    command.confined.is_some() && !command.module.is_builtin
+                }
+                _ => false,
+            };
+            if !needs_module {
+                continue;
+            }
+            let ask = || has_drifted(resource, self.log.declared.get(resource)?);
+            let reason = match answers.entry(resource).or_insert_with(ask) {
+                Some(false) => continue,
+                Some(true) => CHANGED_SINCE,
+                None => NOT_COMPARED,
+            };
+            (step.subject, step.effect) = (resource.clone(), StepEffect::Keep(reason.to_owned()));
+        }
     }
 
     /// Keeps the accounts of leavers disabled. A leaver could otherwise block the new login that must confirm the run.
@@ -215,20 +234,6 @@ impl UndoStep {
             warning: None,
             secret_limit: None,
             source,
-        }
-    }
-
-    /// Returns true if only the module can tell whether somebody has changed the object since the run.
-    pub fn needs_comparison(&self) -> bool {
-        self.warning == Some(NOT_COMPARED)
-    }
-
-    /// Takes the answer of that module. An object that `has_drifted` is kept.
-    pub fn note_comparison(&mut self, has_drifted: bool) {
-        self.warning = None;
-        if has_drifted {
-            (self.subject, self.effect) =
-                (self.resource.clone(), StepEffect::Keep(CHANGED_SINCE.to_owned()));
         }
     }
 

@@ -256,6 +256,13 @@ impl TextFileType for Block {
         if let Some(at) =
             place.or(first_match).filter(|_| is_new).map(|at| lines.outside_blocks(at))
         {
+            if content.is_some() && lines.list[..at].last().is_some_and(|line| line.ends_with('\\'))
+            {
+                let message = format!(
+                    "line {at} ends with `\\`, so the marker of the block would become a part of it"
+                );
+                return Err(Diagnostic::new(message).hint("choose another place, or use `line`"));
+            }
             lines.list.splice(at..at, [begin.clone(), end.clone()]);
         }
         lines.replace_block([&begin, &end], content)?;

@@ -66,17 +66,8 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
 }
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-    let DeclaredIdentity {
-        path,
-        ensure,
-        force,
-        links,
-        leads_to,
-        parents,
-        backup,
-        validate,
-        node_source,
-    } = identity(parameters)?;
+    let identity = identity(parameters)?;
+    let (ensure, force) = (identity.ensure, identity.force);
     reject_inapplicable_attributes(parameters, ensure)?;
     let origin = source::origin(parameters)?;
     let (mode, mode_change) = match Attributes::mode(parameters)? {
@@ -85,15 +76,15 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         None => (None, None),
     };
     let mut desired = Desired {
-        node_source,
+        node_source: identity.node_source,
         initial_content: None,
         initial_node_source: None,
-        path,
+        path: identity.path,
         ensure,
         force,
-        links,
-        leads_to,
-        parents,
+        links: identity.links,
+        leads_to: identity.leads_to,
+        parents: identity.parents,
         if_exists: Attributes::if_exists(parameters)?,
         content: origin.as_ref().map(|_| Asset::pending()),
         owner: Attributes::owner(parameters)?,
@@ -101,8 +92,8 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         mode,
         mode_change,
         write: Attributes::write(parameters)?,
-        backup,
-        validate,
+        backup: identity.backup,
+        validate: identity.validate,
         target: Attributes::target(parameters)?.map(|target| target.0),
     };
     if Attributes::if_missing(parameters)? {

@@ -47,15 +47,11 @@ impl Values {
                 && name.split_once('.').is_some_and(is_top)
                 && name.split('.').all(is_part)
         };
-        let is_value = |value: &String| {
-            *value == single_spaced(value) && !value.is_empty() && value.len() <= 4_096
-        };
+        let is_value = |value: &String| *value == single_spaced(value) && value.len() <= 4_096;
         match self.0.iter().find(|(name, value)| !is_name(name) || !is_value(value)) {
-            Some(_) => Err(Diagnostic::at(
-                "values",
-                "`values` has an invalid name, or an empty value",
-            )
-            .hint("write names as `sysctl -a` prints them, such as `\"net.ipv4.ip_forward\" = 1`")),
+            Some(_) => Err(Diagnostic::at("values", "`values` has an invalid name or value").hint(
+                "write names as `sysctl -a` prints them, such as `\"net.ipv4.ip_forward\" = 1`",
+            )),
             None if self.0.is_empty() => Err(Diagnostic::at("values", "`values` is empty")),
             None => Ok(()),
         }
@@ -429,13 +425,8 @@ mod tests {
         ] {
             testing::agree::<Sysctl>(&declaration);
         }
-        for invalid in [
-            json!({}),
-            json!({ "a": 1 }),
-            json!({ "a.b": "" }),
-            json!({ "a.b": [1] }),
-            json!({ "a b.c": 1 }),
-        ] {
+        for invalid in [json!({}), json!({ "a": 1 }), json!({ "a.b": [1] }), json!({ "a b.c": 1 })]
+        {
             assert!(
                 testing::compile::<Sysctl>(&sysctl(invalid.clone()), testing::any_digest).is_err(),
                 "{invalid}"

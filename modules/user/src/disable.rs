@@ -19,12 +19,15 @@ pub fn expand(desired: &Desired, state: &State) -> Desired {
         && !state.dropped_groups.is_empty()
         && (desired.membership != Membership::Exact || desired.groups.is_none())
     {
-        let kept = user
+        let other_groups = user
             .groups
             .iter()
             .chain(&user.directory_groups)
             .filter(|group| !state.dropped_groups.contains(group));
-        desired.groups.get_or_insert_default().extend(kept.cloned().map(runtime_sdk::AccountName));
+        desired
+            .groups
+            .get_or_insert_default()
+            .extend(other_groups.cloned().map(runtime_sdk::AccountName));
         desired.membership = Membership::Exact;
     }
     match desired.disabled {

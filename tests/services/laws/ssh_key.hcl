@@ -10,6 +10,7 @@ step "shared" {
     keys = [file("one.pub"), file("two.pub")]
   }
   vary { keys = [file("one.pub"), file("two.pub"), "cert-authority ${file("one.pub")}"] }
+  vary { keys = [file("one.pub"), "cert-authority ${file("two.pub")}"] }
   vary {
     keys   = [file("one.pub")]
     user   = "bob"

@@ -1,10 +1,10 @@
 # Only parameters of the network namespace. `running_kernel.hcl` has another.
 
 reset      = <<-EOT
-  empty /etc/sysctl.d; sysctl -q net.ipv4.tcp_fin_timeout=60 net.ipv4.tcp_retries2=15 net.ipv4.tcp_syn_retries=6 net.ipv4.tcp_retries1=3
+  empty /etc/sysctl.d; sysctl -q net.ipv4.tcp_fin_timeout=60 net.ipv4.tcp_retries2=15 net.ipv4.tcp_syn_retries=6 net.ipv4.tcp_retries1=3 net.ipv4.ip_local_reserved_ports=99
   printf '# foreign\nnet.ipv4.tcp_sack=1\nnet.ipv4.tcp_syn_retries=5\n' > /etc/sysctl.d/shared.conf
 EOT
-read       = "lines /etc/sysctl.d | tr -d ' '; cd /proc/sys/net/ipv4; lines tcp_fin_timeout tcp_*retries* | sed 's/^/kernel /'"
+read       = "lines /etc/sysctl.d | tr -d ' '; cd /proc/sys/net/ipv4; lines ip_local_reserved_ports tcp_fin_timeout tcp_*retries* | sed 's/^/kernel /'"
 bystanders = <<-EOT
   lines /etc/sysctl.d | grep 'foreign\|sack'
 EOT
@@ -18,6 +18,7 @@ step "new file" {
     name   = "new"
     values = { "net.ipv4.tcp_fin_timeout" = 20, "net.ipv4.tcp_retries2" = 9 }
   }
+  vary { values = { "net.ipv4.ip_local_reserved_ports" = "" } }
   vary {
     name   = "other"
     values = { "net.ipv4.tcp_fin_timeout" = 30 }

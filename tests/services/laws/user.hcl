@@ -8,8 +8,8 @@ bystanders = "id -Gn bob | grep -o audio; attributes /home/bob"
 spoil      = ["usermod -c X carl", "userdel app"]
 
 # A home is data. An account that was there before is left in place.
-kept     = ["/home/carl", "/home/moved", "ann 9 ", "bob in"]
-refusals = ["it holds `/home/"]
+kept     = ["/home/carl", "/home/moved", "ann 9 "]
+refusals = ["it holds `/home/", "is still in the group"]
 
 step "new" {
   resource "user" "a" {

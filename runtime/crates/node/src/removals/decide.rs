@@ -13,6 +13,8 @@ pub(crate) struct Departure {
     /// True for SSH keys and rules of sudo.
     pub gives_access: bool,
     pub account: Option<Account>,
+    /// A membership that only this resource has declared, and that still exists.
+    pub membership: Option<Membership>,
     pub heir: Option<Heir>,
     /// True if the type has no way to delete the object.
     pub is_permanent: bool,
@@ -24,6 +26,12 @@ pub(crate) struct Departure {
     pub change: Option<String>,
     /// Says why the deletion cannot run, such as a refusal of the policy or a missing secret.
     pub obstacle: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Membership {
+    pub user: String,
+    pub group: String,
 }
 
 /// An account that needs more care than other objects.
@@ -83,6 +91,14 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
                 "lock it with `usermod --lock --expiredate 1 {name}`, declare it with `ensure = \"absent\"`"
             ),
         },
+        (None, _) if !should_go && let Some(Membership { user, group }) = &departure.membership => {
+            Fate::Stuck {
+                why: format!(
+                    "the account was there before, and `{user}` is still in the group `{group}`"
+                ),
+                way_out: format!("end that with `gpasswd --delete {user} {group}`"),
+            }
+        }
         _ if !should_go => Fate::LeaveInPlace(None),
         (Some(Heir::Inside(path)), _) => leave(format!("`{path}` lies in it")),
         (Some(Heir::Possible(heir)), _) => leave(format!("`{heir}` may declare it now")),
@@ -130,6 +146,9 @@ mod tests {
                 "access" => it.gives_access = true,
                 "own-login" => it.account = Some(Account::OwnLogin),
                 "open" => it.account = Some(Account::Open("bob".into())),
+                "member" => {
+                    it.membership = Some(Membership { user: "bob".into(), group: "sudo".into() })
+                }
                 "declared" => it.heir = Some(Heir::Resource),
                 "parts" => it.heir = Some(Heir::Parts),
                 "partly" => it.heir = Some(Heir::AllBut("/key".into())),
@@ -152,6 +171,8 @@ mod tests {
         for (facts, expected) in [
             ("created", "delete"),
             ("created open", "delete"),
+            ("created member", "delete"),
+            ("member declared", "leave"),
             ("access", "delete"),
             ("access changed data needed", "delete"),
             ("", "leave"),

@@ -7,6 +7,7 @@ use host_functions::Node;
 use host_functions::retire::Retirement;
 use runtime_model::catalog::{CatalogState, Claim, DIRECTORY_QUALIFIER, REST_QUALIFIER, Resource};
 use runtime_model::description::CONFIGURATION_BLOCK;
+use runtime_model::description::Role;
 use runtime_model::ids::ResourceId;
 use runtime_model::properties::Properties;
 use runtime_model::secret::has_slot;
@@ -14,7 +15,7 @@ use runtime_state::ClaimHolding;
 use runtime_state::journal::ResourceRecord;
 
 use super::commands;
-use super::decide::{Account, Departure, Heir};
+use super::decide::{Account, Departure, Heir, Membership};
 use super::history::RunTimes;
 use super::history::{ClaimsOf, LastApply, own_claim};
 use super::old_objects::{content_claims, heirs, may_be_respelled, with_real_paths};
@@ -102,6 +103,7 @@ impl<'r> Survey<'r> {
             account: user
                 .is_some_and(|user| self.node.is_own_login(user.id))
                 .then_some(Account::OwnLogin),
+            membership: self.remaining_membership(object, &properties),
             heir: self.heir(object, &properties),
             is_permanent: description.is_some_and(|description| !description.can_delete())
                 || (object.claims.is_empty() && !commands::has_undo(removal)),
@@ -114,6 +116,28 @@ impl<'r> Survey<'r> {
             change: self.change_of_secret_file(object, &properties),
             ..Departure::default()
         }
+    }
+
+    fn remaining_membership(
+        &self,
+        object: Undeclared<'_>,
+        properties: &Properties,
+    ) -> Option<Membership> {
+        let is_declared = |membership: &Membership| {
+            self.admitted.catalog.resources.iter().any(|resource| {
+                memberships(
+                    own_claim(&resource.id, &resource.claims),
+                    &self.admitted.properties(resource),
+                )
+                .contains(membership)
+            })
+        };
+        memberships(own_claim(object.id, object.claims), properties).into_iter().find(|membership| {
+let Membership { user, group } = membership;
+let has_ended = self.node.group(group).is_ok_and(|group| group.is_none_or(|group| !group.members.contains(user)));
+let is_operator = matches!(self.node.user(user), Ok(Some(user)) if self.node.is_own_login(user.id));
+!has_ended && !is_operator && !is_declared(membership)
+})
     }
 
     fn heir(&self, object: Undeclared<'_>, properties: &Properties) -> Option<Heir> {
@@ -352,4 +376,20 @@ pub(super) fn may_take_over(
     };
     resource.id.type_name != id.type_name
         && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
+}
+
+/// Returns the memberships that a resource declares, if its `object` is a user or a group.
+fn memberships(object: Option<&Claim>, properties: &Properties) -> Vec<Membership> {
+    let Some(Claim { domain, key, .. }) = object else { return Vec::new() };
+    match Domain::parse(domain) {
+        Some(Domain::User) => properties
+            .names(&[Role::NeededGroup])
+            .map(|group| Membership { user: key.to_string(), group: group.to_owned() })
+            .collect(),
+        Some(Domain::Group) => properties
+            .names(&[Role::NeededUser])
+            .map(|user| Membership { user: user.to_owned(), group: key.to_string() })
+            .collect(),
+        _ => Vec::new(),
+    }
 }

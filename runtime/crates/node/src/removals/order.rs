@@ -95,6 +95,16 @@ impl<'r> Orders<'r> {
             {
                 vec![(&deletion.id, &new.id)]
             }
+            // A key is revoked in all its forms, and the successor then adds the form that it declares.
+            Some(new)
+                if removal
+                    .access
+                    .as_ref()
+                    .is_some_and(|access| super::access::is_repeated(access, new))
+                    && path_of(deletion) == path_of(new) =>
+            {
+                vec![(&deletion.id, &new.id)]
+            }
             // A revoked key waits for nothing that may fail.
             Some(_) if removal.access.is_some() => Vec::new(),
             // A value is in the way of the values that are nested under its name.

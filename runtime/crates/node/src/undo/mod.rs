@@ -127,9 +127,11 @@ impl Work for Undoing<'_> {
         let key = key.map(|key| key.for_undo()).unwrap_or_default();
         session.context.node.recorder().set_key(key.clone());
         let mut undo = self.selection.plan(session.state.view(), &session.context)?;
-        // A killed undo has itself changed the objects.
-        if self.selection.interrupted.is_none() {
-            drift::compare_objects(&mut undo, session, self.owner());
+        // A killed undo has itself changed the objects. And nobody has had the time to edit what a run rolls back at once.
+        if self.selection.interrupted.is_none() && self.selection.newer.is_some() {
+            undo.keep_drifted_objects(|resource, declared| {
+                drift::has_drifted(session, &resource.parse().ok()?, declared)
+            });
         }
         Ok(PreparedUndo { undo, key })
     }
@@ -483,7 +485,11 @@ impl<'l> Selection<'l> {
         let mut log = self.target.read()?;
         if let Some(newer) = self.newer {
             let own = newer.iter().filter(|log| log.header.owner == self.target.header.owner);
-            log.add_owed_refreshes(&own.map(StoredLog::read).collect::<Result<Vec<_>, _>>()?);
+            let later = own.clone().map(StoredLog::read).collect::<Result<Vec<_>, _>>()?;
+            log.add_owed_refreshes(&later);
+            for (_, apply) in own.zip(&later).filter(|(stored, _)| stored.header.undo.is_none()) {
+                log.drop_outdated_commands(apply);
+            }
         }
         let mut undo = Undo::plan(
             &context.node,

@@ -56,6 +56,9 @@ impl ResourceTurn<'_> {
             attempt.host().record_subscriber(unit);
         }
         let result = self.apply_and_verify(attempt, &reason).await;
+        if matches!(result, ChangeResult::Converged { .. }) {
+            attempt.host().record_declared_state(self.resolved.desired.text());
+        }
         self.created_paths.extend(attempt.host().end_change());
         let handled = matches!(result, ChangeResult::Converged { handled_refresh: true, .. });
         let closes = if handled {

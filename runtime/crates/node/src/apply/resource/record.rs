@@ -119,22 +119,23 @@ impl ResourceTurn<'_> {
             false => {
                 self.has_recorded_id()
                     || StateComparison(self.resolved.module()).has_same_name(&last, &desired)
-                    || self.has_same_file(&last)
+                    || self.has_same_claim(&last)
             }
         };
         last["ensure"] != ABSENT && desired["ensure"] != ABSENT && is_same()
     }
 
-    /// Returns true if the object is a whole file, and `last` has named the same. Other names of the object, such as the
-    /// parameters in that file, may have changed.
-    fn has_same_file(&self, last: &Json) -> bool {
+    /// Returns true if `last` has claimed the same whole object. Other identity attributes, such as the parameters in a file,
+    /// may have changed.
+    fn has_same_claim(&self, last: &Json) -> bool {
         let (module, id) = (self.resolved.module(), self.resolved.id());
-        let file = own_claim(id, &self.resolved.resource().claims)
-            .filter(|claim| claim.domain == PATH && claim.qualifier.is_empty());
+        let object = own_claim(id, &self.resolved.resource().claims).filter(|claim| {
+            (claim.domain == PATH || claim.is_in_own_domain()) && claim.qualifier.is_empty()
+        });
         module.is_builtin()
-            && file.is_some()
+            && object.is_some()
             && on_large_stack(|| module.validate(last))
-                .is_ok_and(|last| own_claim(id, &last.footprint.claims) == file)
+                .is_ok_and(|last| own_claim(id, &last.footprint.claims) == object)
     }
 
     /// Returns the paths that runs have created for earlier objects of this resource, and that hold its present object.

@@ -130,6 +130,9 @@ impl ResourceTurn<'_> {
         attempt.host().refresh_causes =
             Some(context.changed.iter().map(ToString::to_string).collect());
         let result = self.refresh_and_check(attempt, &context).await;
+        if matches!(result, RefreshResult::Done { .. }) {
+            attempt.host().record_declared_state(self.resolved.desired.text());
+        }
         self.created_paths.extend(attempt.host().end_change());
         let closed = |closing| owed.iter().map(|owed| (owed.obligation, closing)).collect();
         let settlement = match result {

@@ -1,0 +1,77 @@
+//! What an undo needs to ask a module whether somebody has changed its object since the run.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+
+use host_access::SecretLimit;
+use host_access::digest::Digest;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::log::UndoEntry;
+use super::{RecordedModule, TextOrBytes};
+use crate::HostContext;
+use crate::assets::{AssetSource, NoAssets};
+
+/// The state in which a run has left an object that only its module can read.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct DeclaredState {
+    /// The module that has made the change.
+    pub module: RecordedModule,
+    /// The desired state, as canonical JSON.
+    pub desired: String,
+    /// Forms in which the module may use the credentials.
+    pub secret_limit: Option<SecretLimit>,
+    /// By slot. The recorded steps of the undo have these values anyway.
+    credentials: BTreeMap<String, TextOrBytes>,
+}
+
+impl std::fmt::Debug for DeclaredState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("DeclaredState").finish_non_exhaustive()
+    }
+}
+
+impl AssetSource for DeclaredState {
+    fn size(&self, digest: &Digest) -> Option<u64> {
+        NoAssets.size(digest)
+    }
+
+    fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>> {
+        NoAssets.open(digest)
+    }
+
+    fn secret(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>> {
+        self.credentials.get(slot).map(|value| value.0.clone().into())
+    }
+}
+
+impl HostContext {
+    /// Notes that the module has named a step of the undo, which has the values of these slots.
+    pub(crate) fn note_undo_step<'s>(&mut self, slots: impl Iterator<Item = &'s str>) {
+        self.slots_of_undo.get_or_insert_default().extend(slots.map(str::to_owned));
+    }
+
+    /// Records that the object has reached the `desired` state.
+    /// Does nothing unless a third-party module has named the steps of an undo.
+    pub fn record_declared_state(&self, desired: &str) {
+        let (Some(slots_of_undo), false) = (&self.slots_of_undo, self.permissions().grant.builtin)
+        else {
+            return;
+        };
+        let with_value =
+            |slot: &String| Some((slot.clone(), TextOrBytes(self.assets().secret(slot)?.to_vec())));
+        let credentials = slots_of_undo.iter().filter_map(with_value).collect();
+        let state = DeclaredState {
+            module: self.recorded_module(),
+            desired: desired.to_owned(),
+            secret_limit: self.permissions().secret_limit.clone(),
+            credentials,
+        };
+        // Without this entry, an undo keeps the change.
+        let _ = self
+            .node()
+            .recorder()
+            .append(&UndoEntry::Declared { resource: self.permissions().resource.clone(), state });
+    }
+}
