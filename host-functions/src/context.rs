@@ -83,7 +83,7 @@ pub struct HostContext {
     /// True once the guest has named the command that rolls its change back.
     pub(crate) has_undo_command: bool,
     /// Slots whose values are in the steps that the module has named for an undo. `None` without such steps.
-    pub(crate) slots_of_undo: Option<std::collections::BTreeSet<String>>,
+    pub(crate) slots_of_undo: Option<BTreeSet<String>>,
     /// Paths that unconfined programs write, each with the objects that it had at first.
     pub(crate) program_outputs: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
     /// Last error of a host call, which can be shown although the messages of the guest are

@@ -183,6 +183,15 @@ impl HostContext {
         self.restore_unit(name, &ServiceState::default(), false)
     }
 
+    /// Adds the links that an enabled unit lacks.
+    pub(crate) fn complete_links(&self, name: &str) -> Result<(), HostCallError> {
+        let (name, unit) = self.read_unit(name)?;
+        if state(&unit).boot.contains(ENABLED) {
+            self.change_unit_file(FileChange::Enable, &name)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn unit_state(&self, name: &str) -> Result<ServiceState, HostCallError> {
         Ok(state(&self.read_unit(name)?.1))
     }

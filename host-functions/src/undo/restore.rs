@@ -209,7 +209,23 @@ impl Undo {
                 context.restore_path(path, &earlier, &self.log.directory)
             }
             (ObjectName::Unit(name), ObjectState::Service(state)) => {
-                context.restore_unit(name, state, stage == UndoStage::StartServices)
+                context.restore_unit(name, state, stage == UndoStage::StartServices)?;
+                // systemd calls a unit enabled as soon as one of its links is back.
+                let is_missing_link = |other: &ChangedObject| match &other.name {
+                    ObjectName::Path(TextOrBytes(path)) => {
+                        other.before != ObjectState::Absent
+                            && super::record::is_enabling_link(path)
+                            && host_access::split(path)
+                                .is_some_and(|(_, link)| link == name.as_bytes())
+                            && matches!(context.node().path_exists(path), Ok(false))
+                    }
+                    _ => false,
+                };
+                if stage == UndoStage::StartServices && self.log.objects.iter().any(is_missing_link)
+                {
+                    context.complete_links(name)?;
+                }
+                Ok(())
             }
             (ObjectName::OpenrcService(name), ObjectState::Service(state)) => {
                 context.restore_openrc_service(name, state, stage == UndoStage::StartServices)

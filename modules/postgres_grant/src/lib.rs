@@ -170,6 +170,19 @@ impl Grant {
         psql(self.port, &self.database, script).run()
     }
 
+    /// Returns a grant for each object that is new in `except`, and still has the privileges of the last run.
+    fn newly_excepted(&self) -> Result<Vec<Self>> {
+        let Some(Value::Array(earlier)) = last_declared("except") else { return Ok(Vec::new()) };
+        let mut grants = Vec::new();
+        for name in self.except.iter().filter(|name| !earlier.contains(&name.as_str().into())) {
+            let grant = Self { name: Some(name.clone()), except: Vec::new(), ..self.clone() };
+            if grant.exists()? {
+                grants.push(grant);
+            }
+        }
+        Ok(grants)
+    }
+
     fn without_privileges(&self) -> Self {
         Self { privileges: BTreeSet::new(), ..self.clone() }
     }
@@ -232,7 +245,18 @@ impl Simple for Grant {
     fn orders(&self) -> Vec<Order> {
         let after =
             |type_name, name: &str| Order::after(type_name, &[name.into(), self.port.into()]);
-        vec![after("postgres_role", &self.role), after("postgres_database", &self.database)]
+        let mut orders =
+            vec![after("postgres_role", &self.role), after("postgres_database", &self.database)];
+        // The grant for all objects revokes its privileges when this object enters its `except`.
+        if self.name.is_some() {
+            let [role, database, on, schema] =
+                [&self.role, &self.database, self.on.as_str(), &self.schema].map(Value::from);
+            orders.push(Order::after(
+                "postgres_grant",
+                &[role, database, on, schema, self.port.into(), Value::Null],
+            ));
+        }
+        orders
     }
 
     fn get(&self) -> Result<Option<Self>> {
@@ -284,7 +308,13 @@ impl Simple for Grant {
         Ok(self.without_privileges().get()?.is_some_and(|found| !found.privileges.is_empty()))
     }
 
+    fn problems(&self) -> Result<Vec<String>> {
+        let names = self.newly_excepted()?.into_iter().filter_map(|grant| grant.name);
+        Ok(names.map(|name| format!("`{name}` still has the privileges")).collect())
+    }
+
     fn set(&self, _found: Option<&Self>) -> Result<()> {
+        self.newly_excepted()?.iter().try_for_each(Self::delete)?;
         self.change()
     }
 

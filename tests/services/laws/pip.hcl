@@ -15,7 +15,8 @@ bystanders = "ls /var/t/a/lib/*/site-packages | grep foreign"
 spoil      = ["rm -r /var/t/a/lib/*/site-packages/one*"]
 
 # A package stays installed.
-kept = ["dist-info"]
+kept     = ["dist-info"]
+refusals = ["has created the environment"]
 
 step "environment" {
   resource "pip" "a" {

@@ -54,7 +54,7 @@ pub use self::need::Need;
 pub use self::order::Order;
 pub use self::request::{Request, url_encoded};
 pub use self::secret::{IfMatches, Scheme, Secret};
-pub use self::simple_type::{SimpleType, is_live, is_removal};
+pub use self::simple_type::{SimpleType, is_live, is_removal, last_declared};
 pub use self::tool::{Call, Tool, shell_quoted};
 use crate::bindings::exports::runtime::module::definition::Description;
 pub use crate::{AttributeType, Diagnostic, Encoding, Text, Value};

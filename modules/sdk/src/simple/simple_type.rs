@@ -193,6 +193,7 @@ fn normalized<T: Simple>(resource: &T) -> DefinitionResult<Values> {
 thread_local! {
     static IS_LIVE: Cell<bool> = const { Cell::new(true) };
     static IS_REMOVAL: Cell<bool> = const { Cell::new(false) };
+static LAST_DECLARED: std::cell::RefCell<Option<Values>> = const { std::cell::RefCell::new(None) };
 }
 
 /// Returns false if the run manages another root than `/`, which has no kernel and no servers.
@@ -205,21 +206,29 @@ pub fn is_removal() -> bool {
     IS_REMOVAL.get()
 }
 
-/// Returns `desired`, with an empty value for each of the [`Simple::RIGHTS`] that only the last run has declared.
-fn without_dropped_rights<T: Simple>(desired: &Values, context: &Context) -> Values {
-    let mut desired = desired.clone();
-    let Some(last) = (!T::RIGHTS.is_empty()).then(|| context.last_desired::<Values>()).flatten()
-    else {
-        return desired;
-    };
+/// Returns the value that the last run has declared for an attribute of this object.
+/// `None` if that run has omitted the attribute, or has not declared the object.
+pub fn last_declared(attribute: &str) -> Option<Value> {
+    LAST_DECLARED.with_borrow(|last| last.as_ref()?.get(attribute).cloned())
+}
+
+/// Returns the desired state of the last run, if both states want the same object to exist.
+fn last_state<T: Simple>(desired: &Values, context: &Context) -> Option<Values> {
+    let last = context.last_desired::<Values>()?;
     let is_other = |attribute: &Attribute| {
         attribute.is_identity() && last.get(attribute.name()) != desired.get(attribute.name())
     };
-    if is_absent(&desired) || is_absent(&last) || T::attributes().iter().any(is_other) {
-        return desired;
+    if is_absent(desired) || is_absent(&last) || T::attributes().iter().any(is_other) {
+        return None;
     }
+    Some(last)
+}
+
+/// Returns `desired`, with an empty value for each of the [`Simple::RIGHTS`] that only the last run has declared.
+fn without_dropped_rights<T: Simple>(desired: &Values) -> Values {
+    let mut desired = desired.clone();
     for name in T::RIGHTS {
-        let nothing = match last.get(*name).filter(|value| !is_empty(value)) {
+        let nothing = match last_declared(name).filter(|value| !is_empty(value)) {
             Some(Value::Bool(true)) => Value::Bool(false),
             Some(Value::Array(_)) => serde_json::json!([]),
             Some(Value::Object(_)) => serde_json::json!({}),
@@ -363,7 +372,8 @@ impl<T: Simple> ResourceType for SimpleType<T> {
     fn check(desired: &Values, context: &Context) -> NodeResult<CheckResult<SimpleWork<T>>> {
         IS_LIVE.set(context.live);
         IS_REMOVAL.set(context.is_removal);
-        let desired = &without_dropped_rights::<T>(desired, context);
+        LAST_DECLARED.set(last_state::<T>(desired, context));
+        let desired = &without_dropped_rights::<T>(desired);
         let Comparison { found, observed, changes } =
             match compare::<T>(desired, context.precedes_removal()) {
                 Err(Error::NotReady(reason)) => return Ok(CheckResult::CannotPlan(reason)),

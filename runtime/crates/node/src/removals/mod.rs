@@ -37,7 +37,7 @@ use self::history::{ClaimsOf, claims_by_holder, last_apply, own_claim};
 use self::old_objects::{
     dropped_parts, heirs, moved_resources, renames_left_to_rules, with_real_paths,
 };
-pub(crate) use self::order::is_nested;
+pub(crate) use self::order::{is_nested, may_share_objects};
 pub(crate) use self::secrets::SecretSources;
 use crate::admission::{
     AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules,

@@ -105,6 +105,7 @@ impl<'r> Orders<'r> {
             {
                 vec![(&deletion.id, &new.id)]
             }
+            Some(new) if may_share_objects(deletion, new) => vec![(&deletion.id, &new.id)],
             // A revoked key waits for nothing that may fail.
             Some(_) if removal.access.is_some() => Vec::new(),
             // A value is in the way of the values that are nested under its name.
@@ -169,10 +170,10 @@ impl<'r> Orders<'r> {
     /// A resource that declares the same value in other words then finds it missing, and adds it in
     /// this run.
     fn before_heirs(&self, deletion: &'r Resource) -> Vec<Order<'r>> {
-        let heirs = self
-            .declared
-            .values()
-            .filter(|it| may_take_over(self.admitted, it, &deletion.id, &deletion.claims));
+        let heirs = self.declared.values().filter(|resource| {
+            may_take_over(self.admitted, resource, &deletion.id, &deletion.claims)
+                || may_share_objects(deletion, resource)
+        });
         heirs.map(|heir| (&deletion.id, &heir.id)).collect()
     }
 
@@ -228,6 +229,24 @@ impl<'r> Orders<'r> {
         });
         objects.chain(new).map(|later| (&deletion.id, &later.id)).collect()
     }
+}
+
+/// Returns true if the identities differ only in attributes that one resource omits. An omitted name stands for all
+/// objects, such as all tables, so the deletion may take a part of what `declared` wants.
+pub(crate) fn may_share_objects(deletion: &Resource, declared: &Resource) -> bool {
+    // A firewall keeps both rules apart, and must have the new rule first.
+    if deletion.id.type_name != declared.id.type_name
+        || deletion.all_effects().any(|effect| effect.domain == Domain::Firewall.as_str())
+    {
+        return false;
+    }
+    let identity = |resource: &Resource| {
+        let claim = resource.claims.iter().find(|claim| claim.is_in_own_domain())?;
+        serde_json::from_slice::<Vec<serde_json::Value>>(&claim.key.0).ok()
+    };
+    identity(deletion).zip(identity(declared)).is_some_and(|(old, new)| {
+        old.iter().zip(&new).all(|(old, new)| old == new || old.is_null() || new.is_null())
+    })
 }
 
 pub(crate) fn is_nested(old: &Claim, new: &Claim) -> bool {

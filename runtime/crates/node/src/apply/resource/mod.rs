@@ -278,6 +278,9 @@ impl<'a> ResourceTurn<'a> {
             };
             let next = self.check(&mut attempt).await;
             self.note_written_files(attempt.host().node_source.is_some());
+            if self.follows_overlapping_deletion() {
+                self.expect_earlier_change("this run first deletes an object that overlaps it");
+            }
             if let Some(MissingAnswer::Undecided(cause)) = attempt.host().missing_answer.take()
                 && self.report.outcome == Outcome::WouldChange
             {
@@ -312,20 +315,26 @@ impl<'a> ResourceTurn<'a> {
         if is_copy
             && self.resolved.resource().effects.iter().any(|effect| written.contains(&effect.key))
         {
-            self.report.drift = false;
-            if self.run.mode == RunMode::Noop && self.report.outcome.meets_requirement() {
-                self.report.changes.clear();
-                self.report.incomplete_preview =
-                    Some("this run changes its source first".to_owned());
-                (self.report.outcome, self.report.is_undecided) = (Outcome::WouldChange, true);
-                if self.report.action == Action::Unchanged {
-                    self.report.action = Action::Update;
-                    self.report_planned_refresh(false);
-                }
+            self.expect_earlier_change("this run changes its source first");
+            if self.report.is_undecided {
                 written.extend(self.resolved.claims().map(|claim| claim.key.clone()));
             }
         }
         written.extend(self.written_files.iter().cloned());
+    }
+
+    /// Notes that an earlier step of this run decides what the resource has to do.
+    fn expect_earlier_change(&mut self, why: &str) {
+        self.report.drift = false;
+        if self.run.mode == RunMode::Noop && self.report.outcome.meets_requirement() {
+            self.report.changes.clear();
+            self.report.incomplete_preview = Some(why.to_owned());
+            (self.report.outcome, self.report.is_undecided) = (Outcome::WouldChange, true);
+            if self.report.action == Action::Unchanged {
+                self.report.action = Action::Update;
+                self.report_planned_refresh(false);
+            }
+        }
     }
 
     /// Says in a plan, at the first resource of a foreign type, that the host cannot keep its check

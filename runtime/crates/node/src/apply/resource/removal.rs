@@ -18,7 +18,7 @@ use runtime_state::journal::Removal;
 use super::ResourceTurn;
 use super::identity::other_object_reason;
 use crate::removals::decide::{Departure, Fate, REMOVE_BY_HAND, decide};
-use crate::removals::{commands, is_nested, stuck_report};
+use crate::removals::{commands, is_nested, may_share_objects, stuck_report};
 use crate::resolve::is_configuration_slot;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
@@ -41,6 +41,16 @@ impl ResourceTurn<'_> {
             .filter(|other| other.is_removal)
             .flat_map(|other| &other.claims);
         deleted.any(|old| self.resolved.claims().any(|new| is_nested(old, new)))
+    }
+
+    pub(super) fn follows_overlapping_deletion(&self) -> bool {
+        let own = self.resolved.resource();
+        !own.is_removal
+            && own.claims.iter().any(Claim::is_in_own_domain)
+            && self
+                .resolved
+                .other_resources()
+                .any(|other| other.is_removal && may_share_objects(other, own))
     }
 
     fn retirement(&self) -> Retirement {
