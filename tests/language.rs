@@ -250,7 +250,7 @@ impl ExpressionBuilder {
         let mut text = String::new();
         let mut rest = pattern.chars().peekable();
         while let Some(c) = rest.next() {
-            let part = rest.peek().filter(|_| c == '$').copied();
+            let part = if c == '$' { rest.peek().copied() } else { None };
             let kind = match part {
                 Some('n') => ExpressionType::Number,
                 Some('t') => ExpressionType::Text,

@@ -14,8 +14,8 @@ const CAP_SYS_ADMIN: u32 = 21;
 /// so no later failure of a sandbox can change it.
 pub fn lacks_namespaces() -> bool {
     static ANSWER: LazyLock<bool> = LazyLock::new(|| {
-        let is_container =
-            std::fs::metadata("/proc/self/ns/pid").is_ok_and(|it| it.ino() != FIRST_PID_NAMESPACE);
+        let is_container = std::fs::metadata("/proc/self/ns/pid")
+            .is_ok_and(|metadata| metadata.ino() != FIRST_PID_NAMESPACE);
         // Process 1 shows the limit of the container, and not that of a unit or a parent inside it.
         let status = std::fs::read_to_string("/proc/1/status").unwrap_or_default();
         let limit = status

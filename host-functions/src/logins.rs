@@ -192,7 +192,7 @@ impl Node {
         let files = included.iter().map(Vec::as_slice).chain([b"/etc/sudoers".as_slice()]);
         let mut rules = Vec::from_iter(files.flat_map(|path| self.access_lines(path)));
         rules.retain(|rule| {
-            rule.text.split_whitespace().take(1).flat_map(|it| it.split(',')).any(is_user)
+            rule.text.split_whitespace().take(1).flat_map(|word| word.split(',')).any(is_user)
         });
         rules
     }

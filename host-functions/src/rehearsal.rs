@@ -54,7 +54,10 @@ static CHANGE_COUNT: AtomicU64 = AtomicU64::new(0);
 #[expect(clippy::disallowed_methods, reason = "the program's own file")]
 pub fn settings() -> Option<&'static RehearsalSettings> {
     static SETTINGS: LazyLock<Option<RehearsalSettings>> = LazyLock::new(|| {
-        let text = std::fs::read(SETTINGS_PATH).ok().filter(|_| runtime_machine::is_inside())?;
+        let text = std::fs::read(SETTINGS_PATH).ok()?;
+        if !runtime_machine::is_inside() {
+            return None;
+        }
         serde_json::from_slice(&text).ok()
     });
     SETTINGS.as_ref()
@@ -62,7 +65,9 @@ pub fn settings() -> Option<&'static RehearsalSettings> {
 
 /// Returns the variables that lead a program to the relay.
 pub(crate) fn proxy_variables(is_package_manager: bool) -> Vec<(&'static str, &'static str)> {
-    let Some(settings) = settings().filter(|it| is_package_manager || it.is_network_open) else {
+    let Some(settings) =
+        settings().filter(|settings| is_package_manager || settings.is_network_open)
+    else {
         return Vec::new();
     };
     let proxies = ["http_proxy", "https_proxy"].map(|name| (name, settings.proxy.as_str()));
@@ -93,7 +98,7 @@ pub(crate) fn count_change() {
 
 /// Ends this process like a crash, if the settings ask for that by now.
 pub(crate) fn kill_if_due() {
-    let limit = settings().and_then(|it| it.kill_after_changes);
+    let limit = settings().and_then(|settings| settings.kill_after_changes);
     if limit.is_some_and(|limit| CHANGE_COUNT.load(Ordering::Relaxed) >= limit) {
         let _ = nix::sys::signal::raise(nix::sys::signal::SIGKILL);
     }
@@ -102,20 +107,26 @@ pub(crate) fn kill_if_due() {
 /// Logs the number of each request of the module that an allowed call needs.
 pub(crate) fn log_used_requests(context: &AuthorizationContext<'_>, request: &AccessRequest) {
     let all = &context.permissions.requested;
-    for number in (0..all.len()).filter(|_| settings().is_some_and(|it| it.logs_requests)) {
-        // Two requests for one program differ only in their arguments, which are not among these.
-        let others = Vec::from_iter(all.iter().filter(|other| **other != all[number]).cloned());
-        // The host checks these against the policy only, so they always count as used.
-        let is_for_row = match &all[number] {
-            CapabilityRequest::Secret(_) | CapabilityRequest::FileRight => true,
-            CapabilityRequest::Files(Access::Read, _) => request.function.starts_with("processes."),
-            _ => false,
-        };
-        let permissions = &Permissions { requested: others.into(), ..context.permissions.clone() };
-        if is_for_row
-            || authorize(&AuthorizationContext { permissions, ..*context }, request, None).is_err()
-        {
-            tracing::debug!(module = permissions.module.name, number, "{REQUEST_USED}");
+    if settings().is_some_and(|settings| settings.logs_requests) {
+        for number in (0..all.len()) {
+            // Two requests for one program differ only in their arguments, which are not among these.
+            let others = Vec::from_iter(all.iter().filter(|other| **other != all[number]).cloned());
+            // The host checks these against the policy only, so they always count as used.
+            let is_for_row = match &all[number] {
+                CapabilityRequest::Secret(_) | CapabilityRequest::FileRight => true,
+                CapabilityRequest::Files(Access::Read, _) => {
+                    request.function.starts_with("processes.")
+                }
+                _ => false,
+            };
+            let permissions =
+                &Permissions { requested: others.into(), ..context.permissions.clone() };
+            if is_for_row
+                || authorize(&AuthorizationContext { permissions, ..*context }, request, None)
+                    .is_err()
+            {
+                tracing::debug!(module = permissions.module.name, number, "{REQUEST_USED}");
+            }
         }
     }
 }

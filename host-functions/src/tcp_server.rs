@@ -22,7 +22,7 @@ impl TcpServer {
     pub(crate) fn parse(text: &str) -> Result<Self, HostCallError> {
         let server = || {
             let (host, port) = text.rsplit_once(':').filter(|(host, _)| is_host(host))?;
-            Some(Self { host: host.to_owned(), port: port.parse().ok().filter(|it| *it > 0)? })
+            Some(Self { host: host.to_owned(), port: port.parse().ok().filter(|port| *port > 0)? })
         };
         server().ok_or_else(|| HostCallError::invalid("a server must have a host and a port"))
     }

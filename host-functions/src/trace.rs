@@ -167,7 +167,7 @@ impl HostContext {
         self.set_phase(phase);
         self.tracer = Some(Tracer { is_sensitive: trace.is_sensitive, ..Tracer::default() });
         for step in &trace.steps {
-            self.tracer.as_mut()?.content = step.content.filter(|_| !full);
+            self.tracer.as_mut()?.content = if full { None } else { step.content };
             self.repeat_call(&step.call, full)?;
             if self.tracer.as_ref().filter(|tracer| !tracer.is_spoiled)?.steps.last()?.answer
                 != step.answer

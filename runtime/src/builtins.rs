@@ -108,7 +108,7 @@ mod tests {
                 "runtime:module/provider-lifecycle@1.0.0",
             ];
             assert!(
-                of_type.iter().all(|name| interfaces.exports.iter().any(|it| it == name))
+                of_type.iter().all(|name| interfaces.exports.iter().any(|export| export == name))
                     || interfaces.exports == of_provider,
                 "{}: {:?}",
                 builtin.name,

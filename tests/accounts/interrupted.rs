@@ -65,7 +65,7 @@ fn next_run_converges_after_kill() {
             report
                 .resources
                 .iter()
-                .all(|it| matches!(it.outcome, Outcome::Changed | Outcome::Unchanged)),
+                .all(|resource| matches!(resource.outcome, Outcome::Changed | Outcome::Unchanged)),
             "{moment}: {report:?}"
         );
         node.ledger().assert_settled();

@@ -55,7 +55,7 @@ impl Agent {
         for name in ["ops", "thief"] {
             [&mut output.stdout, &mut output.stderr]
                 .into_iter()
-                .for_each(|it| *it = it.replace(&self.key(name), &format!("[{name}]")));
+                .for_each(|text| *text = text.replace(&self.key(name), &format!("[{name}]")));
         }
         output
     }
@@ -93,7 +93,7 @@ impl Agent {
     fn blob(&self, word: &str) -> PathBuf {
         let manifest: Json = serde_json::from_str(&self.read("stable/release.json")).unwrap();
         let mut all = manifest["layers"].as_array().unwrap().iter().chain([&manifest["config"]]);
-        let found = all.find(|it| it["mediaType"].as_str().unwrap().contains(word)).unwrap();
+        let found = all.find(|blob| blob["mediaType"].as_str().unwrap().contains(word)).unwrap();
         self.path("stable/blobs").join(&found["digest"].as_str().unwrap()["sha256:".len()..])
     }
 
@@ -213,11 +213,11 @@ fn hostile_registry_only_delays() {
     let _ = [0; 2].map(|_| agent.typed("bundle renew ./stable --key ops.key").success());
     refuses("release 1 of `stable` is older than release 2");
     agent.push(&motd("evil"));
-    agent.forge(|it| it["expires"] = 1.into());
+    agent.forge(|assignment| assignment["expires"] = 1.into());
     refuses("has expired");
     agent.push(&format!("manifest {{ name = \"base\" }}\n{}", motd("evil")));
     agent.assert_keeps("two", 4, "may not assign the manifest `base`");
-    agent.forge(|it| it["bundles"][0]["owner"] = "site".into());
+    agent.forge(|assignment| assignment["bundles"][0]["owner"] = "site".into());
     refuses("is not the one that its release describes");
 
     agent.assert_keeps("two", 0, "");
@@ -480,8 +480,9 @@ fn release_with_many_manifests_is_never_applied_in_part() {
         for _ in 0..2 {
             agent.write("root/etc/motd", "drift");
             let output = agent.run_agent();
-            let has_new_file =
-                ["a2", "b2", "a3", "b3"].iter().any(|it| agent.path("root/etc").join(it).exists());
+            let has_new_file = ["a2", "b2", "a3", "b3"]
+                .iter()
+                .any(|name| agent.path("root/etc").join(name).exists());
             assert!(!has_new_file && agent.read("root/etc/motd") == "motd", "{output}");
         }
     }
@@ -533,10 +534,11 @@ fn signer_brings_builtins_of_another_version_only_to_a_node_without_limits() {
     testkit::replace_component(&agent.path("site.tar"), &agent.path("other.tar"), &own, &other);
     let _ = agent.typed("bundle push other.tar ./stable --key ops.key").success();
     agent.assert_keeps("one", 4, "differs from the built-in module");
-    agent.forge(|it| {
-        it["builtins"] = serde_json::json!([runtime_model::digest::ComponentDigest::of(&other)]);
-        (it["pushed_at"], it["member_of_a_later_version"]) =
-            ((it["pushed_at"].as_i64().unwrap() + 1).into(), true.into());
+    agent.forge(|assignment| {
+        assignment["builtins"] =
+            serde_json::json!([runtime_model::digest::ComponentDigest::of(&other)]);
+        (assignment["pushed_at"], assignment["member_of_a_later_version"]) =
+            ((assignment["pushed_at"].as_i64().unwrap() + 1).into(), true.into());
     });
     for limit in ["deny { files = [\"/srv/**\"] }", "module \"exec\" {}"] {
         agent.trust("ops", limit);

@@ -161,7 +161,9 @@ fn help_examples_exit_as_documented() {
         if TESTED_ELSEWHERE.contains(&line.as_str()) {
             continue;
         }
-        if line.contains("oci://") || DEMANDING_COMMANDS.iter().any(|it| line.starts_with(it)) {
+        if line.contains("oci://")
+            || DEMANDING_COMMANDS.iter().any(|command| line.starts_with(command))
+        {
             let help = run(&node, &format!("{} --help", line.replace("RWQ…", key.trim())));
             assert!(help.status.success(), "`{line}`");
             continue;

@@ -15,7 +15,7 @@ fn versions() -> Vec<PathBuf> {
     let entries =
         fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/contract")).unwrap();
     let versions: Vec<_> =
-        entries.map(|entry| entry.unwrap().path()).filter(|it| it.is_dir()).collect();
+        entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
     assert!(!versions.is_empty());
     versions
 }
@@ -27,17 +27,20 @@ fn shape(resolve: &Resolve, ty: &Type) -> String {
     match &resolve.types[*id].kind {
         TypeDefKind::Type(ty) => of(ty),
         TypeDefKind::Record(it) => {
-            format!("record{:?}", Vec::from_iter(it.fields.iter().map(|it| (&it.name, of(&it.ty)))))
+            format!(
+                "record{:?}",
+                Vec::from_iter(it.fields.iter().map(|field| (&field.name, of(&field.ty))))
+            )
         }
         TypeDefKind::Variant(it) => format!(
             "variant{:?}",
-            Vec::from_iter(it.cases.iter().map(|it| (&it.name, it.ty.as_ref().map(of))))
+            Vec::from_iter(it.cases.iter().map(|case| (&case.name, case.ty.as_ref().map(of))))
         ),
         TypeDefKind::Enum(it) => {
-            format!("enum{:?}", Vec::from_iter(it.cases.iter().map(|it| &it.name)))
+            format!("enum{:?}", Vec::from_iter(it.cases.iter().map(|case| &case.name)))
         }
         TypeDefKind::Flags(it) => {
-            format!("flags{:?}", Vec::from_iter(it.flags.iter().map(|it| &it.name)))
+            format!("flags{:?}", Vec::from_iter(it.flags.iter().map(|flag| &flag.name)))
         }
         TypeDefKind::Tuple(it) => format!("tuple{:?}", Vec::from_iter(it.types.iter().map(of))),
         TypeDefKind::Option(ty) => format!("option<{}>", of(ty)),
@@ -59,8 +62,9 @@ fn promises(wit: &Path) -> BTreeSet<String> {
     let (mut resolve, mut lines) = (Resolve::default(), BTreeSet::new());
     resolve.push_dir(wit).unwrap();
     let signature = |function: &Function| {
-        let parameters =
-            Vec::from_iter(function.params.iter().map(|it| (&it.name, shape(&resolve, &it.ty))));
+        let parameters = Vec::from_iter(
+            function.params.iter().map(|param| (&param.name, shape(&resolve, &param.ty))),
+        );
         format!(
             "{}{parameters:?} -> {:?}",
             function.name,
@@ -75,8 +79,8 @@ fn promises(wit: &Path) -> BTreeSet<String> {
         for (item, is_export) in world
             .imports
             .values()
-            .map(|it| (it, false))
-            .chain(world.exports.values().map(|it| (it, true)))
+            .map(|import| (import, false))
+            .chain(world.exports.values().map(|export| (export, true)))
         {
             let WorldItem::Interface { id, .. } = item else { continue };
             let interface = &resolve.interfaces[*id];
@@ -139,7 +143,9 @@ mod root {
             let (node, mut policy) = (crate::cli::root::programs::compiled(""), String::new());
             for entry in fs::read_dir(version.join("site")).unwrap() {
                 let (name, bytes) = entry
-                    .map(|it| (it.file_name().into_string().unwrap(), fs::read(it.path()).unwrap()))
+                    .map(|entry| {
+                        (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap())
+                    })
                     .unwrap();
                 node.write(&name, &bytes);
                 if name != "site.hcl" {
@@ -168,10 +174,14 @@ mod root {
                     .stdout
                     .lines()
                     .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-                let resources =
-                    records.map(|record| record["resource"].clone()).filter(|it| it.is_object());
-                let lines = resources.map(|it| {
-                    format!("{command} {} {} {}\n", it["id"], it["outcome"], it["action"])
+                let resources = records
+                    .map(|record| record["resource"].clone())
+                    .filter(|resource| resource.is_object());
+                let lines = resources.map(|resource| {
+                    format!(
+                        "{command} {} {} {}\n",
+                        resource["id"], resource["outcome"], resource["action"]
+                    )
                 });
                 reports.extend(BTreeSet::from_iter(lines));
             }

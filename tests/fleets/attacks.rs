@@ -103,7 +103,10 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
         );
         let heard = futures_util::stream::select_all(subscriptions)
             .take_until(tokio::time::sleep(Duration::from_secs(2)));
-        Ok(heard.filter(|it| std::future::ready(!it.payload.is_empty())).collect::<Vec<_>>().await)
+        Ok(heard
+            .filter(|message| std::future::ready(!message.payload.is_empty()))
+            .collect::<Vec<_>>()
+            .await)
     });
     assert!(heard.as_ref().unwrap().is_empty(), "{heard:?}");
     let (after, mut expected) = (state(), before);
@@ -173,8 +176,8 @@ fn hostile_broker_only_delays() {
     let fleet = halted();
     fleet.run("key new thief").expect(0, "");
     let [ops, thief] =
-        ["ops.key", "thief.key"].map(|it| SecretKey::parse(&fleet.read(it), || None).unwrap());
-    let [other, own] = [0, 1].map(|it| fleet.member(it).id().as_str().to_owned());
+        ["ops.key", "thief.key"].map(|name| SecretKey::parse(&fleet.read(name), || None).unwrap());
+    let [other, own] = [0, 1].map(|index| fleet.member(index).id().as_str().to_owned());
     put_secret(&fleet, "old");
     let old = stored(&fleet, "rt_secrets", &own);
     put_secret(&fleet, "new");

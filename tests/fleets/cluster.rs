@@ -61,9 +61,9 @@ fn survive(kills: usize) {
             } else {
                 vec![(kill + kill / 3) % 3]
             };
-            down.iter().for_each(|it| fleet.write().unwrap().kill_server(*it));
+            down.iter().for_each(|index| fleet.write().unwrap().kill_server(*index));
             std::thread::sleep(Duration::from_secs(2));
-            down.iter().for_each(|it| fleet.write().unwrap().start_server(*it));
+            down.iter().for_each(|index| fleet.write().unwrap().start_server(*index));
             std::thread::sleep(Duration::from_secs(2));
         }
         for index in (0..3).take(kills / 3) {
@@ -72,11 +72,11 @@ fn survive(kills: usize) {
         }
         fleet.read().unwrap().isolate_server(None);
         is_over.store(true, Ordering::SeqCst);
-        Vec::from_iter(nodes.into_iter().map(|it| it.join().unwrap()))
+        Vec::from_iter(nodes.into_iter().map(|node| node.join().unwrap()))
     });
     let fleet = fleet.into_inner().unwrap();
     fleet.run_agents();
-    wait_until(|| (0..NODES).all(|it| fleet.member(it).unsent_reports() == 0));
+    wait_until(|| (0..NODES).all(|index| fleet.member(index).unsent_reports() == 0));
     let stored = block_on(async {
         let broker = fleet.directory().connect().await?;
         for (node, passes) in fleet.directory().nodes()?.iter().zip(&passes) {
@@ -84,12 +84,12 @@ fn survive(kills: usize) {
             let mut reports = Vec::new();
             while reports
                 .first()
-                .is_none_or(|it: &runtime_fleet::NodeReport| it.count < *passes as u64)
+                .is_none_or(|report: &runtime_fleet::NodeReport| report.count < *passes as u64)
             {
                 reports = broker.timeline(node).await?;
             }
             assert_eq!(
-                Vec::from_iter(reports.iter().rev().map(|it| it.count as usize)),
+                Vec::from_iter(reports.iter().rev().map(|report| report.count as usize)),
                 Vec::from_iter(1..=*passes)
             );
         }

@@ -39,9 +39,10 @@ fn as_broker(fleet: &Fleet, subject: &str, body: &str) -> String {
         let client = fleet.directory().connect().await?.client;
         Ok(client.request(subject.to_owned(), body.to_owned().into()).await)
     });
-    answer
-        .unwrap()
-        .map_or_else(|error| error.to_string(), |it| String::from_utf8(it.payload.into()).unwrap())
+    answer.unwrap().map_or_else(
+        |error| error.to_string(),
+        |message| String::from_utf8(message.payload.into()).unwrap(),
+    )
 }
 
 fn stored(fleet: &Fleet, bucket: &str, key: &str) -> String {
@@ -52,7 +53,7 @@ fn stored(fleet: &Fleet, bucket: &str, key: &str) -> String {
 fn stable(text: &str) -> String {
     let lines = text
         .lines()
-        .filter(|it| !it.starts_with("  ") || it.contains("soak") || it.contains("node"));
-    let lines = lines.filter(|it| !it.contains(" UTC, "));
-    Vec::from_iter(lines.map(|it| it.split(", valid until").next().unwrap())).join("\n")
+        .filter(|line| !line.starts_with("  ") || line.contains("soak") || line.contains("node"));
+    let lines = lines.filter(|line| !line.contains(" UTC, "));
+    Vec::from_iter(lines.map(|line| line.split(", valid until").next().unwrap())).join("\n")
 }

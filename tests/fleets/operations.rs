@@ -309,6 +309,6 @@ fn lost_key_and_login_end_without_ssh() {
     fleet
         .run(&format!("bundle push site.tar {} --key bob.key --number 99", fleet.releases()))
         .expect(0, "");
-    fleet.run_agents().into_iter().for_each(|it| drop(it.expect(4, "another key")));
+    fleet.run_agents().into_iter().for_each(|agent| drop(agent.expect(4, "another key")));
     assert_eq!(fleet.count_with("/etc/motd", "ann"), 3);
 }

@@ -64,7 +64,7 @@ fn page_resists_nodes_and_other_sites() {
             "{answer}"
         );
         assert!(
-            !["<script", "<img", "\u{1b}", "\u{202e}"].iter().any(|it| answer.contains(it)),
+            !["<script", "<img", "\u{1b}", "\u{202e}"].iter().any(|markup| answer.contains(markup)),
             "{answer}"
         );
     }

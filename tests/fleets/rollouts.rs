@@ -157,7 +157,7 @@ fn canary_that_fails_during_its_soak_halts() {
         let mut publish = Process(publish.stdout(Stdio::piped()).spawn().unwrap());
         let mut lines =
             BufReader::new(publish.0.stdout.take().unwrap()).lines().map(Result::unwrap);
-        lines.find(|it| it.contains("soak")).unwrap();
+        lines.find(|line| line.contains("soak")).unwrap();
         move || (String::from_iter(lines), publish.0.wait().unwrap().code())
     };
     let end = publish(&fleet, "two");

@@ -126,8 +126,11 @@ fn resource(evaluation: &Evaluation, id: &ResourceId) -> Json {
 /// from.
 fn show(value: &Value, span: &runtime_model::expression::SourceSpan) -> Json {
     let marks = value.marks();
-    let plain =
-        value.json().filter(|_| !marks.is_sensitive() && marks.resources().next().is_none());
+    let plain = if !marks.is_sensitive() && marks.resources().next().is_none() {
+        value.json()
+    } else {
+        None
+    };
     if let Some(plain) = plain {
         return plain;
     }

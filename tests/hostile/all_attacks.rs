@@ -90,7 +90,7 @@ fn journal_survives_simultaneous_attacks() {
     node.compile("site", &manifest(&notes, ""));
     let report = node.apply("site");
     let bad = |outcome| !matches!(outcome, Outcome::Changed | Outcome::Unchanged);
-    let failed: Vec<_> = report.resources.iter().filter(|it| bad(it.outcome)).collect();
+    let failed: Vec<_> = report.resources.iter().filter(|resource| bad(resource.outcome)).collect();
     assert!(failed.is_empty(), "{failed:?}");
     node.ledger().assert_settled();
 }

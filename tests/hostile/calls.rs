@@ -42,7 +42,9 @@ pub fn table() -> BTreeMap<String, AttacksByPlace> {
     let mut table = BTreeMap::<String, AttacksByPlace>::new();
     let mut function = String::new();
     for line in TABLE.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        if let Some((name, attacks)) = line.split_once(" = ").filter(|_| line.starts_with('@')) {
+        if let Some((name, attacks)) = line.split_once(" = ")
+            && line.starts_with('@')
+        {
             let attacks = read(attacks, &named);
             assert!(named.insert(name.to_owned(), attacks).is_none(), "{name} stands twice");
         } else if let Some(row) = line.strip_prefix("  ") {
@@ -189,8 +191,12 @@ mod root {
             let kinds: BTreeSet<&str> =
                 tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
             let mut required_kinds: Vec<&str> = vec!["own"];
-            required_kinds.extend(OF_TEXT.iter().filter(|_| shape.takes_text));
-            required_kinds.extend(OF_HANDLES.iter().filter(|_| shape.is_method));
+            if shape.takes_text {
+                required_kinds.extend(OF_TEXT.iter());
+            }
+            if shape.is_method {
+                required_kinds.extend(OF_HANDLES.iter());
+            }
             let missing: Vec<_> =
                 required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
             assert_eq!(missing, [""; 0], "{function} has no attacks of these kinds");

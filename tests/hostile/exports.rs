@@ -44,7 +44,9 @@ fn table() -> BTreeMap<String, Option<Attacks>> {
     let mut named = BTreeMap::<&str, Attacks>::new();
     let mut table = BTreeMap::new();
     for line in TABLE.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        if let Some((name, attacks)) = line.split_once(" = ").filter(|_| line.starts_with('@')) {
+        if let Some((name, attacks)) = line.split_once(" = ")
+            && line.starts_with('@')
+        {
             let attacks = read(attacks, &named);
             named.insert(name, attacks);
             continue;

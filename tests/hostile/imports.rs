@@ -116,9 +116,15 @@ fn every_module_import_has_attacks() {
         let kinds: BTreeSet<&str> =
             tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
         let mut required_kinds = OF_ALL.to_vec();
-        required_kinds.extend(OF_TEXT.iter().filter(|_| shape.takes_text));
-        required_kinds.extend(OF_PATHS.iter().filter(|_| shape.takes_bytes));
-        required_kinds.extend(["hoard"].iter().filter(|_| shape.gives_text));
+        if shape.takes_text {
+            required_kinds.extend(OF_TEXT.iter());
+        }
+        if shape.takes_bytes {
+            required_kinds.extend(OF_PATHS.iter());
+        }
+        if shape.gives_text {
+            required_kinds.extend(["hoard"].iter());
+        }
         let missing: Vec<_> =
             required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         assert_eq!(missing, [""; 0], "{function} has no attacks of these kinds");

@@ -79,8 +79,8 @@ impl Hosts {
     pub(super) fn query(&self, arguments: &[&str], hosts: &[&str]) -> Command {
         let node = hosts.iter().flat_map(|host| ["--on", host]);
         let mut runtime = Command::new(env!("CARGO_BIN_EXE_runtime"));
-        let has_hosts =
-            !hosts.is_empty() || arguments.iter().any(|it| ["--on", "--plan"].contains(it));
+        let has_hosts = !hosts.is_empty()
+            || arguments.iter().any(|argument| ["--on", "--plan"].contains(argument));
         let program = format!("--set=programs={}", self.path("program").display());
         let program = (has_hosts && arguments[0] != "validate").then_some(program);
         let (command, rest) = arguments.split_at(if arguments[0] == "module" { 2 } else { 1 });

@@ -14,8 +14,11 @@ const AGENT: &str = include_str!("../../docs/agent.md");
 
 /// Returns the block of a page that has this text.
 fn block(page: &str, language: &str, text: &str) -> String {
-    let blocks = blocks(page).into_iter().filter(|it| it.info == language);
-    blocks.map(|it| it.lines.join("\n") + "\n").find(|it| it.contains(text)).unwrap()
+    let blocks = blocks(page).into_iter().filter(|block| block.info == language);
+    blocks
+        .map(|block| block.lines.join("\n") + "\n")
+        .find(|content| content.contains(text))
+        .unwrap()
 }
 
 /// Returns a machine with the servers, and with the key `ops` in `/root/work`.
@@ -97,11 +100,11 @@ fn one_push_reaches_five_machines() {
     );
     packages(last, "curl");
     last.shell("cloud-init init > /dev/null 2>&1 || true; cloud-init single --name runcmd; cloud-init single --name scripts-user");
-    wait_until(|| nodes.iter().all(|it| has_motd(it, "one")));
+    wait_until(|| nodes.iter().all(|node| has_motd(node, "one")));
 
     second.shell("ip link set eth0 down");
     let _ = push(&server, &motd("two"), ADDRESS).success();
-    wait_until(|| nodes.iter().filter(|it| has_motd(it, "two")).count() == 4);
+    wait_until(|| nodes.iter().filter(|node| has_motd(node, "two")).count() == 4);
     assert!(has_motd(second, "one"));
     second.shell("ip link set eth0 up");
     wait_until(|| has_motd(second, "two"));
@@ -133,9 +136,9 @@ fn one_push_reaches_five_machines() {
     );
 
     server.shell("systemctl stop docker-registry");
-    nodes.iter().for_each(|it| it.write("/srv/motd", "drift"));
+    nodes.iter().for_each(|node| node.write("/srv/motd", "drift"));
     wait_until(|| {
-        nodes.iter().all(|it| has_motd(it, "two")) && has_sample("runtime_source_ok == 0")
+        nodes.iter().all(|node| has_motd(node, "two")) && has_sample("runtime_source_ok == 0")
     });
     first.shell("runtime agent disable; ! systemctl list-timers --all | grep runtime-");
 

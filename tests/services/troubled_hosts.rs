@@ -157,8 +157,8 @@ fn one_run_has_two_architectures() {
     let arm = &hosts.machines[1].1;
     let path = std::env::var_os("PATH").unwrap();
     let emulator = std::env::split_paths(&path)
-        .map(|it| it.join("qemu-aarch64-backport"))
-        .find(|it| it.exists());
+        .map(|directory| directory.join("qemu-aarch64-backport"))
+        .find(|path| path.exists());
     arm.copy_in(&emulator.unwrap(), "/usr/bin");
     arm.write("/usr/local/bin/uname", "#!/bin/sh\necho Linux aarch64\n");
     // A user namespace has entries of its own, so those of this computer stay as they are.

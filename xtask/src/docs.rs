@@ -160,11 +160,12 @@ fn table_of_contents() -> Result<(String, Vec<String>), Failure> {
         if let Some(heading) = line.strip_prefix("## ") {
             summary += &format!("\n# {heading}\n\n");
         }
-        let Some((start, page)) =
-            first_link(CONTENTS, line).filter(|_| line.trim_start().starts_with("- ["))
-        else {
+        let Some((start, page)) = first_link(CONTENTS, line) else {
             continue;
         };
+        if !line.trim_start().starts_with("- [") {
+            continue;
+        }
         summary += &format!("{start}]({})\n", source_path(&page));
         if page == SDK_README {
             summary += "- [API of the SDK](api.md)\n";

@@ -196,8 +196,11 @@ impl Denial {
 
     /// Returns the denial of `request` by `rule`.
     pub fn new(permissions: &Permissions, request: &AccessRequest, rule: DenialRule) -> Self {
-        let suggested_rule = suggested_policy_rule(permissions, &rule)
-            .filter(|_| !would_allow_running_writable_program(&permissions.grant, &rule));
+        let suggested_rule = if !would_allow_running_writable_program(&permissions.grant, &rule) {
+            suggested_policy_rule(permissions, &rule)
+        } else {
+            None
+        };
         let (call, subject) = (request.function.to_owned(), request.subject.clone());
         Self { call, subject, changes: request.operation.changes(), rule, suggested_rule }
     }

@@ -147,7 +147,7 @@ impl Permissions {
 
     /// Returns true if the host has made `slot` for the guest: a hash, or a joined text.
     pub fn is_derived(&self, slot: &str) -> bool {
-        slot.strip_prefix(&self.slot_prefix).is_some_and(|it| it.starts_with(DERIVED_SLOT))
+        slot.strip_prefix(&self.slot_prefix).is_some_and(|rest| rest.starts_with(DERIVED_SLOT))
     }
 
     /// Returns true if the resource has a sensitive value. The guest then sees neither content nor

@@ -83,7 +83,7 @@ impl accounts::Host for HostContext {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().create_user(node.root(), &name, &user, hash.as_ref(), deadline)
         })?;
-        let home = user.home.as_ref().filter(|_| user.make_home);
+        let home = if user.make_home { user.home.as_ref() } else { None };
         home.map_or(Ok(()), |home| self.record_created(self.tree_paths(home.as_bytes())?))
     }
 

@@ -190,7 +190,7 @@ impl HostContext {
             _ => {}
         }
         let primary_group = |line: Option<&EntryFields>| {
-            line.map(|line| field(line, GROUP_FIELD)).filter(|_| kind == AccountKind::User)
+            if kind == AccountKind::User { line.map(|line| field(line, GROUP_FIELD)) } else { None }
         };
         let (group, present) = (
             primary_group(earlier(main).first()),
@@ -206,10 +206,9 @@ impl HostContext {
                 .and_then(|position| lines[position].get(MEMBERS_FIELD).cloned())
                 .unwrap_or_default();
             let mut earlier: Vec<EntryFields> = earlier(path);
-            earlier
-                .iter_mut()
-                .filter(|_| kind == AccountKind::Group)
-                .for_each(|line| line.push(members.clone()));
+            if kind == AccountKind::Group {
+                earlier.iter_mut().for_each(|line| line.push(members.clone()));
+            }
             lines.retain(|line| field(line, 0) != name);
             let position = position.unwrap_or(lines.len());
             lines.splice(position..position, earlier);

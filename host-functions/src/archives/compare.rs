@@ -83,8 +83,8 @@ impl HostContext {
                     let [owner, group, mode] =
                         self.declared_by_others(path, name).unwrap_or_default();
                     let compared = ComparedAttributes {
-                        owner: archive.owner.filter(|_| !owner),
-                        group: archive.group.filter(|_| !group),
+                        owner: if owner { None } else { archive.owner },
+                        group: if group { None } else { archive.group },
                         mode: !mode,
                     };
                     if member.is_directory()

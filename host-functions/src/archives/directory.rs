@@ -265,15 +265,19 @@ impl MembersFingerprint {
     /// and size of a directory change with the files of others in it.
     pub(crate) fn add(&mut self, name: &str, stat: Option<&Stat>, is_managed_elsewhere: bool) {
         let exists = stat.is_some();
-        let state = stat.filter(|_| !is_managed_elsewhere).map(|stat| {
-            let times = (stat.st_mtime, stat.st_mtime_nsec, stat.st_ctime, stat.st_ctime_nsec);
-            let own = (!FileType::from_raw_mode(stat.st_mode).is_dir()).then_some((
-                stat.st_ino,
-                stat.st_size,
-                times,
-            ));
-            (stat.st_mode, stat.st_uid, stat.st_gid, own)
-        });
+        let state = if !is_managed_elsewhere {
+            stat.map(|stat| {
+                let times = (stat.st_mtime, stat.st_mtime_nsec, stat.st_ctime, stat.st_ctime_nsec);
+                let own = (!FileType::from_raw_mode(stat.st_mode).is_dir()).then_some((
+                    stat.st_ino,
+                    stat.st_size,
+                    times,
+                ));
+                (stat.st_mode, stat.st_uid, stat.st_gid, own)
+            })
+        } else {
+            None
+        };
         self.0.update(format!("{name}\n{exists} {state:?}\n"));
     }
 

@@ -50,7 +50,8 @@ pub fn unpack_layer(archive: File, root: &Path, reserve: u64) -> io::Result<()> 
 
 fn unpack_here(archive: File, reserve: u64) -> io::Result<()> {
     let mut source = BufReader::new(archive);
-    let format = ArchiveFormat::detect(source.fill_buf()?).filter(|it| *it != ArchiveFormat::Zip);
+    let format =
+        ArchiveFormat::detect(source.fill_buf()?).filter(|format| *format != ArchiveFormat::Zip);
     let format = format.ok_or_else(|| io::Error::other("it is no tar archive"))?;
     let budget = Cell::new(MAX_HEADER_BYTES);
     let mut archive = tar::Archive::new(BudgetReader(decompressed(format, &mut source), &budget));
@@ -74,9 +75,9 @@ fn unpack_here(archive: File, reserve: u64) -> io::Result<()> {
         if name == OPAQUE_NAME {
             let entries = fs::read_dir(path.with_file_name("")).into_iter().flatten().flatten();
             entries
-                .map(|it| it.path())
-                .filter(|it| !unpacked.contains(&hasher.hash_one(it)))
-                .for_each(|it| remove(&it));
+                .map(|entry| entry.path())
+                .filter(|path| !unpacked.contains(&hasher.hash_one(path)))
+                .for_each(|path| remove(&path));
         } else if let Some(deleted) = name.strip_prefix(WHITEOUT_PREFIX) {
             remove(&path.with_file_name(deleted));
         } else if !(kind.is_block_special() || kind.is_character_special() || kind.is_fifo()) {

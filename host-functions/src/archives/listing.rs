@@ -94,11 +94,8 @@ impl Listing {
     /// Returns the name of a member behind the link that it starts with, or else `name`.
     fn resolve_leading_link(&self, name: String, is_directory: bool) -> String {
         let (first, rest) = name.split_at(name.find('/').unwrap_or(name.len()));
-        self.links
-            .get(first)
-            .filter(|_| is_directory || !rest.is_empty())
-            .map(|target| format!("{target}{rest}"))
-            .unwrap_or(name)
+        let link = if is_directory || !rest.is_empty() { self.links.get(first) } else { None };
+        link.map(|target| format!("{target}{rest}")).unwrap_or(name)
     }
 
     /// Adds a member. Returns its name and type, or `None` if it is not to be unpacked.

@@ -100,7 +100,7 @@ impl Facts {
         if !custom.is_empty() {
             known.insert("custom".into(), custom.into());
         }
-        let of_node = crate::rehearsal::settings().filter(|_| root.is_system());
+        let of_node = if root.is_system() { crate::rehearsal::settings() } else { None };
         known.extend(of_node.into_iter().flat_map(|settings| settings.facts.clone()));
         Ok(Self { known, groups: Some((Arc::clone(root), Default::default())) })
     }

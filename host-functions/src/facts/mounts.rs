@@ -63,12 +63,8 @@ fn parse_mount(line: &str) -> Option<(Vec<u8>, Mount)> {
     let text = |field: &str| escape_bytes(&unescape(field));
     let (kind, source) = (text(after.next()?), text(after.next()?));
     // Those of other file systems may name accounts and paths.
-    let own = after
-        .next()
-        .filter(|_| kind == "tmpfs")
-        .into_iter()
-        .flat_map(|own| own.split(','))
-        .filter(|option| option.contains('='));
+    let own = if kind == "tmpfs" { after.next() } else { None };
+    let own = own.into_iter().flat_map(|own| own.split(',')).filter(|option| option.contains('='));
     let options = options.split(',').chain(own).map(text).collect();
     Some((unescape(path), Mount { kind, source, options }))
 }
@@ -78,7 +74,8 @@ fn unescape(field: &str) -> Vec<u8> {
     let mut rest = field.as_bytes();
     let mut out = Vec::with_capacity(rest.len());
     while let [first, after @ ..] = rest {
-        match after.get(..3).filter(|_| *first == b'\\').and_then(octal) {
+        let digits = if *first == b'\\' { after.get(..3) } else { None };
+        match digits.and_then(octal) {
             Some(byte) => {
                 out.push(byte);
                 rest = &after[3..];

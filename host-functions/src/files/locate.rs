@@ -205,7 +205,7 @@ impl HostContext {
             resource: self.permissions().resource.clone(),
             path: declared.as_bytes().to_vec(),
         };
-        let claims = node.path_claims().filter(|_| is_linked);
+        let claims = if is_linked { node.path_claims() } else { None };
         let first = match claims.and_then(|claims| claims.other_holder(real_path, &holder.resource))
         {
             Some(other) => Err(other),

@@ -43,8 +43,8 @@ impl PermissionChange {
     /// Returns the change without those of owner, group and mode that are true.
     fn without_attributes(self, [owner, group, mode]: [bool; 3]) -> Self {
         let change = Self {
-            owner: self.owner.filter(|_| !owner),
-            group: self.group.filter(|_| !group),
+            owner: if owner { None } else { self.owner },
+            group: if group { None } else { self.group },
             ..self
         };
         if mode { Self { remove: 0, add: 0, add_execute: 0, ..change } } else { change }

@@ -245,7 +245,8 @@ impl HostContext {
         // The bits of the group are those of the mask, which the group must not get before the access list is there.
         let mode = if state.access_list().is_some() { state.mode & !0o070 } else { state.mode };
         let attributes = Attributes { mode: Some(mode), ..state.attributes() };
-        match (&state.kind, copy, found.as_ref().filter(|_| !must_go)) {
+        let existing = if must_go { None } else { found.as_ref() };
+        match (&state.kind, copy, existing) {
             (PathKind::Symlink(target), ..) => {
                 return self.make_object_symlink(&replacing, &object, &target.0, attributes);
             }

@@ -28,7 +28,7 @@ pub(crate) fn has_private_key(content: &[u8]) -> bool {
     let has_header = |line: &[u8]| {
         let Some(start) = memchr::memmem::find(line, b"-----BEGIN ") else { return false };
         let (before, header) = line.split_at(start);
-        let end = memchr::memmem::find(header, b"\\n").filter(|_| before.ends_with(b"\""));
+        let end = if before.ends_with(b"\"") { memchr::memmem::find(header, b"\\n") } else { None };
         let header = end
             .map(|end| &header[..end])
             .or(before.trim_ascii().is_empty().then(|| header.trim_ascii()));
@@ -183,17 +183,19 @@ impl HostContext {
                 .is_some());
         };
         let failed = |errno| resolved.failed("listing", errno);
-        for entry in Dir::read_from(&parent).map_err(failed)?.filter(|_| depth < MAX_DEPTH) {
-            let name = entry.map_err(failed)?.file_name().to_bytes().to_vec();
-            let inner = ResolvedPath {
-                parent: Arc::clone(&parent),
-                name,
-                display_path: resolved.display_path.clone(),
-            };
-            if !matches!(inner.name.as_slice(), b"." | b"..")
-                && self.contains_moved_secret(&inner, depth + 1)?
-            {
-                return Ok(true);
+        if depth < MAX_DEPTH {
+            for entry in Dir::read_from(&parent).map_err(failed)? {
+                let name = entry.map_err(failed)?.file_name().to_bytes().to_vec();
+                let inner = ResolvedPath {
+                    parent: Arc::clone(&parent),
+                    name,
+                    display_path: resolved.display_path.clone(),
+                };
+                if !matches!(inner.name.as_slice(), b"." | b"..")
+                    && self.contains_moved_secret(&inner, depth + 1)?
+                {
+                    return Ok(true);
+                }
             }
         }
         Ok(false)
@@ -366,10 +368,12 @@ impl HostContext {
             SecretFile::limited(path.as_bytes().to_vec(), self.permissions().secret_limit.as_ref());
         mark.widest_mode = mark.widest_mode.or_else(|| old()?.widest_mode);
         // An edit of a moved secret leaves it one.
-        let moved = marks
-            .moved_secret_mode(root, resolved)
-            .filter(|_| matches!(content, FileContent::Inline(_)) && self.has_read_secret)
-            .or(self.restored_moved_secret);
+        let moved = if matches!(content, FileContent::Inline(_)) && self.has_read_secret {
+            marks.moved_secret_mode(root, resolved)
+        } else {
+            None
+        };
+        let moved = moved.or(self.restored_moved_secret);
         let label = moved.map_or_else(
             || mark.label(),
             |widest| SecretFile { widest_mode: Some(widest), ..SecretFile::at(Vec::new()) }.label(),

@@ -233,12 +233,11 @@ impl HostContext {
                 }
                 let attributes = with_defaults_from_stat(attributes, stat);
                 // A mode that the file happens to have yields to the limit of policy.
-                let widest = self
-                    .permissions()
-                    .secret_limit
-                    .as_ref()
-                    .filter(|_| !has_mode)
-                    .map(|limit| limit.mode | 0o7000);
+                let widest = if has_mode {
+                    None
+                } else {
+                    self.permissions().secret_limit.as_ref().map(|limit| limit.mode | 0o7000)
+                };
                 let mode = attributes.mode.map(|mode| mode & widest.unwrap_or(mode));
                 if let Some(narrowed) = mode
                     && mode != attributes.mode
@@ -260,9 +259,11 @@ impl HostContext {
         let directory =
             self.permissions().secret_limit.as_ref().and_then(|_| resolved.stat_name(b".").ok()?);
         let directory = directory.filter(|directory| directory.st_mode & SET_GROUP_ID != 0);
-        let inherited = directory
-            .map(|directory| directory.st_gid)
-            .filter(|_| attributes.mode.is_some_and(|mode| mode & 0o070 != 0));
+        let inherited = if attributes.mode.is_some_and(|mode| mode & 0o070 != 0) {
+            directory.map(|directory| directory.st_gid)
+        } else {
+            None
+        };
         self.authorize_secret_readers(
             request,
             Attributes { group: attributes.group.or(inherited), ..attributes },

@@ -228,7 +228,7 @@ fn without_escapes(mut text: &[u8]) -> Vec<u8> {
         text = match (first, rest) {
             (b'%', _) if rest.get(..2).is_some_and(is_hex) => &rest[2..],
             (b'\\', [b'u', digits @ ..]) if digits.get(..4).is_some_and(is_hex) => &digits[4..],
-            (b'&', _) if let Some(end) = rest.iter().take(6).position(|it| *it == b';') => {
+            (b'&', _) if let Some(end) = rest.iter().take(6).position(|byte| *byte == b';') => {
                 &rest[end..]
             }
             _ => {

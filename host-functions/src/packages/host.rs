@@ -237,9 +237,11 @@ impl HostContext {
         };
         let names = if similar { manager.driver().names(&tools)? } else { String::new() };
         let mut found = observations(manager, &real, &reading, &names);
-        for observation in found.iter_mut().filter(|_| similar) {
-            let providers = manager.driver().providers(&tools, &observation.name)?;
-            observation.similar = providers.into_iter().next().or(observation.similar.take());
+        if similar {
+            for observation in found.iter_mut() {
+                let providers = manager.driver().providers(&tools, &observation.name)?;
+                observation.similar = providers.into_iter().next().or(observation.similar.take());
+            }
         }
         self.trace_debug(&found, || Call::Packages {
             manager,
@@ -296,7 +298,12 @@ impl HostContext {
             .map(|name| PackageName { name, ..subject.clone() })
             .collect();
         let only = if providers.len() == 1 { providers.first() } else { None };
-        Ok(providers.iter().find(|it| is_installed(it)).or(only).unwrap_or(subject).clone())
+        Ok(providers
+            .iter()
+            .find(|provider| is_installed(provider))
+            .or(only)
+            .unwrap_or(subject)
+            .clone())
     }
 
     /// Notes that `work` may have changed packages, and converts its result.

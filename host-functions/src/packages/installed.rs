@@ -20,7 +20,7 @@ impl Node {
                 .iter()
                 .flat_map(|list| list.as_array())
                 .flatten()
-                .any(|it| it == manager.name())
+                .any(|name| name == manager.name())
         };
         let unsupported =
             || HostCallError::Unsupported("the node has no supported package manager".to_owned());

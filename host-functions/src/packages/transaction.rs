@@ -88,11 +88,13 @@ pub(super) fn upgrade(
     let before = work.manager.driver().read(tools)?;
     let after = make(tools, work, permit, &before)?;
     let is_automatic = |table: &PackageTable, subject| {
-        table.find(work.manager, subject).is_some_and(|it| it.automatic)
+        table.find(work.manager, subject).is_some_and(|package| package.automatic)
     };
     let subjects = work.transaction.subjects_with(PackageVerb::Upgrade);
     let unmarked = Vec::from_iter(
-        subjects.filter(|it| is_automatic(&before, *it) && !is_automatic(&after, *it)).cloned(),
+        subjects
+            .filter(|subject| is_automatic(&before, *subject) && !is_automatic(&after, *subject))
+            .cloned(),
     );
     if !unmarked.is_empty() {
         work.manager.driver().mark_automatic(tools, &unmarked)?;
@@ -148,7 +150,7 @@ fn make(
 fn is_in_place(manager: PackageManager, change: &PackageChange, table: &PackageTable) -> bool {
     let found = table.find(manager, &change.subject);
     let state = found.map_or(PackageState::NotInstalled, |package| package.state);
-    let installed = found.filter(|_| state == PackageState::Installed);
+    let installed = if state == PackageState::Installed { found } else { None };
     let has_version = |version: &String| {
         installed.is_some_and(|package| manager.compare(version, &package.version).is_eq())
     };
@@ -282,8 +284,8 @@ pub(super) fn check_release(manager: PackageManager, release: &str) -> Result<()
         return Err(HostCallError::Unsupported(format!("{} has no releases", manager.name())));
     }
     let is_name = release.len() <= 128
-        && release.starts_with(|it: char| it.is_ascii_alphanumeric())
-        && release.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it));
+        && release.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && release.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
     is_name.then_some(()).ok_or_else(|| {
         HostCallError::invalid("a release must be a name such as `bookworm-backports`")
     })

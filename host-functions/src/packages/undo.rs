@@ -24,8 +24,8 @@ impl HostContext {
             .packages()
             .read(&tools(node, self.deadline()), manager, std::slice::from_ref(subject), false)?
             .table;
-        let package = table.find(manager, subject).filter(|it| {
-            !matches!(it.state, PackageState::NotInstalled | PackageState::ConfigurationFiles)
+        let package = table.find(manager, subject).filter(|package| {
+            !matches!(package.state, PackageState::NotInstalled | PackageState::ConfigurationFiles)
         });
         Ok((package.map(|package| package.version.clone()), table.is_held(&subject.name)))
     }

@@ -111,7 +111,9 @@ impl HostContext {
         autoremove: bool,
     ) -> Result<(Transaction, Vec<Changed>), HostCallError> {
         let patterns = &selection.exclude;
-        if patterns.len() > MAX_PACKAGES || patterns.iter().any(|it| it.len() > MAX_PATTERN_BYTES) {
+        if patterns.len() > MAX_PACKAGES
+            || patterns.iter().any(|pattern| pattern.len() > MAX_PATTERN_BYTES)
+        {
             return Err(HostCallError::TooLarge(
                 "`exclude` has too many or too long names".to_owned(),
             ));
@@ -151,7 +153,8 @@ impl HostContext {
 
 fn planned_change(manager: PackageManager, table: &PackageTable, step: TransactionStep) -> Changed {
     let subject = PackageName { name: step.name, architecture: step.architecture };
-    let installed = table.find(manager, &subject).filter(|it| it.state == PackageState::Installed);
+    let installed =
+        table.find(manager, &subject).filter(|package| package.state == PackageState::Installed);
     let before = installed.map(|package| package.version.clone());
     Changed {
         name: subject.name,

@@ -122,7 +122,7 @@ impl HostContext {
             sockets: paths(sockets)?,
             servers: servers
                 .iter()
-                .map(|it| TcpServer::parse(&it[TCP.len()..]))
+                .map(|server| TcpServer::parse(&server[TCP.len()..]))
                 .collect::<Result<_, _>>()?,
             writes: from.confined.then(|| paths(from.writes)).transpose()?,
             others_may_write: from.others_may_write,

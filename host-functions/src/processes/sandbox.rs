@@ -87,9 +87,11 @@ impl HostContext {
             sockets: self.resolved_sockets(command)?,
             servers: self.resolved_servers(command)?,
             hidden: self.hidden_paths()?,
-            known_secret_files: self
-                .known_secret_files()
-                .filter(|_| !self.permissions().reads_secret_files),
+            known_secret_files: if self.permissions().reads_secret_files {
+                None
+            } else {
+                self.known_secret_files()
+            },
             memory_bytes: grant.limits.memory,
             needs_listener: !command.servers.is_empty(),
             ..PrivateCopy::default()

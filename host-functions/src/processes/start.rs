@@ -169,7 +169,7 @@ impl HostContext {
         };
         let mut spec = self.spec(command, isolation)?;
         // The processes of a confined program end with their namespace.
-        let group = self.control_group().filter(|_| command.writes.is_none()).cloned();
+        let group = if command.writes.is_none() { self.control_group().cloned() } else { None };
         if let Some(group) = &group {
             group.make().map_err(|error| HostCallError::Other(escaped_error_text(&error)))?;
             spec.control_group = Some(group.directory());
@@ -292,7 +292,7 @@ impl HostContext {
             |(name, _): &(String, _)| command.environment.iter().all(|(own, _)| own != name);
         let directory = if command.login_variables { command.directory.as_ref() } else { None };
         let directory =
-            directory.map(|it| ("PWD".to_owned(), SensitiveBytes::new(it.as_bytes().to_vec())));
+            directory.map(|path| ("PWD".to_owned(), SensitiveBytes::new(path.as_bytes().to_vec())));
         let login = login.into_iter().flatten().chain(directory).filter(is_unset).map(Ok);
         Ok(ProcessSpec {
             program: utf8(command.program.as_bytes())?,

@@ -100,9 +100,11 @@ impl HostContext {
 
     /// Returns the value in `slot`, if policy lets the module pass it on as it is.
     fn plain_secret(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>> {
-        self.assets()
-            .secret(slot)
-            .filter(|_| self.permissions().allows_form(slot, &SecretForm::Plain))
+        if self.permissions().allows_form(slot, &SecretForm::Plain) {
+            self.assets().secret(slot)
+        } else {
+            None
+        }
     }
 
     /// Empties the planned secrets of other resources. A module could learn their content from the exit code of its

@@ -33,7 +33,8 @@ impl HostContext {
         directory: &NodePath,
     ) -> Result<(), HostCallError> {
         let (root, identity) = (self.node().root(), self.identity(command)?);
-        let (user, group) = identity.map_or(root.run_as(), |it| (it.user, it.group));
+        let (user, group) =
+            identity.map_or(root.run_as(), |identity| (identity.user, identity.group));
         let PathTarget::Opened { path, .. } = open_directory(root, directory.as_bytes())? else {
             return Ok(());
         };

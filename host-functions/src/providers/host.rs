@@ -137,7 +137,9 @@ impl HostContext {
             ))
             .map(Err);
         };
-        if let Some(own) = provider.context().filter(|_| is_traced) {
+        if let Some(own) = provider.context()
+            && is_traced
+        {
             own.start_trace();
         }
         let answer = provider.call(forwarded, attempt_state).await;

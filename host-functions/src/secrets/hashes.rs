@@ -55,7 +55,7 @@ pub(super) fn scheme_of(stored: &[u8]) -> Option<HashScheme> {
         ("$apr1$", HashScheme::Apr1),
     ];
     let found = prefixes.into_iter().find(|(prefix, _)| stored.starts_with(prefix.as_bytes()));
-    found.map(|(_, scheme)| scheme).filter(|_| stored.len() <= MAX_BYTES)
+    if stored.len() <= MAX_BYTES { found.map(|(_, scheme)| scheme) } else { None }
 }
 
 /// Hashes `password` with a new salt, and the cost that the scheme's own tools use.
@@ -148,7 +148,8 @@ fn scram(password: &[u8], model: &str) -> Hashed {
     }
     // PostgreSQL takes a password as it is if SASLprep rejects it.
     let prepared = str::from_utf8(password).ok().and_then(|text| stringprep::saslprep(text).ok());
-    let password = prepared.as_deref().filter(|it| !it.is_empty()).map_or(password, str::as_bytes);
+    let password =
+        prepared.as_deref().filter(|prepared| !prepared.is_empty()).map_or(password, str::as_bytes);
     let hmac = |key: &[u8], data: &[u8]| {
         Some(Hmac::<Sha256>::new_from_slice(key).ok()?.chain_update(data).finalize().into_bytes())
     };
@@ -185,7 +186,9 @@ fn bcrypt(password: &[u8], model: &str) -> Hashed {
 fn sha512_crypt(password: &[u8], model: &str) -> Hashed {
     let settings = model.rsplit_once('$')?.0;
     let (rounds, salt) = match settings.strip_prefix("$6$rounds=") {
-        Some(rest) => rest.split_once('$').and_then(|(it, salt)| Some((it.parse().ok()?, salt)))?,
+        Some(rest) => {
+            rest.split_once('$').and_then(|(count, salt)| Some((count.parse().ok()?, salt)))?
+        }
         None => (5_000, settings.strip_prefix("$6$")?),
     };
     let digest = || sha_crypt::<Sha512>(password, salt.as_bytes(), rounds);
@@ -199,8 +202,9 @@ fn argon2(password: &[u8], model: &str) -> Hashed {
     let ["", algorithm, "v=19", costs, salt] = settings.split('$').collect::<Vec<_>>()[..] else {
         return None;
     };
-    let cost =
-        |name: &str| costs.split(',').find_map(|it| it.strip_prefix(name)?.parse::<u32>().ok());
+    let cost = |name: &str| {
+        costs.split(',').find_map(|field| field.strip_prefix(name)?.parse::<u32>().ok())
+    };
     let (memory, passes, lanes) = (cost("m=")?, cost("t=")?, cost("p=")?);
     if memory > MAX_ARGON2_COST.0 || passes > MAX_ARGON2_COST.1 || lanes > 64 {
         return Some(Err(CostTooHigh));

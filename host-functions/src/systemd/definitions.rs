@@ -101,10 +101,10 @@ fn entry_names(directory: &Path) -> Vec<String> {
 
 /// Returns the name of the init script that a generated service runs.
 pub(super) fn init_script(base: &Path, unit: &Unit) -> Option<String> {
-    let script = unit
-        .id
-        .strip_suffix(".service")
-        .filter(|_| unit.file_state.as_deref() == Some("generated"))?;
+    let script = unit.id.strip_suffix(".service")?;
+    if unit.file_state.as_deref() != Some("generated") {
+        return None;
+    }
     let path = base.join("etc/init.d").join(script);
     rustix::fs::statat(CWD, path, AtFlags::empty()).is_ok().then(|| script.to_owned())
 }
@@ -165,7 +165,10 @@ impl InstallSection {
             if line.starts_with('[') {
                 in_section = line == "[Install]";
             }
-            let Some((key, value)) = line.split_once('=').filter(|_| in_section) else { continue };
+            let Some((key, value)) = line.split_once('=') else { continue };
+            if !in_section {
+                continue;
+            }
             match key.trim_end() {
                 "WantedBy" if value.trim().is_empty() => self.wanted_by.clear(),
                 "WantedBy" => {

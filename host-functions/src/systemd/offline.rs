@@ -74,8 +74,10 @@ impl HostContext {
         let mut links = BTreeMap::from_iter(
             places.map(|place| (format!("{LINK_DIRECTORY}/{place}"), path.clone())),
         );
-        for other in install.also.iter().filter(|_| follows_also) {
-            links.extend(self.enabling_links(other.as_str(), false)?);
+        if follows_also {
+            for other in install.also.iter() {
+                links.extend(self.enabling_links(other.as_str(), false)?);
+            }
         }
         Ok(links)
     }

@@ -95,8 +95,8 @@ impl SecretFiles {
                 let old = named
                     .iter()
                     .find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
-                let file =
-                    old.filter(|_| file.widest_mode.is_none()).map_or(file, |old| old.file.clone());
+                let old = if file.widest_mode.is_none() { old } else { None };
+                let file = old.map_or(file, |old| old.file.clone());
                 named.retain(|mark| mark.file.path != file.path);
                 named.push(Mark { file, state: MarkState::Secret });
             }
@@ -118,7 +118,7 @@ impl SecretFiles {
         let before = marks_to_save(&marks);
         change(&mut marks);
         let after = marks_to_save(&marks);
-        self.save.get().filter(|_| before != after).map_or(Ok(()), |save| save(&after))
+        if before != after { self.save.get().map_or(Ok(()), |save| save(&after)) } else { Ok(()) }
     }
 
     /// Returns the marked paths, also those without a file.

@@ -227,14 +227,11 @@ impl HostContext {
         }
         for (object, was_absent) in changing {
             self.set_deadline(deadline.max(std::time::Instant::now() + STATE_QUERY_TIMEOUT));
-            let extent = node
-                .recorder()
-                .lock()
-                .recorded
-                .get(&object)
-                .copied()
-                .filter(|_| has_log)
-                .unwrap_or(Extent::Attributes);
+            let extent = if has_log {
+                node.recorder().lock().recorded.get(&object).copied().unwrap_or(Extent::Attributes)
+            } else {
+                Extent::Attributes
+            };
             // Without this state, an undo takes the object for unchanged, and records it before it
             // restores it.
             let Ok(state) = self.state_of(&object, extent, ContentCopy::Nothing) else { continue };

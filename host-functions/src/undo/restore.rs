@@ -90,7 +90,7 @@ impl Undo {
             },
         };
         let mut positions: Vec<usize> = (0..self.steps.len())
-            .filter(|it| self.steps[*it].is_change())
+            .filter(|position| self.steps[*position].is_change())
             .filter(is_in_stage)
             .collect();
         match stage {

@@ -388,12 +388,16 @@ impl Certificate {
             plugin: lineage
                 .setting("authenticator")
                 .filter(|plugin| !["webroot", "manual"].contains(&plugin.as_str())),
-            webroot: lineage
-                .setting("webroot_path")
-                .filter(|_| lineage.setting("authenticator").is_some_and(|it| it == "webroot")),
-            dns_hook: lineage
-                .setting("manual_auth_hook")
-                .filter(|_| lineage.setting("authenticator").is_some_and(|it| it == "manual")),
+            webroot: if lineage.setting("authenticator").is_some_and(|name| name == "webroot") {
+                lineage.setting("webroot_path")
+            } else {
+                None
+            },
+            dns_hook: if lineage.setting("authenticator").is_some_and(|name| name == "manual") {
+                lineage.setting("manual_auth_hook")
+            } else {
+                None
+            },
             dns_cleanup_hook: self
                 .dns_cleanup_hook
                 .as_ref()
@@ -456,7 +460,7 @@ impl Certificate {
                 "Hint:",
             ]
             .iter()
-            .any(|it| line.starts_with(it))
+            .any(|prefix| line.starts_with(prefix))
         };
         let lines = Vec::from_iter(
             output
@@ -533,7 +537,7 @@ impl Simple for Certificate {
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_word = |text: &str| {
             text.starts_with(char::is_alphanumeric)
-                && text.chars().all(|it| it.is_ascii_alphanumeric() || "._-@".contains(it))
+                && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-@".contains(c))
         };
         require(
             is_word(&self.name),
@@ -561,7 +565,9 @@ impl Simple for Certificate {
             "excludes `webroot` and `dns_hook`: set only one of the three",
         )?;
         require(
-            self.plugin.iter().all(|it| is_word(it) && it != "webroot" && it != "manual"),
+            self.plugin
+                .iter()
+                .all(|plugin| is_word(plugin) && plugin != "webroot" && plugin != "manual"),
             "plugin",
             "must name a plugin; for `webroot` and `manual`, set `webroot` or `dns_hook`",
         )?;

@@ -66,7 +66,7 @@ impl Simple for Alternative {
         &[QUERY.need(), INODES.need(), SET.need(), INSTALL.need(), AUTOMATIC.need()];
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
-        let is_name = self.name.chars().all(|it| it.is_ascii_graphic() && it != '/')
+        let is_name = self.name.chars().all(|c| c.is_ascii_graphic() && c != '/')
             && !self.name.starts_with('-');
         require(is_name && !self.name.is_empty(), "name", "must be a word without `/`")?;
         self.link.iter().try_for_each(|link| {
@@ -101,21 +101,25 @@ impl Simple for Alternative {
         let found = INODES.with(pairs.iter().flat_map(|(link, file)| [link, file])).try_query()?;
         let found = String::from_utf8_lossy(&found.stdout);
         let inode = |path: &str| {
-            found.lines().filter_map(|it| it.split_once(' ')).find(|it| it.1 == path).map(|it| it.0)
+            found
+                .lines()
+                .filter_map(|line| line.split_once(' '))
+                .find(|row| row.1 == path)
+                .map(|row| row.0)
         };
         // A follower whose file is missing has no link.
         let wrong =
             pairs.iter().find(|(link, file)| inode(file).is_some() && inode(link) != inode(file));
-        let target = wrong
-            .filter(|_| value == self.target)
-            .map_or(value.to_owned(), |(link, _)| format!("(`{link}` is missing or wrong)"));
+        let wrong = if value == self.target { wrong } else { None };
+        let target =
+            wrong.map_or(value.to_owned(), |(link, _)| format!("(`{link}` is missing or wrong)"));
         Ok(is_chosen_by_hand(&text).then(|| Self { target, ..self.clone() }))
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let text = self.query()?.unwrap_or_default();
         if let Some(link) = &self.link
-            && !values(&text, "Alternative").any(|it| it == self.target)
+            && !values(&text, "Alternative").any(|choice| choice == self.target)
         {
             // Another link would replace that of the group.
             let link = values(&text, "Link").next().unwrap_or(link);

@@ -235,27 +235,25 @@ impl TextFileType for Block {
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let (mut lines, [begin, end]) = (Lines::of(text), markers(desired));
-        let content = desired
-            .content
-            .as_ref()
-            .map(FileText::as_str)
-            .filter(|_| desired.ensure == Presence::Present);
+        let content = if desired.ensure == Presence::Present {
+            desired.content.as_ref().map(FileText::as_str)
+        } else {
+            None
+        };
         let place = desired.place(&lines.list)?;
         // After a `Match`, its values would hold for some connections only.
         let own = Dialect::Ssh.parse(&Lines::of(content.unwrap_or_default()).list).assignments;
         let is_global = Reader::of(&desired.path)
             .is_some_and(|reader| reader.dialect == Dialect::Ssh)
             && own.first().is_some_and(|first| first.section.is_empty());
-        let first_match = Dialect::Ssh
-            .parse(&lines.list)
-            .sections
-            .first()
-            .map(|(at, _)| *at)
-            .filter(|_| is_global);
+        let first_match = if is_global {
+            Dialect::Ssh.parse(&lines.list).sections.first().map(|(at, _)| *at)
+        } else {
+            None
+        };
         let is_new = !lines.list.iter().any(|line| line.trim() == begin || line.trim() == end);
-        if let Some(at) =
-            place.or(first_match).filter(|_| is_new).map(|at| lines.outside_blocks(at))
-        {
+        let place = if is_new { place.or(first_match) } else { None };
+        if let Some(at) = place.map(|at| lines.outside_blocks(at)) {
             if content.is_some() && lines.list[..at].last().is_some_and(|line| line.ends_with('\\'))
             {
                 let message = format!(

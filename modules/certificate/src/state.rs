@@ -99,14 +99,19 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
         is_signed: true,
     };
     let mut is_known = false;
-    if let Some(found) = state.certificate.as_ref().filter(|_| state.has_key) {
+    if let Some(found) = state.certificate.as_ref()
+        && state.has_key
+    {
         let key = openssl::run(&openssl::public_key(&desired.key), "read the private key")?;
         state.is_of_key = key.trim().starts_with(&found.details.public_key);
         // Somebody may have replaced both files since.
         let recorded = prior.map(recorded_outputs).transpose()?.unwrap_or_default();
         is_known = state.is_of_key && recorded["fingerprint"] == found.fingerprint.as_str();
-        let inputs =
-            prior.filter(|_| is_known).and_then(|prior| json::parse::<Desired>(&prior.inputs).ok());
+        let inputs = if is_known {
+            prior.and_then(|prior| json::parse::<Desired>(&prior.inputs).ok())
+        } else {
+            None
+        };
         state.recorded_days = inputs.map(|inputs| inputs.days);
         state.created_key = is_known && recorded["created_key"] == Value::Bool(true);
     }
@@ -137,7 +142,9 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
         state.attributes.extend(ownership_changes(desired, &found, attribute, mode)?);
         state.modes[index] = found.mode & mode;
     }
-    if let Some(issuer) = desired.issuer.as_ref().filter(|_| state.certificate.is_some()) {
+    if let Some(issuer) = desired.issuer.as_ref()
+        && state.certificate.is_some()
+    {
         state.is_signed = observe(&issuer.path)?.is_none()
             || openssl::try_run(&openssl::verify(issuer, &desired.path))?.is_ok();
     }
@@ -243,7 +250,9 @@ fn reissue_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> 
             "the certificate does not belong to the key",
         )?);
     }
-    if let Some(issuer) = desired.issuer.as_ref().filter(|_| !state.is_signed) {
+    if let Some(issuer) = desired.issuer.as_ref()
+        && !state.is_signed
+    {
         changes.push(Change::new(
             "issuer",
             None,

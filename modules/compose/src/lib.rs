@@ -286,8 +286,9 @@ impl Project {
     fn troubled(members: &[Member], model: &Model) -> Vec<String> {
         let is_job = |member: &Member| {
             let awaited = format!("{}:service_completed_successfully", member.service);
-            let is_awaited =
-                |other: &Member| other.depends_on.split(',').any(|it| it.starts_with(&awaited));
+            let is_awaited = |other: &Member| {
+                other.depends_on.split(',').any(|dependency| dependency.starts_with(&awaited))
+            };
             model.is_job(member) || members.iter().any(is_awaited)
         };
         let state =
@@ -317,7 +318,7 @@ impl Project {
             .into_owned();
         // A dry run fails when it copies an inline `config` into a container that it has only pretended to create.
         if !output.contains("Could not find the file / in container")
-            || !CHANGES.iter().any(|it| output.contains(it))
+            || !CHANGES.iter().any(|change| output.contains(change))
         {
             require_success(model, &call, finished)?;
         }
@@ -477,8 +478,7 @@ impl Simple for Project {
     }
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
-        let is_name =
-            |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || "_-".contains(it);
+        let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "_-".contains(c);
         require(
             self.name.chars().all(is_name) && self.name.starts_with(char::is_alphanumeric),
             "name",
@@ -523,11 +523,9 @@ impl Simple for Project {
         let model = &self.model(&members)?;
         model.check_mounts()?;
         self.restore_on_undo(&members, &self.orphans(model, &members)?, &[], Some(model))?;
-        for member in members
-            .iter()
-            .filter(|member| model.has(member))
-            .filter(|it| it.status.ends_with("(Paused)") || it.status.ends_with("(unhealthy)"))
-        {
+        for member in members.iter().filter(|member| model.has(member)).filter(|member| {
+            member.status.ends_with("(Paused)") || member.status.ends_with("(unhealthy)")
+        }) {
             DOCKER
                 .with([
                     if member.status.ends_with("(Paused)") { "unpause" } else { "restart" },

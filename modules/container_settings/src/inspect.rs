@@ -241,8 +241,9 @@ impl Inspection {
 
     /// Returns the names of the variables that somebody has given the container.
     pub fn given_variables(&self) -> impl Iterator<Item = &String> {
-        let is_declared =
-            |name: &String| self.declared.as_ref().is_some_and(|it| it.environment.contains(name));
+        let is_declared = |name: &String| {
+            self.declared.as_ref().is_some_and(|declared| declared.environment.contains(name))
+        };
         self.own_variables.iter().filter(move |name| {
             is_declared(name) || !ADDED_VARIABLES.contains(&name.to_uppercase().as_str())
         })
@@ -333,7 +334,7 @@ impl Inspection {
         let is_own = self.declared.as_ref().map_or(
             self.container["Healthcheck"] != self.defaults["Healthcheck"]
                 && wanted.engine == Engine::Docker,
-            |it| it.has_health,
+            |declared| declared.has_health,
         );
         match &words(&self.container["Healthcheck"]["Test"])[..] {
             [_, command @ ..] if is_own || !wanted.health.is_empty() => command.join(" "),
@@ -385,10 +386,8 @@ impl Inspection {
             let mode = text(&host[key]);
             let id = mode.strip_prefix("container:")?;
             let is_current = self.owner.as_ref().is_some_and(|(owner, _)| owner == id);
-            Some(format!(
-                "{flag}=container:{}",
-                wanted.namespace_owner().filter(|_| is_current).unwrap_or(id)
-            ))
+            let owner = if is_current { wanted.namespace_owner() } else { None };
+            Some(format!("{flag}=container:{}", owner.unwrap_or(id)))
         };
         let mut found = Vec::from_iter(
             [("--network", "NetworkMode"), ("--pid", "PidMode")].into_iter().filter_map(shared),
@@ -397,7 +396,7 @@ impl Inspection {
             let current = |option: &String| {
                 found
                     .iter()
-                    .find(|it| it.split('=').next() == option.split('=').next())
+                    .find(|present| present.split('=').next() == option.split('=').next())
                     .unwrap_or(option)
                     .clone()
             };

@@ -167,7 +167,7 @@ impl Settings {
         let is_key = |name: &String| {
             !name.is_empty()
                 && !name.starts_with('#')
-                && !name.contains(|it: char| "=*".contains(it) || it.is_whitespace())
+                && !name.contains(|c: char| "=*".contains(c) || c.is_whitespace())
         };
         require(self.environment.iter().all(is_key), "environment", "has an invalid name")?;
         require(

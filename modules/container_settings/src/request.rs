@@ -209,8 +209,8 @@ impl CreateRequest {
         if inspection.id().starts_with(&text(&body["Hostname"])) || mode.starts_with("container:") {
             body["Hostname"] = "".into();
         }
-        if let Some(label) =
-            body["Labels"].as_object_mut().filter(|_| inspection.declared_options().is_none())
+        if let Some(label) = body["Labels"].as_object_mut()
+            && inspection.declared_options().is_none()
         {
             label.remove(LABEL);
         }

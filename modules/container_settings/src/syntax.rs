@@ -140,23 +140,25 @@ pub fn normal_path(text: &str) -> String {
 /// Returns true for a valid name of a container, a volume or a network.
 pub fn is_name(text: &str) -> bool {
     text.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && text.chars().all(|it| it.is_ascii_alphanumeric() || "_.-".contains(it))
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
 }
 
 /// Returns the attribute to write instead of an option.
 pub fn attribute_for(option: &str) -> Option<&'static str> {
     let flag = option.split('=').next().unwrap_or_default();
     let replaced = REPLACED_OPTIONS.iter().find(|(replaced, _)| *replaced == flag);
-    replaced
-        .filter(|_| !option.starts_with("--network=container:"))
-        .map(|(_, attribute)| *attribute)
+    if !option.starts_with("--network=container:") {
+        replaced.map(|(_, attribute)| *attribute)
+    } else {
+        None
+    }
 }
 
 /// Returns an option as the engine reports it.
 pub fn normal_option(option: &str) -> String {
     let bytes = |size: &str| {
         let size = size.to_lowercase();
-        let number = size.trim_end_matches(|it: char| it.is_ascii_alphabetic());
+        let number = size.trim_end_matches(|c: char| c.is_ascii_alphabetic());
         let power = "bkmg".find(size[number.len()..].chars().next().unwrap_or('b'))?;
         Some((number.parse::<f64>().ok()? * 1024_f64.powi(power as i32)) as u64)
     };

@@ -100,7 +100,7 @@ impl Simple for Answer {
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_word = |text: &str| {
             !text.is_empty()
-                && text.chars().all(|it| it.is_ascii_alphanumeric() || "+-./_".contains(it))
+                && text.chars().all(|c| c.is_ascii_alphanumeric() || "+-./_".contains(c))
         };
         require(is_word(&self.question), "question", "must be a name such as `postfix/mailname`")?;
         require(is_word(self.asking_package()), "package", "must be the name of a package")?;
@@ -157,7 +157,9 @@ impl Simple for Answer {
         )?;
         // Packages wipe a password and its mark once they have used it.
         let mut password = self.password.if_unchanged()?;
-        if let Some(secret) = password.as_ref().filter(|_| is_password == Some(true)) {
+        if let Some(secret) = password.as_ref()
+            && is_password == Some(true)
+        {
             let line = Text::empty().secret(secret, Encoding::Line).plain("\n");
             if COMPARE_PASSWORD.with([&self.question]).stdin(line).exit_code()? != 0 {
                 password = None;

@@ -29,8 +29,9 @@ impl Attributes for Declared {
     }
 
     fn read(parameters: &Parameters<'_>) -> DefinitionResult<Self> {
-        let read =
-            |it: &'static DeclaredAttribute| Ok((&*it.name, Self::export(&it.name, parameters)?));
+        let read = |attribute: &'static DeclaredAttribute| {
+            Ok((&*attribute.name, Self::export(&attribute.name, parameters)?))
+        };
         outline().attributes.iter().map(read).collect::<DefinitionResult<_>>().map(Self)
     }
 
@@ -39,7 +40,8 @@ impl Attributes for Declared {
             outline().attribute(name).ok_or_else(|| runtime_sdk::attributes::not_exported(name))?;
         let value = parameters.value(name)?.or(attribute.default.clone()).unwrap_or_default();
         let text = value.to_string();
-        let is_deletion = || parameters.value("ensure").is_ok_and(|it| it == Some("absent".into()));
+        let is_deletion =
+            || parameters.value("ensure").is_ok_and(|ensure| ensure == Some("absent".into()));
         let is_optional =
             !attribute.is_required || (attribute.is_only_for_presence() && is_deletion());
         require(!value.is_null() || is_optional, name, "is missing")?;
@@ -123,7 +125,7 @@ impl Declared {
         for attribute in outline()
             .attributes
             .iter()
-            .filter(|it| it.form.is_none() && self.0[&*it.name].is_null())
+            .filter(|attribute| attribute.form.is_none() && self.0[&*attribute.name].is_null())
         {
             variables["self"][&attribute.name] = found[&attribute.name].clone();
         }
@@ -241,9 +243,8 @@ impl Simple for Declared {
     }
 
     fn normalize(attribute: &str, mut value: Value) -> Value {
-        if let Some(items) = value
-            .as_array_mut()
-            .filter(|_| outline().attribute(attribute).is_some_and(|it| it.is_set))
+        if let Some(items) = value.as_array_mut()
+            && outline().attribute(attribute).is_some_and(|described| described.is_set)
         {
             items.sort_by_key(Value::to_string);
             items.dedup();
@@ -253,7 +254,9 @@ impl Simple for Declared {
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let variables = json!({ "self": self.visible() });
-        for attribute in outline().attributes.iter().filter(|it| !self.0[&*it.name].is_null()) {
+        for attribute in
+            outline().attributes.iter().filter(|attribute| !self.0[&*attribute.name].is_null())
+        {
             for (condition, message) in &attribute.validations {
                 if evaluate(*condition, &variables) != Ok(Value::Bool(true)) {
                     return Err(Diagnostic::at(&attribute.name, message));
@@ -270,7 +273,7 @@ impl Simple for Declared {
     fn get(&self) -> Result<Option<Self>> {
         let Value::Object(mut found) = self.find(usize::MAX)? else { return Ok(None) };
         let mut values = self.0.clone();
-        for attribute in outline().attributes.iter().filter(|it| !it.identity) {
+        for attribute in outline().attributes.iter().filter(|attribute| !attribute.identity) {
             let (name, secret) = (&*attribute.name, self.secret(&attribute.name));
             let is_same = match (&attribute.form, found.remove(name)) {
                 (None, Some(value))

@@ -162,8 +162,9 @@ impl DeclaredAttribute {
     pub fn needs(&'static self) -> Vec<Need> {
         let steps = outline().steps.iter().filter(|step| step.secrets.contains(&self.name));
         let requests = steps.filter_map(|step| step.request.as_ref());
-        let headers = requests
-            .flat_map(|it| it.secret_headers.iter().map(|name| Need::header(&it.origin, name)));
+        let headers = requests.flat_map(|request| {
+            request.secret_headers.iter().map(|name| Need::header(&request.origin, name))
+        });
         let needs: Vec<Need> = match (self.form.as_deref(), self.scheme()) {
             (None, _) => Vec::new(),
             (_, Some(scheme)) => vec![Need::hash(scheme)],

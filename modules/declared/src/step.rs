@@ -60,7 +60,8 @@ fn ends_in_string(text: &str) -> bool {
 /// Returns the notation of a secret between these two texts. `Sql` and `Json` replace the quotes.
 fn encoding(before: &str, after: &str, place: TextPosition) -> Encoding<'static> {
     let is_string = |quote| {
-        after.starts_with(quote) && before.strip_suffix(quote).is_some_and(|it| !ends_in_string(it))
+        after.starts_with(quote)
+            && before.strip_suffix(quote).is_some_and(|start| !ends_in_string(start))
     };
     let is_line = (before.is_empty() || before.ends_with('\n'))
         && (after.is_empty() || after.starts_with('\n'));
@@ -156,7 +157,7 @@ impl ProgramStep {
         let is_option = |(pattern, word): (&String, &Value)| {
             pattern.starts_with('*')
                 && pattern != "**"
-                && word.as_str().is_some_and(|it| it.starts_with('-'))
+                && word.as_str().is_some_and(|text| text.starts_with('-'))
         };
         if self.line.iter().zip(&words).take_while(|(pattern, _)| *pattern != "--").any(is_option) {
             return Err(Error::new(
@@ -248,7 +249,7 @@ impl DeclaredStep {
     pub fn applies(&self, variables: &Value) -> Result<bool> {
         let value = self.condition.map(|condition| evaluate(condition, variables)).transpose()?;
         value
-            .map_or(Some(true), |it| it.as_bool())
+            .map_or(Some(true), |value| value.as_bool())
             .ok_or_else(|| Error::new("`if` of the type must be true or false"))
     }
 
@@ -265,7 +266,7 @@ impl DeclaredStep {
             return match finished.status {
                 Status::Exited(code) if accepts(code.into(), &[0]) => {
                     let [stdout, stderr] =
-                        [&finished.stdout, &finished.stderr].map(|it| answer_text(it));
+                        [&finished.stdout, &finished.stderr].map(|output| answer_text(output));
                     Ok(json!({ "stdout": stdout?, "stderr": stderr?, "exit_code": code }))
                 }
                 _ => {

@@ -107,7 +107,7 @@ pub fn apply(desired: &Desired, work: &Work) -> NodeResult<(Outcome, Applied)> {
     };
     let finished = run(desired, ids)?;
     let outcome = outcome(desired, &finished)?;
-    let outputs = outcome.outputs.filter(|_| desired.ensure == Presence::Present);
+    let outputs = if desired.ensure == Presence::Present { outcome.outputs } else { None };
     Ok((Outcome { handled_refresh: true, outputs, ..outcome }, Applied { ids }))
 }
 
@@ -251,7 +251,9 @@ fn start_error(program: &str, error: &HostError, tries: u32) -> LifecycleError {
 
 fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError {
     let after_attempts = if tries > 1 { format!(" after {tries} attempts") } else { String::new() };
-    if let Some(text) = desired.failed_if.as_ref().filter(|_| means_failure(desired, finished)) {
+    if let Some(text) = desired.failed_if.as_ref()
+        && means_failure(desired, finished)
+    {
         let diagnostic = Diagnostic::at(
             "failed_if",
             format!("the command failed{after_attempts}: its output contains `{text}`"),
@@ -298,9 +300,10 @@ fn output_hint(desired: &Desired, finished: &Finished) -> Option<String> {
     if finished.withheld {
         return Some("the output may be sensitive: `--reveal` shows it".to_owned());
     }
-    let words = finished
-        .last_words(MAX_QUOTED_OUTPUT_BYTES)
-        .filter(|_| desired.show_output != ShowOutput::Never)?;
+    let words = finished.last_words(MAX_QUOTED_OUTPUT_BYTES)?;
+    if desired.show_output == ShowOutput::Never {
+        return None;
+    }
     Some(format!("the command printed: {words}"))
 }
 

@@ -72,9 +72,11 @@ impl Identity<'_> {
             Reader::of(self.path).is_some_and(|reader| reader.has_defaults_in(self.path));
         let of_reader = (self.ensure == Ensure::File && !has_defaults)
             .then(|| readers::effects(self.path, self.validate.is_some()));
-        let replacement = readers::replacement(self.path)
-            .filter(|_| self.ensure == Ensure::File)
-            .map(Effect::read_path);
+        let replacement = if self.ensure == Ensure::File {
+            readers::replacement(self.path).map(Effect::read_path)
+        } else {
+            None
+        };
         let own = of_reader
             .into_iter()
             .flatten()

@@ -83,7 +83,7 @@ impl From<Observation> for Object {
             kind: observed.kind,
             owner: observed.owner,
             group: observed.group,
-            mode: Mode::from_bits(observed.mode).filter(|_| has_mode),
+            mode: if has_mode { Mode::from_bits(observed.mode) } else { None },
             target: observed.target.map(Bytes),
             digest: observed.digest,
             obstacles: observed.obstacles,

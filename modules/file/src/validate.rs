@@ -34,11 +34,9 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if desired.ensure == Ensure::Symlink {
         semantics = semantics.capability("files.links");
     }
-    if let Some(program) = desired
-        .validate
-        .clone()
-        .or_else(|| readers::validator(&desired.path).filter(|_| desired.ensure == Ensure::File))
-    {
+    if let Some(program) = desired.validate.clone().or_else(|| {
+        if desired.ensure == Ensure::File { readers::validator(&desired.path) } else { None }
+    }) {
         semantics = semantics.capability("processes.query").query(program.query(&desired.path));
     }
     if let Some(name) = desired.bundled_content().and_then(runtime_sdk::Asset::name) {
@@ -54,7 +52,8 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
 pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_path(desired)?;
     check_attributes_apply(desired)?;
-    let name = desired.path.strip_prefix("/etc/sudoers.d/").filter(|_| desired.content.is_some());
+    let name =
+        if desired.content.is_some() { desired.path.strip_prefix("/etc/sudoers.d/") } else { None };
     desired.content.iter().try_for_each(|_| readers::check_name(&desired.path, "path"))?;
     let is_root = |owner: &Principal| {
         *owner == Principal::Id(0) || *owner == Principal::Name("root".to_owned())

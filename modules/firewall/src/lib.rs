@@ -290,7 +290,7 @@ impl StateType for Firewall {
                 .iter()
                 .flat_map(|live| live.rules.iter().flat_map(|rules| rules.lines()));
             for line in in_force
-                .filter(|line| ["dport ", "saddr "].iter().any(|it| line.contains(it)))
+                .filter(|line| ["dport ", "saddr "].iter().any(|word| line.contains(word)))
                 .take(20)
             {
                 runtime_sdk::log::warning(&format!(
@@ -299,9 +299,12 @@ impl StateType for Firewall {
                 ));
             }
         }
-        let Some(live) = state.live.as_ref().filter(|_| changes.is_empty()) else {
+        let Some(live) = state.live.as_ref() else {
             return Ok(changes);
         };
+        if !changes.is_empty() {
+            return Ok(changes);
+        }
         if live.rules != live.declared {
             let (extra, missing) = live.first_differing_lines();
             changes.push(Change::new(

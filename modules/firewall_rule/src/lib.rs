@@ -114,7 +114,11 @@ impl Rule {
     /// Returns the sources of the entries that belong to this rule, in each store.
     fn sources(&self, stores: &[Box<dyn Store>]) -> Vec<BTreeSet<String>> {
         let of_store = |entries: &[Entry]| {
-            entries.iter().filter(|it| it.belongs_to(self)).map(|it| it.source.clone()).collect()
+            entries
+                .iter()
+                .filter(|entry| entry.belongs_to(self))
+                .map(|entry| entry.source.clone())
+                .collect()
         };
         stores.iter().map(|store| of_store(store.entries())).collect()
     }
@@ -173,20 +177,21 @@ impl Rule {
         for store in self.stores(provider)? {
             let entries = store.entries();
             let is_missing = |source: &&String| {
-                !entries.iter().any(|it| it.belongs_to(self) && it.source == **source)
+                !entries.iter().any(|entry| entry.belongs_to(self) && entry.source == **source)
             };
             let missing = Vec::from_iter(
                 wanted.iter().filter(is_missing).map(|source| store.entry(self, source)),
             );
             // ufw keeps only one action for the same packets.
             let opposite =
-                entries.iter().filter(|it| missing.iter().any(|new| it.is_opposite_of(new)));
-            let extra =
-                entries.iter().filter(|it| it.belongs_to(self) && !wanted.contains(&it.source));
+                entries.iter().filter(|entry| missing.iter().any(|new| entry.is_opposite_of(new)));
+            let extra = entries
+                .iter()
+                .filter(|entry| entry.belongs_to(self) && !wanted.contains(&entry.source));
             for (entry, adds) in opposite
-                .map(|it| (it, false))
-                .chain(missing.iter().map(|it| (it, true)))
-                .chain(extra.map(|it| (it, false)))
+                .map(|entry| (entry, false))
+                .chain(missing.iter().map(|entry| (entry, true)))
+                .chain(extra.map(|entry| (entry, false)))
             {
                 store.call(entry, !adds)?.on_undo()?;
                 store.call(entry, adds)?.run()?;
@@ -248,7 +253,7 @@ impl Simple for Rule {
         let is_interface = |name: &String| {
             (1..=15).contains(&name.len())
                 && name.starts_with(char::is_alphanumeric)
-                && name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it))
+                && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
         };
         require(
             self.interface.iter().all(is_interface),

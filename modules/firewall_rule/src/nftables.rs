@@ -118,11 +118,12 @@ fn warn_of_own_chains(rule: &Rule, table: &str) {
 
 /// A packet must pass all tables, so a port that one firewall opens stays closed if another table drops it.
 pub fn warn_of_other_tables(rule: &Rule, provider: Provider) -> Result<()> {
-    let Some((port, _)) =
-        rule.ports().and_then(|ports| range(&ports)).filter(|_| rule.action == Action::Allow)
-    else {
+    let Some((port, _)) = rule.ports().and_then(|ports| range(&ports)) else {
         return Ok(());
     };
+    if rule.action != Action::Allow {
+        return Ok(());
+    }
     let own: &[&str] = match provider {
         Provider::Nftables => &["inet filter"],
         Provider::Ufw => &["ip filter", "ip6 filter"],

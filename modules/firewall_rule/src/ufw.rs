@@ -58,7 +58,7 @@ fn parse(tuple: &str) -> Option<Entry> {
     let word = word.split('_').next()?;
     let action = [Action::Allow, Action::Deny, Action::Reject]
         .into_iter()
-        .find(|it| it.word() == word.replace("limit", "allow"))?;
+        .find(|action| action.word() == word.replace("limit", "allow"))?;
     let interface = direction.strip_prefix("in")?.strip_prefix('_').map(str::to_owned);
     let all_ports = if ports == ANY && protocol != ANY { "1:65535" } else { ports };
     let listed = all_ports
@@ -79,7 +79,9 @@ fn parse(tuple: &str) -> Option<Entry> {
         .as_ref()
         .map_or(vec![("port", ports), ("proto", protocol)], |name| vec![("app", name.as_str())]);
     let mut words = words(word, &entry, &target, &comment);
-    if let Some(index) = words.iter().position(|word| word == "to").filter(|_| entry.is_special) {
+    if let Some(index) = words.iter().position(|word| word == "to")
+        && entry.is_special
+    {
         destination.clone_into(&mut words[index + 1]);
     }
     Some(Entry { words, ..entry })
@@ -148,7 +150,9 @@ fn join(mut entries: Vec<Entry>, has_v6: bool) -> Vec<Entry> {
     entries.retain(|entry| !entry.words.is_empty());
     entries.dedup_by(|later, earlier| {
         let is_same = later.words == earlier.words;
-        earlier.ports.extend(later.ports.iter().filter(|_| is_same).cloned());
+        if is_same {
+            earlier.ports.extend(later.ports.iter().cloned());
+        }
         is_same
     });
     entries
@@ -207,7 +211,9 @@ mod tests {
     #[test]
     fn rules_get_their_place() {
         let file = |tuples: &[&str]| {
-            numbered(&String::from_iter(tuples.iter().map(|it| format!("### tuple ### {it}\n"))))
+            numbered(&String::from_iter(
+                tuples.iter().map(|tuple| format!("### tuple ### {tuple}\n")),
+            ))
         };
         let families = [
             file(&[

@@ -85,7 +85,7 @@ pub fn is_loaded() -> Result<bool> {
     let mut is_same = true;
     for family in families()? {
         let loaded = kernel::read_firewall(&format!("ip{family}.filter"))?.unwrap_or_default();
-        let has = |line: &str| loaded.lines().any(|it| it == line);
+        let has = |line: &str| loaded.lines().any(|rule| rule == line);
         let earlier = loaded
             .lines()
             .filter(|line| line.starts_with("-A INPUT "))

@@ -66,7 +66,8 @@ struct Checkout {
 }
 
 fn is_commit_id(text: &str) -> bool {
-    matches!(text.len(), 40 | 64) && text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+    matches!(text.len(), 40 | 64)
+        && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 fn refusal(reason: &str) -> Error {
@@ -169,7 +170,7 @@ impl Simple for Checkout {
             "url",
             "must be the address of a repository, without a password",
         )?;
-        let is_name = |it: char| it.is_alphanumeric() || "-_./+@".contains(it);
+        let is_name = |c: char| c.is_alphanumeric() || "-_./+@".contains(c);
         let is_revision = !self.revision.is_empty()
             && is_plain(&self.revision)
             && self.revision.chars().all(is_name);
@@ -211,7 +212,9 @@ impl Simple for Checkout {
             return Ok(Some(self.clone()));
         }
         let (changed, is_current) = (self.first_lines(CHANGED_FILES)?, self.resolve()?.1 == head);
-        if let Some(files) = changed.as_ref().filter(|_| !self.force) {
+        if let Some(files) = changed.as_ref()
+            && !self.force
+        {
             return Err(refusal(&format!("somebody has changed {files}")));
         }
         if !is_current
@@ -284,7 +287,12 @@ impl Simple for Checkout {
 
 /// Hides the login that somebody has put into an address.
 fn without_password(url: &str) -> String {
-    match url.rsplit_once('@').filter(|_| server_of_url(url).is_none() && url.starts_with("http")) {
+    let login = if server_of_url(url).is_none() && url.starts_with("http") {
+        url.rsplit_once('@')
+    } else {
+        None
+    };
+    match login {
         Some((_, rest)) => format!("(login)@{rest}"),
         None => url.to_owned(),
     }

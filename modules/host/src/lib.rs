@@ -203,11 +203,11 @@ impl StateType for Host {
             texts: paths(desired)?.into_iter().map(text).collect::<NodeResult<_>>()?,
             timezone: desired.timezone.as_deref().map_or(Ok(true), has_timezone)?,
             hostname: desired.hostname.as_deref().map_or(Ok(true), has_hostname)?,
-            lacks_locale: desired
-                .locale
-                .as_deref()
-                .filter(|_| desired.needs_installed_locale())
-                .map_or(Ok(false), lacks_locale)?,
+            lacks_locale: if desired.needs_installed_locale() {
+                desired.locale.as_deref().map_or(Ok(false), lacks_locale)?
+            } else {
+                false
+            },
         })
     }
 
@@ -218,7 +218,7 @@ impl StateType for Host {
             Ok(change.content(text.path.as_bytes(), runtime_sdk::text_file::content(&text.after)))
         };
         let texts = state.texts.iter().filter(|text| !text.is_desired).map(change);
-        let zone = desired.timezone.as_ref().filter(|_| !state.timezone);
+        let zone = if state.timezone { None } else { desired.timezone.as_ref() };
         let zone = zone.map(|zone| {
             Change::new(
                 "timezone",
@@ -227,7 +227,7 @@ impl StateType for Host {
                 format!("`{LOCALTIME}` differs"),
             )
         });
-        let name = desired.hostname.as_ref().filter(|_| !state.hostname);
+        let name = if state.hostname { None } else { desired.hostname.as_ref() };
         let name = name.map(|name| {
             Change::new(
                 "hostname",
@@ -262,7 +262,9 @@ impl StateType for Host {
                 &mut progress,
             )?;
         }
-        if let Some(zone) = desired.timezone.as_ref().filter(|_| !state.timezone) {
+        if let Some(zone) = desired.timezone.as_ref()
+            && !state.timezone
+        {
             let object =
                 progress.harmless("open the time zone", Object::open(LOCALTIME.as_bytes()))?;
             progress.harmless("read the time zone", object.observe(Detail::empty()))?;
@@ -270,7 +272,9 @@ impl StateType for Host {
                 object.make_symlink(format!("..{ZONEINFO_DIRECTORY}/{zone}").as_bytes(), UNCHANGED);
             progress.stepwise("change the time zone", linked)?;
         }
-        if let Some(name) = desired.hostname.as_ref().filter(|_| !state.hostname) {
+        if let Some(name) = desired.hostname.as_ref()
+            && !state.hostname
+        {
             progress.whole(
                 "change the name of the machine",
                 kernel::set_parameter(HOSTNAME_SYSCTL, name),

@@ -77,7 +77,7 @@ impl KernelModule {
         let has_own_option = |line: &str| {
             line.split(' ')
                 .skip(2)
-                .any(|it| self.options.split(' ').any(|own| name(own) == name(it)))
+                .any(|option| self.options.split(' ').any(|own| name(own) == name(option)))
         };
         let contradicts = |line: &&str| match (line.split(' ').next(), self.state) {
             (Some("install"), ModuleState::Blocked) => {
@@ -139,9 +139,9 @@ impl Simple for KernelModule {
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_name = (1..=55).contains(&self.name.len())
-            && self.name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
+            && self.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         require(is_name, "name", "must have only letters, digits, `-` and `_`")?;
-        let is_line = !self.options.contains(|it: char| it.is_control() || it == '\\')
+        let is_line = !self.options.contains(|c: char| c.is_control() || c == '\\')
             && self.options.trim() == self.options;
         require(is_line, "options", "must be one line")
     }

@@ -29,7 +29,7 @@ impl Simple for Database {
         {
             let Some(name) = name else { continue };
             let is_word = !name.is_empty()
-                && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'));
+                && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
             require(is_word, attribute, "must have only lower-case letters, digits and `_`")?;
             let is_alias = name.split('_').next() == Some("utf8");
             require(

@@ -48,7 +48,10 @@ struct User {
 /// Returns a key of `grants` as `SHOW GRANTS` prints it. In a grant on a whole database, `_`
 /// would match other databases too. A name with `%` is meant as a pattern.
 fn target(key: &str, has_wildcards: bool) -> Option<String> {
-    Some(match key.split_once('.').filter(|_| !key.contains(['`', '\\']))? {
+    if key.contains(['`', '\\']) {
+        return None;
+    }
+    Some(match key.split_once('.')? {
         ("*", "*") => key.to_owned(),
         ("*" | "", _) | (_, "") => return None,
         (database, "*") if !has_wildcards || database.contains('%') => identifier(database) + ".*",
@@ -61,7 +64,7 @@ fn target(key: &str, has_wildcards: bool) -> Option<String> {
 fn parse_grants(stdout: &str) -> Grants {
     let mut grants = Grants::new();
     for row in rows(stdout) {
-        let granted = row.strip_prefix("GRANT ").and_then(|it| split_at_keyword(it, " TO "));
+        let granted = row.strip_prefix("GRANT ").and_then(|rest| split_at_keyword(rest, " TO "));
         let Some((granted, rest)) = granted.filter(|(_, rest)| rest.starts_with('`')) else {
             continue;
         };
@@ -72,14 +75,14 @@ fn parse_grants(stdout: &str) -> Grants {
         } else {
             listed.split(',').map(str::trim).collect()
         };
-        let spell = |it: &str| match it {
+        let spell = |privilege: &str| match privilege {
             "ALL PRIVILEGES" => "all".to_owned(),
-            _ if it.contains('`') => it.to_owned(),
-            _ => it.to_lowercase(),
+            _ if privilege.contains('`') => privilege.to_owned(),
+            _ => privilege.to_lowercase(),
         };
         let option = (rest.contains(" WITH GRANT OPTION") && listed != "PROXY")
             .then(|| "grant option".to_owned());
-        let privileges = parts.into_iter().filter(|it| *it != "USAGE").map(spell).chain(option);
+        let privileges = parts.into_iter().filter(|part| *part != "USAGE").map(spell).chain(option);
         grants.entry(target.to_owned()).or_default().extend(privileges);
     }
     grants.retain(|_, privileges| !privileges.is_empty());
@@ -112,11 +115,16 @@ impl User {
                 "grant option" => format!("GRANT USAGE {on} TO {account} WITH GRANT OPTION;\n"),
                 _ => format!("GRANT {privilege} {on} TO {account};\n"),
             };
-            let is_revoked = |it: &&String| !wanted.contains("all") || *it == "grant option";
+            let is_revoked =
+                |privilege: &&String| !wanted.contains("all") || *privilege == "grant option";
             let revoked = found.difference(wanted).filter(is_revoked);
             granting.extend(wanted.difference(found).map(grant));
-            revoking.extend(revoked.map(|it| format!("REVOKE {it} {on} FROM {account};\n")));
-            revoking.extend(wanted.iter().filter(|_| found.contains("all")).map(grant));
+            revoking.extend(
+                revoked.map(|privilege| format!("REVOKE {privilege} {on} FROM {account};\n")),
+            );
+            if found.contains("all") {
+                revoking.extend(wanted.iter().map(grant));
+            }
         }
         granting + &revoking
     }
@@ -131,14 +139,16 @@ impl User {
         )?;
         let mut grants = parse_grants(&stdout);
         // MySQL spells `all` on `*.*` out, as for root.
-        let wants_all =
-            !server.is_mariadb && wanted.get("*.*").is_some_and(|it| it.contains("all"));
-        if let Some(global) = grants.get_mut("*.*").filter(|_| wants_all) {
+        let wants_all = !server.is_mariadb
+            && wanted.get("*.*").is_some_and(|privileges| privileges.contains("all"));
+        if let Some(global) = grants.get_mut("*.*")
+            && wants_all
+        {
             let all = parse_grants(&server.call("SHOW GRANTS").query()?)
                 .remove("*.*")
                 .unwrap_or_default();
-            if all.difference(global).all(|it| it == "grant option") {
-                global.retain(|it| it == "grant option");
+            if all.difference(global).all(|privilege| privilege == "grant option") {
+                global.retain(|privilege| privilege == "grant option");
                 global.insert("all".to_owned());
             }
         }
@@ -155,8 +165,8 @@ impl User {
                 let names = ALIASES.iter().filter(|pair| pair.contains(&found.as_str())).flatten();
                 let declared = names
                     .into_iter()
-                    .find(|it| wanted.get(&key).is_some_and(|all| all.contains(**it)));
-                declared.map_or(found.clone(), |it| (*it).to_owned())
+                    .find(|name| wanted.get(&key).is_some_and(|all| all.contains(**name)));
+                declared.map_or(found.clone(), |declared| (*declared).to_owned())
             };
             let privileges = privileges.into_iter().map(word).collect();
             (key, privileges)
@@ -166,7 +176,7 @@ impl User {
 
     /// Returns the stored hash, or `None` without an account.
     fn hash(&self, server: &Server) -> Result<Option<Vec<u8>>> {
-        let [name, host] = [&self.name, &self.host].map(|it| literal(it));
+        let [name, host] = [&self.name, &self.host].map(|text| literal(text));
         // With a second password, that of MySQL counts as another one.
         let select = format!(
             "SELECT CONCAT('x', HEX(IFNULL(IF(FALSE /*!80014 OR user_attributes LIKE '%additional_password%' */,
@@ -217,14 +227,16 @@ impl Simple for User {
                 "grants",
                 "must have the keys `*.*`, `DATABASE.*` or `DATABASE.TABLE`",
             )?;
-            let is_word = |it: &String| {
-                !it.is_empty()
-                    && it != "usage"
-                    && it != "all privileges"
-                    && it.bytes().all(|it| matches!(it, b'a'..=b'z' | b' ' | b'_'))
+            let is_word = |privilege: &String| {
+                !privilege.is_empty()
+                    && privilege != "usage"
+                    && privilege != "all privileges"
+                    && privilege.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b' ' | b'_'))
             };
-            let beside_all =
-                privileges.iter().filter(|it| *it != "all" && *it != "grant option").count();
+            let beside_all = privileges
+                .iter()
+                .filter(|privilege| *privilege != "all" && *privilege != "grant option")
+                .count();
             let is_valid = !privileges.is_empty()
                 && privileges.iter().all(is_word)
                 && (beside_all == 0 || !privileges.contains("all"));
@@ -296,7 +308,7 @@ impl Simple for User {
         };
         match (&self.password, found) {
             (None, None) => script = script.plain(format!("IDENTIFIED {with_socket}")),
-            (Some(password), _) if found.is_none_or(|it| it.password.is_none()) => {
+            (Some(password), _) if found.is_none_or(|found| found.password.is_none()) => {
                 // Without the socket, this run could not log in again after it has set the password of root.
                 let keeps_socket = (server.is_mariadb && self.is_administrator())
                     || (found.is_some() && self.definition(&server)?.contains("unix_socket"));
@@ -315,10 +327,11 @@ impl Simple for User {
         } else {
             " ACCOUNT UNLOCK;\n"
         };
-        let ssl =
-            self.require_ssl.filter(|it| found.is_none_or(|found| found.require_ssl != Some(*it)));
-        let ssl = ssl.map(|it| {
-            format!("ALTER USER {account} REQUIRE {};\n", if it { "SSL" } else { "NONE" })
+        let ssl = self
+            .require_ssl
+            .filter(|required| found.is_none_or(|found| found.require_ssl != Some(*required)));
+        let ssl = ssl.map(|required| {
+            format!("ALTER USER {account} REQUIRE {};\n", if required { "SSL" } else { "NONE" })
         });
         let lock = lock.to_owned() + &ssl.unwrap_or_default();
         let found = found.and_then(|found| found.grants.clone()).unwrap_or_default();

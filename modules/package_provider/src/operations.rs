@@ -47,7 +47,7 @@ impl PackageOperations<'_> {
     pub fn read(&self, desired: &Desired) -> NodeResult<Observation> {
         let found = self.query(desired, Detail::empty())?;
         let version_of = |found: &packages::Observation| {
-            found.version.clone().filter(|_| found.state == packages::State::Installed)
+            if found.state == packages::State::Installed { found.version.clone() } else { None }
         };
         let offer = if self.needs_index_lookup(desired, version_of(&found).as_deref())? {
             self.offer(desired)?
@@ -210,7 +210,7 @@ impl PackageOperations<'_> {
             configuration_files: configuration_files(desired),
             change_held,
             recommends: self.recommends,
-            release: self.release.filter(|_| desired.ensure.installs()).map(str::to_owned),
+            release: if desired.ensure.installs() { self.release.map(str::to_owned) } else { None },
             start_services,
         }
     }

@@ -28,7 +28,11 @@ fn version_step(desired: &Desired, found: &Observation) -> Option<ChangeKind> {
         (_, State::Installed) => match (found.order, desired.ensure) {
             (Some(VersionOrder::Lower), _) => Some(ChangeKind::Upgrade(version)),
             (Some(VersionOrder::Higher), Ensure::Present) => {
-                version.filter(|_| desired.allow_downgrade).map(ChangeKind::Downgrade)
+                if desired.allow_downgrade {
+                    version.map(ChangeKind::Downgrade)
+                } else {
+                    None
+                }
             }
             // Installing an installed package marks it as wanted.
             _ => found.automatic.then_some(ChangeKind::Install(version)),

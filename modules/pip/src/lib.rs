@@ -85,7 +85,7 @@ impl Environment {
         source.extend(self.upgrade.then_some("--upgrade"));
         self.servers()
             .into_iter()
-            .fold(self.pip(&[&source, arguments].concat()), |call, it| call.connect(&it))
+            .fold(self.pip(&[&source, arguments].concat()), |call, server| call.connect(&server))
     }
 
     fn is_environment(&self) -> Result<bool> {
@@ -134,9 +134,9 @@ impl Simple for Environment {
     }
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
-        let is_requirement = |it: &String| {
-            it.starts_with(|first: char| first.is_ascii_alphanumeric())
-                && !it.contains(['/', '@', '\n', '\0'])
+        let is_requirement = |text: &String| {
+            text.starts_with(|first: char| first.is_ascii_alphanumeric())
+                && !text.contains(['/', '@', '\n', '\0'])
         };
         require(
             self.packages.iter().all(is_requirement),
@@ -199,7 +199,8 @@ impl Simple for Environment {
                 .into());
         }
         let script = read_file(&format!("{}/bin/pip", self.path))?;
-        let is_in_place = script.is_none_or(|it| it.contains(&format!("{}/bin/python", self.path)));
+        let is_in_place =
+            script.is_none_or(|script| script.contains(&format!("{}/bin/python", self.path)));
         require(
             is_in_place,
             "path",
@@ -215,12 +216,14 @@ impl Simple for Environment {
         // The plan shows what is installed of the declared packages.
         let installed =
             self.pip(&["freeze"]).query().unwrap_or_else(|_| "(pip does not work)".to_owned());
-        let name = |it: &str| {
-            it.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c))
+        let name = |requirement: &str| {
+            requirement
+                .split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c))
                 .next()
                 .map(str::to_lowercase)
         };
-        let is_declared = |line: &&str| self.packages.iter().any(|it| name(it) == name(line));
+        let is_declared =
+            |line: &&str| self.packages.iter().any(|package| name(package) == name(line));
         let packages = installed.lines().filter(is_declared).map(str::to_owned);
         Ok(Some(Self {
             packages: packages.chain(["(not all requirements)".to_owned()]).collect(),

@@ -82,12 +82,16 @@ impl Simple for Database {
         else {
             return Ok(None);
         };
-        let other_encoding =
-            self.encoding.as_ref().filter(|_| !has_encoding).map(|_| ("encoding", &encoding));
-        let is_other =
-            |found: &&String| self.locale.as_ref().is_some_and(|it| !is_same_locale(it, found));
+        let other_encoding = if has_encoding {
+            None
+        } else {
+            self.encoding.as_ref().map(|_| ("encoding", &encoding))
+        };
+        let is_other = |found: &&String| {
+            self.locale.as_ref().is_some_and(|locale| !is_same_locale(locale, found))
+        };
         let other_locale =
-            [&collation, &classes].into_iter().find(is_other).map(|it| ("locale", it));
+            [&collation, &classes].into_iter().find(is_other).map(|locale| ("locale", locale));
         if let Some((attribute, found)) = other_encoding.or(other_locale) {
             let message =
                 format!("the database has the {attribute} `{found}`, which cannot be changed");
@@ -109,8 +113,10 @@ impl Simple for Database {
         if found.is_none() {
             let mut script = format!("CREATE DATABASE {name}");
             script.extend(owner.map(|owner| format!(" OWNER {owner}")));
-            script.extend(self.encoding.iter().map(|it| format!(" ENCODING {}", literal(it))));
-            script.extend(self.locale.iter().map(|it| format!(" LOCALE {}", literal(it))));
+            script.extend(
+                self.encoding.iter().map(|encoding| format!(" ENCODING {}", literal(encoding))),
+            );
+            script.extend(self.locale.iter().map(|locale| format!(" LOCALE {}", literal(locale))));
             script.extend(
                 self.encoding.as_ref().or(self.locale.as_ref()).map(|_| " TEMPLATE template0"),
             );

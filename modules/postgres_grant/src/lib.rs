@@ -54,7 +54,10 @@ impl Grant {
         let only = self.name.iter().map(|name| format!(" AND NAME = {}", literal(name)));
         let others = self.except.iter().map(|name| format!(" AND NAME <> {}", literal(name)));
         let named = |column: &str| -> String {
-            only.clone().chain(others.clone()).map(|it| it.replacen("NAME", column, 1)).collect()
+            only.clone()
+                .chain(others.clone())
+                .map(|template| template.replacen("NAME", column, 1))
+                .collect()
         };
         let (tables, has_defaults) = (named("relname"), self.name.is_none());
         let relations = |kinds: &str, word: &str, [letter, default_letter]: [char; 2]| {
@@ -129,8 +132,11 @@ impl Grant {
                CASE WHEN defaclnamespace = 0 THEN ' in all schemas, which only you can revoke' END) {defaults}",
             self.objects()
         );
-        let is_declared =
-            |line: &str| self.privileges.iter().any(|it| it == "all" || line.starts_with(it));
+        let is_declared = |line: &str| {
+            self.privileges
+                .iter()
+                .any(|privilege| privilege == "all" || line.starts_with(privilege))
+        };
         let listed = psql(self.port, &self.database, select).query()?;
         Ok(listed.lines().filter(|line| !is_declared(line)).map(str::to_owned).collect())
     }
@@ -160,7 +166,7 @@ impl Grant {
         let statements = statements
             .into_iter()
             .flatten()
-            .map(|it| format!("{} SELECT {it} \\gexec\n", self.objects()));
+            .map(|statement| format!("{} SELECT {statement} \\gexec\n", self.objects()));
         let needs_schema = self.on != ObjectKind::Database && !privileges.is_empty();
         let script = format!(
             "BEGIN; SELECT pg_advisory_xact_lock(hashtext('runtime grant')), {}::regnamespace;\n{}COMMIT",
@@ -234,7 +240,7 @@ impl Simple for Grant {
             ],
             ObjectKind::Sequences => &["select", "update", "usage"],
         };
-        let is_valid = self.privileges.iter().all(|it| known.contains(&it.as_str()));
+        let is_valid = self.privileges.iter().all(|privilege| known.contains(&privilege.as_str()));
         require(
             is_valid || self.privileges.iter().eq(["all"]),
             "privileges",
@@ -274,8 +280,9 @@ impl Simple for Grant {
         );
         let rows: Vec<[BTreeSet<String>; 2]> =
             psql(self.port, &self.database, select).query_json()?.unwrap_or_default();
-        if let Some(name) =
-            self.name.as_ref().filter(|_| rows.is_empty() && !self.privileges.is_empty())
+        if let Some(name) = self.name.as_ref()
+            && rows.is_empty()
+            && !self.privileges.is_empty()
         {
             return Err(Error::NotReady(format!(
                 "`{name}` does not exist, or belongs to the role"

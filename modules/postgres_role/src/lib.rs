@@ -119,7 +119,9 @@ impl Simple for Role {
         };
         let [login, superuser, create_databases, create_roles, replication, bypass_row_security] =
             flags.map(Some);
-        if let Some(end) = expired.filter(|_| self.password.is_some()) {
+        if let Some(end) = expired
+            && self.password.is_some()
+        {
             runtime_sdk::log::warning(&format!(
                 "the password has expired at {end}; `ALTER ROLE … VALID UNTIL` allows logins again"
             ));
@@ -155,8 +157,8 @@ impl Simple for Role {
             Some(format!("{}{flag}", if is_set? { "" } else { "NO" }))
         }));
         let mut script = Text::from(format!("BEGIN; {verb} ROLE {name} {}", flags.join(" ")));
-        if let Some(password) =
-            self.password.as_ref().filter(|_| found.is_none_or(|it| it.password.is_none()))
+        if let Some(password) = self.password.as_ref()
+            && found.is_none_or(|found| found.password.is_none())
         {
             script = script.plain(" PASSWORD ").sql(password.hash(Scheme::ScramSha256)?);
         }
@@ -165,7 +167,7 @@ impl Simple for Role {
         }
         let current = found.and_then(|found| found.member_of.clone()).unwrap_or_default();
         let declared = self.member_of.as_ref().unwrap_or(&current);
-        for group in current.difference(declared).map(|it| it.trim_end_matches(OTHER_RIGHTS)) {
+        for group in current.difference(declared).map(|name| name.trim_end_matches(OTHER_RIGHTS)) {
             script = script.plain(format!(";\nREVOKE {} FROM {name}", identifier(group)));
         }
         for group in declared.difference(&current) {

@@ -219,10 +219,11 @@ impl Desired {
             finished => finished.before_change("run the command")?,
         };
         if finished.status != Status::Exited(0) {
-            let words = finished
-                .last_words(500)
-                .filter(|_| !self.sensitive)
-                .map(|words| format!(": {}", words.replace('\n', "; ")));
+            let words = if !self.sensitive {
+                finished.last_words(500).map(|words| format!(": {}", words.replace('\n', "; ")))
+            } else {
+                None
+            };
             return Ok(Err(format!(
                 "the command {}{}",
                 finished.status.words(),

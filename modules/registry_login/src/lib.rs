@@ -106,7 +106,7 @@ impl Simple for Login {
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_host = self.registry.starts_with(char::is_alphanumeric)
-            && self.registry.chars().all(|it| it.is_ascii_alphanumeric() || ".-:".contains(it));
+            && self.registry.chars().all(|c| c.is_ascii_alphanumeric() || ".-:".contains(c));
         require(is_host, "registry", "must be a host name, without `https://` and without a path")
     }
 

@@ -112,7 +112,9 @@ pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option
         address.split(['/', ':']).next().unwrap_or_default().to_owned()
     };
     let reason = |own: &Source, place: &str, other: &Source| {
-        if own.key != other.key && own.releases.iter().any(|it| other.releases.contains(it)) {
+        if own.key != other.key
+            && own.releases.iter().any(|release| other.releases.contains(release))
+        {
             return Some(format!(
                 "{place}, has the same source with another key, which apt refuses; remove it"
             ));
@@ -181,8 +183,10 @@ fn parse_deb822_sources(text: &str) -> Vec<Source> {
                 .find(|(found, _)| found.eq_ignore_ascii_case(name))
                 .map(|(_, value)| value.trim())
         };
-        let (addresses, suites) =
-            (field("URIs").filter(|_| field("Enabled") != Some("no"))?, field("Suites")?);
+        if field("Enabled") == Some("no") {
+            return None;
+        }
+        let (addresses, suites) = (field("URIs")?, field("Suites")?);
         let releases = addresses.split_whitespace().flat_map(|address| {
             suites.split_whitespace().map(move |suite| release(address, suite))
         });

@@ -159,18 +159,22 @@ impl Desired {
                 "apt needs `suites` and `components` together, unless a suite ends in `/`",
             ));
         }
-        self.architectures.iter().flatten().try_for_each(|it| it.check("architectures"))?;
+        self.architectures
+            .iter()
+            .flatten()
+            .try_for_each(|architecture| architecture.check("architectures"))?;
         components.iter().flatten().try_for_each(|component| component.check("components"))
     }
 
     /// Fails unless the key file has exactly the declared fingerprints. Only pacman requires any.
     /// A binary key always fails.
     fn check_key(&self, manager: Manager) -> NodeResult<()> {
-        let Some(asset) =
-            self.key.as_ref().and_then(Asset::name).filter(|_| self.ensure == Presence::Present)
-        else {
+        let Some(asset) = self.key.as_ref().and_then(Asset::name) else {
             return Ok(());
         };
+        if self.ensure != Presence::Present {
+            return Ok(());
+        }
         let file = assets::read(asset, 0, MAX_KEY_BYTES).before_change("read the key")?;
         // No package manager reads a binary key from the file that it gets.
         if self.fingerprints.is_none()
@@ -179,9 +183,9 @@ impl Desired {
         {
             return Ok(());
         }
-        let Some(found) =
-            openpgp::fingerprints(&file).filter(|_| file.len() < MAX_KEY_BYTES as usize)
-        else {
+        let found =
+            if file.len() < MAX_KEY_BYTES as usize { openpgp::fingerprints(&file) } else { None };
+        let Some(found) = found else {
             let error = Diagnostic::at(
                 KEY_SLOT,
                 "`key` is no public OpenPGP key of version 4 in ASCII format",
@@ -276,11 +280,8 @@ impl Manager {
         };
         let key =
             desired.key.as_ref().and_then(Asset::name).map(|name| Content::Asset(name.to_owned()));
-        let key = OwnedFile::new(
-            &paths[0],
-            KEY_SLOT,
-            key.filter(|_| desired.ensure == Presence::Present),
-        );
+        let key = if desired.ensure == Presence::Present { key } else { None };
+        let key = OwnedFile::new(&paths[0], KEY_SLOT, key);
         let mut texts = texts.into_iter();
         let rest =
             paths[1..].iter().map(|path| OwnedFile::text(path, "url", texts.next().flatten()));
@@ -316,8 +317,9 @@ impl Manager {
                     format!("Suites: {suites}"),
                 ];
                 lines.extend((!components.is_empty()).then(|| format!("Components: {components}")));
-                let architectures = Some(words(&desired.architectures)).filter(|it| !it.is_empty());
-                lines.extend(architectures.map(|it| format!("Architectures: {it}")));
+                let architectures =
+                    Some(words(&desired.architectures)).filter(|names| !names.is_empty());
+                lines.extend(architectures.map(|names| format!("Architectures: {names}")));
                 lines.extend(has_key.then(|| format!("Signed-By: {key_path}")));
                 vec![desired.priority.and_then(|priority| text(pin(priority))), text(lines)]
             }
@@ -438,13 +440,11 @@ impl Definition for Repository {
             .into_iter()
             .fold(semantics, Semantics::capability);
         let mut commands = pacman::trust_key_commands(desired);
-        commands.extend(
-            Manager::Apt
-                .paths(&desired.name)
-                .last()
-                .filter(|_| desired.ensure == Presence::Present)
-                .map(|path| apt::update_command(path)),
-        );
+        if desired.ensure == Presence::Present {
+            commands.extend(
+                Manager::Apt.paths(&desired.name).last().map(|path| apt::update_command(path)),
+            );
+        }
         let semantics =
             if commands.is_empty() { semantics } else { semantics.capability("processes.run") };
         let semantics = commands.into_iter().fold(semantics, Semantics::run);
@@ -574,8 +574,11 @@ impl StateType for Repository {
         let as_it_is = |file: &OwnedFile| {
             Ok(OwnedFile::text(&file.path, file.attribute, read_text(&file.path)?))
         };
-        let old: Vec<OwnedFile> =
-            files.iter().filter(|_| is_tested_by_apt).map(as_it_is).collect::<NodeResult<_>>()?;
+        let old: Vec<OwnedFile> = if is_tested_by_apt {
+            files.iter().map(as_it_is).collect::<NodeResult<_>>()?
+        } else {
+            Vec::new()
+        };
         owned_files::apply(&files, &state.files, &mut progress)?;
         if let Some(sources) = old.last()
             && let Some(refusal) = apt::refusal(&sources.path, &mut progress)?

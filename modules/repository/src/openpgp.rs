@@ -57,7 +57,10 @@ pub fn fingerprints(file: &[u8]) -> Option<Vec<Fingerprint>> {
     let (mut lines, mut found) = (text.lines().map(str::trim_end), Vec::new());
     while let Some(marker) = lines.find(|line| line.contains("-----")) {
         let block: Vec<&str> = lines.by_ref().take_while(|line| *line != ARMOR_END).collect();
-        let bytes = decode(&block).filter(|_| marker == ARMOR_BEGIN)?;
+        let bytes = decode(&block)?;
+        if marker != ARMOR_BEGIN {
+            return None;
+        }
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             match next_packet(&mut rest)? {
@@ -85,7 +88,7 @@ fn decode(block: &[&str]) -> Option<Vec<u8>> {
         _ => return None,
     };
     // If the first empty line has spaces, apt starts to read at the second one.
-    STANDARD.decode(data.concat()).ok().filter(|_| !data.contains(&""))
+    if !data.contains(&"") { STANDARD.decode(data.concat()).ok() } else { None }
 }
 
 /// Removes the first packet from `bytes`, and returns its type and body.

@@ -34,11 +34,12 @@ pub fn with_effects(
 
 /// Returns the commands that make pacman trust the key. The first creates a missing keyring.
 pub fn trust_key_commands(desired: &Desired) -> Vec<Command> {
-    let Some(fingerprints) =
-        desired.fingerprints.as_ref().filter(|_| desired.ensure == Presence::Present)
-    else {
+    let Some(fingerprints) = desired.fingerprints.as_ref() else {
         return Vec::new();
     };
+    if desired.ensure != Presence::Present {
+        return Vec::new();
+    }
     let command = |option: &str| Command::new(PACMAN_KEY).argument(option);
     let sign = fingerprints
         .iter()
@@ -99,15 +100,17 @@ fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         return Err(Diagnostic::at("name", "pacman reserves the name `local`")
             .hint("use the name of the repository's database"));
     }
-    let section = desired.url.as_ref().filter(|_| desired.ensure == Presence::Present).map(
-        |SpacelessText(url)| {
+    let section = if desired.ensure == Presence::Present {
+        desired.url.as_ref().map(|SpacelessText(url)| {
             // The digest changes the section when the key is renewed.
             let key = desired.key.as_ref().and_then(Asset::name);
             let signed = key
                 .map(|digest| format!("# Key: {digest}\nSigLevel = Required DatabaseOptional\n"));
             format!("[{name}]\n{}Server = {url}", signed.unwrap_or_default())
-        },
-    );
+        })
+    } else {
+        None
+    };
     let mut lines = Lines::of(text);
     lines.replace_block(
         [&format!("# BEGIN repository {name}"), &format!("# END repository {name}")],

@@ -33,11 +33,11 @@ pub(crate) fn may_end_login(footprint: &Footprint) -> bool {
     let is_of_login = |path: &Vec<u8>| {
         let path = String::from_utf8_lossy(path);
         kind_of(&path).is_some()
-            || ["/etc/ssh/sshd_config", "/etc/pam.d/"].iter().any(|it| path.starts_with(it))
+            || ["/etc/ssh/sshd_config", "/etc/pam.d/"].iter().any(|prefix| path.starts_with(prefix))
     };
     let is_of_sshd = |effect: &Effect| {
         effect.domain == "unit"
-            && [&b"ssh."[..], b"sshd."].iter().any(|it| effect.key.starts_with(it))
+            && [&b"ssh."[..], b"sshd."].iter().any(|prefix| effect.key.starts_with(prefix))
     };
     footprint.affected_paths.iter().any(is_of_login) || footprint.effects.iter().any(is_of_sshd)
 }

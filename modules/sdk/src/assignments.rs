@@ -179,10 +179,11 @@ impl Dialect {
     /// Returns the name in a line, and the offset of its value if it has one.
     fn name(self, line: &str) -> Option<(&str, Option<usize>)> {
         let text = line.trim_start();
-        let text = text
-            .strip_prefix("export ")
-            .filter(|_| self == Self::Shell)
-            .map_or(text, str::trim_start);
+        let text = if self == Self::Shell {
+            text.strip_prefix("export ").map_or(text, str::trim_start)
+        } else {
+            text
+        };
         if is_comment(text) || text.starts_with(['[', '!']) {
             return None;
         }
@@ -191,10 +192,12 @@ impl Dialect {
             let (name, rest) = text
                 .split_at(text.find(|c: char| c.is_whitespace() || c == '=').unwrap_or(text.len()));
             let value = rest.trim_start().strip_prefix('=').unwrap_or(rest).trim_start();
-            return Some((name, offset(value).filter(|_| !value.is_empty())));
+            let start = if value.is_empty() { None } else { offset(value) };
+            return Some((name, start));
         }
         let code = &text[..self.comment_offset(text)];
-        let separator = code.find('=').or_else(|| code.find(':').filter(|_| self == Self::Ini));
+        let separator =
+            code.find('=').or_else(|| if self == Self::Ini { code.find(':') } else { None });
         match (self, separator) {
             (Self::Shell, at) => at
                 .filter(|at| crate::processes::is_variable_name(&text[..*at]))

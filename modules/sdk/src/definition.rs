@@ -189,7 +189,7 @@ pub trait Definition: 'static {
     /// value of the field with its name, or null.
     fn test_view(desired: &Self::Desired) -> DefinitionResult<TestedState> {
         let (fields, attributes) = (json::value(desired)?, Self::attributes());
-        let view = attributes.iter().map(|it| (it.name(), &fields[it.name()]));
+        let view = attributes.iter().map(|attribute| (attribute.name(), &fields[attribute.name()]));
         TestedState::new(&view.collect::<BTreeMap<_, _>>())
     }
 

@@ -252,7 +252,9 @@ pub fn validation(path: &str) -> NodeResult<Option<Validation>> {
 /// Returns the effects that asking the reader of a well-known file needs.
 pub fn effects(path: &str, has_own_validator: bool) -> Vec<Effect> {
     let mut effects = Reader::of(path).map(|reader| reader.effects(path)).unwrap_or_default();
-    if let Some((program, needed)) = known_validator(path).filter(|_| !has_own_validator) {
+    if let Some((program, needed)) = known_validator(path)
+        && !has_own_validator
+    {
         effects.extend(needed.into_iter().map(Effect::read_path).chain([program.effect()]));
     }
     effects
@@ -551,7 +553,7 @@ impl Reader {
         Ok(values()
             .find(is_for_user)
             .or_else(|| values().find(|value| value.section.is_empty()))
-            .and_then(|it| it.value.clone()))
+            .and_then(|assignment| assignment.value.clone()))
     }
 
     /// Returns true if all lines with this name count, and not only one.
@@ -627,9 +629,9 @@ impl Reader {
         let included: Vec<LocatedAssignment> =
             all.extract_if(.., |(file, _)| *file != self.main).collect();
         let directory = format!("{}/", self.directories[0].trim_start_matches("/etc/ssh/"));
-        let includes = |(_, it): &LocatedAssignment| {
-            self.dialect.key(&it.name) == "include"
-                && it.value.iter().any(|value| value.contains(&directory))
+        let includes = |(_, assignment): &LocatedAssignment| {
+            self.dialect.key(&assignment.name) == "include"
+                && assignment.value.iter().any(|value| value.contains(&directory))
         };
         let place = all.iter().position(includes);
         place.map(|at| all.splice(at..=at, included)).is_some()

@@ -176,7 +176,8 @@ impl<T: StateType> ResourceType for T {
         }
         let (planned, validation) = (T::planned(desired, &state), T::validation(desired, &state));
         let action = T::action(desired, &state);
-        let stable_id = match T::rules().stable_id.filter(|_| action != Action::Create) {
+        let id_output = if action != Action::Create { T::rules().stable_id } else { None };
+        let stable_id = match id_output {
             Some(output) => T::current_outputs(desired, &state)?
                 .and_then(|outputs| Some(outputs[output].as_str()?.to_owned())),
             None => None,

@@ -122,10 +122,10 @@ fn split_roles<'t>(mut text: &'t str, before: &str, after: char) -> (Vec<&'t str
     while let Some(rest) = text.strip_prefix(before) {
         // The key of an instance is in quotes, and may contain anything.
         let (mut is_quoted, mut is_escaped) = (false, false);
-        let Some((role, rest)) = rest.split_once(|it| {
-            is_quoted ^= it == '"' && !is_escaped;
-            is_escaped = it == '\\' && !is_escaped;
-            it == after && !is_quoted
+        let Some((role, rest)) = rest.split_once(|c| {
+            is_quoted ^= c == '"' && !is_escaped;
+            is_escaped = c == '\\' && !is_escaped;
+            c == after && !is_quoted
         }) else {
             break;
         };
@@ -202,7 +202,8 @@ impl Asset {
     ) -> DefinitionResult<()> {
         let unknown =
             || DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"));
-        requested.filter(|_| slot == own_slot).ok_or_else(unknown)?.assign(asset);
+        let requested = if slot == own_slot { requested } else { None };
+        requested.ok_or_else(unknown)?.assign(asset);
         Ok(())
     }
 

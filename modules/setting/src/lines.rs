@@ -141,11 +141,12 @@ pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, D
         return Err(Diagnostic::at("path", message)
             .hint("give it a plain line of its own with the declared spelling, or use `line`"));
     }
-    let is_empty =
-        |value: &Value| value.is_null() || value.as_object().is_some_and(|it| it.is_empty());
+    let is_empty = |value: &Value| {
+        value.is_null() || value.as_object().is_some_and(|members| members.is_empty())
+    };
     if let Some((_, section)) = parsed.sections.iter().find(|(_, name)| {
         values.0.get(name).is_some_and(is_empty)
-            && !parsed.assignments.iter().any(|it| it.name == *name)
+            && !parsed.assignments.iter().any(|assignment| assignment.name == *name)
     }) {
         return Err(Diagnostic::at(
             "values",
@@ -175,10 +176,8 @@ pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, D
         end = start - gap;
     }
     let after = dialect.parse(&lines.list);
-    let wrong = settings
-        .iter()
-        .find(|setting| !setting.is_satisfied(&after))
-        .or(settings.first().filter(|_| others(&after) != before));
+    let disturbed = if others(&after) != before { settings.first() } else { None };
+    let wrong = settings.iter().find(|setting| !setting.is_satisfied(&after)).or(disturbed);
     match wrong {
         Some(Setting { name, .. }) => {
             Err(Diagnostic::at("values", format!("the file would not be read back with the declared `{name}`"))
@@ -382,9 +381,11 @@ impl Setting<'_> {
         };
         let neighbour =
             own().find(|other| other.lines.start >= place).or_else(|| own().next_back());
-        let line = neighbour
-            .filter(|_| self.dialect != Dialect::Shell)
-            .map_or("", |other| &lines[other.lines.start]);
+        let line = if self.dialect != Dialect::Shell {
+            neighbour.map_or("", |other| &lines[other.lines.start])
+        } else {
+            ""
+        };
         line[..line.len() - line.trim_start().len()].to_owned()
     }
 

@@ -240,18 +240,18 @@ fn without_removed_lines(values: &Map<String, Value>, text: &str) -> String {
             item.as_table().into_iter().chain(item.as_array_of_tables().into_iter().flatten());
         for table in tables {
             let has_header = !table.is_implicit() && !table.is_dotted();
-            spans.extend(
-                table
-                    .span()
-                    .filter(|_| values.is_null() && has_header)
-                    .map(|span| span.start..span.start),
-            );
+            if values.is_null() && has_header {
+                spans.extend(table.span().map(|span| span.start..span.start));
+            }
             for (name, inner) in table {
                 let Some(values) = values.get(name).or(values.is_null().then_some(values)) else {
                     continue;
                 };
-                let start =
-                    table.key(name).and_then(toml_edit::Key::span).filter(|_| values.is_null());
+                let start = if values.is_null() {
+                    table.key(name).and_then(toml_edit::Key::span)
+                } else {
+                    None
+                };
                 spans.extend(
                     start
                         .zip(inner.as_value().and_then(toml_edit::Value::span))
@@ -283,10 +283,8 @@ fn set_toml(table: &mut dyn TableLike, values: &Map<String, Value>) -> Result<()
             (Some(Item::Value(old)), value) => {
                 let decor = old.decor().clone();
                 // A manifest does not distinguish `2.0` from `2`.
-                *old = value
-                    .as_f64()
-                    .filter(|_| old.is_float())
-                    .map_or_else(|| toml_value(value), |number| Ok(number.into()))?;
+                let float = if old.is_float() { value.as_f64() } else { None };
+                *old = float.map_or_else(|| toml_value(value), |number| Ok(number.into()))?;
                 *old.decor_mut() = decor;
             }
             (None, _) if only_removes(value) => {}

@@ -49,7 +49,7 @@ pub fn doubtful_line(name: &str, parsed: &Parsed, lines: &[String]) -> Option<us
             }
         }
     }
-    conditional.filter(|_| !is_unconditional)
+    if is_unconditional { None } else { conditional }
 }
 
 #[cfg(test)]

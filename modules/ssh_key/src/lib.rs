@@ -146,10 +146,11 @@ impl Desired {
         let effects = others.flat_map(|path| {
             self.parts().into_iter().map(move |part| Effect::edit_path(&*path, part))
         });
-        let sshd = Reader::of(SSHD_CONFIG)
-            .filter(|_| self.in_home)
-            .map(|sshd| sshd.effects(""))
-            .unwrap_or_default();
+        let sshd = if self.in_home {
+            Reader::of(SSHD_CONFIG).map(|sshd| sshd.effects("")).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
         let home = self
             .directory()
             .and_then(|directory| directory.strip_suffix("/.ssh"))
@@ -165,11 +166,11 @@ impl Desired {
     /// Returns the text of the file at `path` with the declared keys, or without them.
     fn edit(&self, path: &str, text: &str) -> String {
         let mut lines = Lines::of(text);
-        let mut missing: Vec<&Key> = self
-            .keys
-            .iter()
-            .filter(|_| self.ensure == Presence::Present && path == self.path)
-            .collect();
+        let mut missing: Vec<&Key> = if self.ensure == Presence::Present && path == self.path {
+            self.keys.iter().collect()
+        } else {
+            Vec::new()
+        };
         // sshd takes any line that matches, so each key stays once: in its declared form, at its
         // first place.
         lines.list.retain_mut(|line| match missing.iter().position(|key| key.is_in(line)) {
@@ -315,10 +316,11 @@ impl StateType for SshKey {
 
     /// Permissions delay no change, or a user could keep a revoked key.
     fn obstacle(_desired: &Desired, files: &Vec<KeyFile>) -> Option<String> {
-        files[0]
-            .ignore_reason
-            .clone()
-            .filter(|_| files.iter().all(|file| file.after == file.before))
+        if files.iter().all(|file| file.after == file.before) {
+            files[0].ignore_reason.clone()
+        } else {
+            None
+        }
     }
 
     fn action(desired: &Desired, files: &Vec<KeyFile>) -> Action {
@@ -366,7 +368,8 @@ fn check_sshd_path_and_owner(desired: &Desired) -> NodeResult<()> {
     let (path, user) =
         (&desired.path, accounts::read_user(&desired.user.0).before_change("look up the user")?);
     let Some(user) = user else { return Ok(()) };
-    if let Some(sshd) = Reader::of(SSHD_CONFIG).filter(|_| desired.in_home)
+    if let Some(sshd) = Reader::of(SSHD_CONFIG)
+        && desired.in_home
         && let Some(patterns) =
             sshd.value_for_user("AuthorizedKeysFile", &desired.user.0, text_file::read_text)?
     {
@@ -413,9 +416,10 @@ fn check_sshd_path_and_owner(desired: &Desired) -> NodeResult<()> {
 /// the user cannot read it, or the account is locked.
 fn why_sshd_ignores_keys(desired: &Desired) -> NodeResult<Option<String>> {
     let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
-    let Some(user) =
-        user.filter(|_| desired.ensure == Presence::Present && !desired.keys.is_empty())
-    else {
+    if desired.ensure != Presence::Present || desired.keys.is_empty() {
+        return Ok(None);
+    }
+    let Some(user) = user else {
         return Ok(None);
     };
     let home = desired
@@ -444,7 +448,10 @@ fn why_sshd_ignores_keys(desired: &Desired) -> NodeResult<Option<String>> {
 /// Returns a reason if the account is locked, and sshd does not use PAM. It then refuses every
 /// login of the user.
 fn locked_account(desired: &Desired) -> NodeResult<Option<String>> {
-    let Some(sshd) = Reader::of(SSHD_CONFIG).filter(|_| desired.in_home) else { return Ok(None) };
+    let Some(sshd) = Reader::of(SSHD_CONFIG) else { return Ok(None) };
+    if !desired.in_home {
+        return Ok(None);
+    }
     let uses_pam = sshd.value_for_user("UsePAM", &desired.user.0, text_file::read_text)?;
     if uses_pam.is_some_and(|value| value.eq_ignore_ascii_case("yes"))
         || text_file::observe(SSHD_CONFIG)?.is_none()

@@ -94,7 +94,7 @@ fn fstab_file() -> TextFile<'static> {
 impl Desired {
     /// Returns the size, or `None` if the file must not exist.
     fn wanted_size(&self) -> Option<&String> {
-        self.size.as_ref().filter(|_| self.ensure == Presence::Present)
+        if self.ensure == Presence::Present { self.size.as_ref() } else { None }
     }
 
     /// Returns the size in bytes, or `None` if the file must not exist.

@@ -170,9 +170,11 @@ fn path(FileName(name): &FileName) -> String {
 fn footprint(name: &FileName, values: &Values, ensure: Presence) -> Footprint {
     let parameters =
         values.0.keys().filter(|_| ensure == Presence::Present).map(|name| Effect::parameter(name));
-    let others = Reader::of(&path(name))
-        .filter(|_| ensure == Presence::Present)
-        .map(|reader| reader.effects(&path(name)));
+    let others = if ensure == Presence::Present {
+        Reader::of(&path(name)).map(|reader| reader.effects(&path(name)))
+    } else {
+        None
+    };
     parameters
         .chain(others.into_iter().flatten())
         .fold(OwnedFile::footprint([&path(name)]), Footprint::effect)
@@ -358,8 +360,11 @@ impl StateType for Sysctl {
         };
         let is_reset =
             desired.live_parameters().filter(differs).any(|(name, _)| resets_others(name));
-        for (name, value) in desired.live_parameters().filter(|it| {
-            differs(it) || (is_reset && it.0.starts_with("net.") && state.live.contains_key(it.0))
+        for (name, value) in desired.live_parameters().filter(|parameter| {
+            differs(parameter)
+                || (is_reset
+                    && parameter.0.starts_with("net.")
+                    && state.live.contains_key(parameter.0))
         }) {
             progress.whole(
                 &format!("set the parameter `{name}`"),

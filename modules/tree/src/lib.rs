@@ -126,7 +126,7 @@ impl Definition for Tree {
         }
         let desired = Desired {
             path: Attributes::path(parameters)?.0,
-            files: files.filter(|_| ensure == Presence::Present),
+            files: if ensure == Presence::Present { files } else { None },
             source: source.as_ref().map(|_| Asset::pending()),
             keep: Attributes::keep(parameters)?,
             purge: Attributes::purge(parameters)?,
@@ -185,7 +185,7 @@ impl StateType for Tree {
                 state::REASON_OWNER_DIFFERS => Some("the declared owner and group".to_owned()),
                 _ => None,
             };
-            let text = state.texts.get(name).filter(|_| attributes.is_none());
+            let text = if attributes.is_none() { state.texts.get(name) } else { None };
             let change =
                 Change::new(&format!("files.{name}"), None, attributes.map(Into::into), *why)?;
             Ok(text.into_iter().fold(change, |change, text| {

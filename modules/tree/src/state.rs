@@ -177,7 +177,9 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         }
     }
     state.own = declared.iter().filter(|name| !name.ends_with('/')).cloned().collect();
-    if let Some(main) = readers::main_file(&desired.path).filter(|_| desired.validate.is_none()) {
+    if let Some(main) = readers::main_file(&desired.path)
+        && desired.validate.is_none()
+    {
         state.validation = readers::validation(main)?;
     }
     if !state.exists {
@@ -198,11 +200,11 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         collect_entries(desired, "", 0, &mut found)?;
     }
     found.retain(|name| !declared.contains(name));
-    let earlier = context
-        .prior
-        .as_ref()
-        .and_then(|prior| json::parse::<Desired>(&prior.inputs).ok())
-        .filter(|_| !desired.purge && !gives_access);
+    let earlier = if !desired.purge && !gives_access {
+        context.prior.as_ref().and_then(|prior| json::parse::<Desired>(&prior.inputs).ok())
+    } else {
+        None
+    };
     for (name, text) in
         earlier.iter().flat_map(Desired::texts).filter(|(_, text)| !text.is_sensitive())
     {

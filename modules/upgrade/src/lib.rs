@@ -113,7 +113,7 @@ impl Definition for Upgrade {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         let is_pattern = |name: &String| {
             (1..=200).contains(&name.len())
-                && name.chars().all(|it| it.is_ascii_alphanumeric() || "*+-._".contains(it))
+                && name.chars().all(|c| c.is_ascii_alphanumeric() || "*+-._".contains(c))
         };
         if desired.exclude.len() > 256 || !desired.exclude.iter().all(is_pattern) {
             return Err(Diagnostic::at(

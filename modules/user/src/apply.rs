@@ -58,7 +58,8 @@ fn remove(
     if is_there {
         progress.whole("remove the user", accounts::delete_user(&desired.name.0))?;
     }
-    match desired.managed_home().filter(|_| checked.has_home == Some(true)) {
+    let home = if checked.has_home == Some(true) { desired.managed_home() } else { None };
+    match home {
         Some(home) => home::remove(home, progress),
         None => Ok(()),
     }
@@ -91,9 +92,12 @@ fn change(
     if !is_empty(&change) {
         progress.whole("change the user", accounts::change_user(&desired.name.0, &change))?;
     }
-    let Some(home) = desired.managed_home().filter(|_| checked.has_home == Some(false)) else {
+    let Some(home) = desired.managed_home() else {
         return Ok(());
     };
+    if checked.has_home != Some(false) {
+        return Ok(());
+    }
     // The ids may have just changed.
     let now = progress.harmless("read the user", accounts::read_user(&desired.name.0))?;
     match now {
@@ -132,12 +136,11 @@ fn user_change(desired: &Desired, checked: &State, found: &ObservedUser) -> User
             })
             .unwrap_or_default()
             .into(),
-        password: desired
-            .password_hash
-            .as_ref()
-            .filter(|_| checked.has_password != Some(true))
-            .and_then(Asset::name)
-            .map(str::to_owned),
+        password: if checked.has_password != Some(true) {
+            desired.password_hash.as_ref().and_then(Asset::name).map(str::to_owned)
+        } else {
+            None
+        },
         locked: desired.locked.filter(|locked| {
             checked.has_password == Some(false)
                 || login.is_none_or(|login| !login.has_lock(*locked))

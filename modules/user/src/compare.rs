@@ -130,8 +130,11 @@ fn differences(
         lock_change(desired, state, found)?,
         password_change(desired, state, found)?,
     ];
-    let ages =
-        state.login.filter(|_| found.is_some()).map(|login| login.password_ages.attributes());
+    let ages = if found.is_some() {
+        state.login.map(|login| login.password_ages.attributes())
+    } else {
+        None
+    };
     for (index, (attribute, declared)) in desired.password_ages.attributes().into_iter().enumerate()
     {
         let own = ages.and_then(|ages| ages[index].1);
@@ -222,7 +225,10 @@ fn groups_change(desired: &Desired, found: Option<&ObservedUser>) -> NodeResult<
 
 /// Returns a warning about groups that `exact` membership cannot remove, if there are any.
 pub fn remaining_groups_warning(desired: &Desired, found: Option<&ObservedUser>) -> Option<String> {
-    let declared = desired.groups.as_ref().filter(|_| desired.membership == Membership::Exact)?;
+    let declared = desired.groups.as_ref()?;
+    if desired.membership != Membership::Exact {
+        return None;
+    }
     let is_declared = |group: &String| declared.iter().any(|declared| declared.0 == *group);
     let remaining: Vec<&str> = found?
         .directory_groups
@@ -257,7 +263,7 @@ fn expiry_change(
     state: &State,
     found: Option<&ObservedUser>,
 ) -> NodeResult<Option<Change>> {
-    let own = state.login.map(|login| login.expires).filter(|_| found.is_some());
+    let own = if found.is_some() { state.login.map(|login| login.expires) } else { None };
     match desired.expires {
         Some(declared) if own != Some(declared) => {
             let reason = if found.is_some() { "the expiry date differs" } else { REASON_NEW_USER };
@@ -274,7 +280,7 @@ fn lock_change(
     found: Option<&ObservedUser>,
 ) -> NodeResult<Option<Change>> {
     let Some(declared) = desired.locked else { return Ok(None) };
-    let own = state.login.filter(|_| found.is_some());
+    let own = if found.is_some() { state.login } else { None };
     if own.is_some_and(|login| login.has_lock(declared)) {
         return Ok(None);
     }

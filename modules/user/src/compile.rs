@@ -52,7 +52,7 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
     if let Some(groups) = &mut groups {
         // The user is a member of the primary group anyway.
         let primary = group.as_ref().map_or(name.0.clone(), PrimaryGroup::text);
-        groups.retain(|it| it.0 != primary);
+        groups.retain(|group| group.0 != primary);
         groups.sort();
         groups.dedup();
     }

@@ -61,9 +61,12 @@ impl Identity<'_> {
         };
         footprint.claims.extend(self.groups.iter().map(membership));
         footprint.effects.extend(self.first_home().map(Effect::make_directory));
-        let Some(Home(home)) = self.home.filter(|_| self.manage_home == Some(true)) else {
+        let Some(Home(home)) = self.home else {
             return footprint;
         };
+        if self.manage_home != Some(true) {
+            return footprint;
+        }
         let footprint = footprint.affects(home.as_str());
         match self.ensure {
             Presence::Present => footprint.effect(Effect::need_directory(home)),
@@ -136,6 +139,10 @@ impl Desired {
 
     /// Returns the home directory, if it is managed.
     pub fn managed_home(&self) -> Option<&str> {
-        self.home.as_ref().filter(|_| self.manage_home == Some(true)).map(|home| home.0.as_str())
+        if self.manage_home == Some(true) {
+            self.home.as_ref().map(|home| home.0.as_str())
+        } else {
+            None
+        }
     }
 }

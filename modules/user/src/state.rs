@@ -136,7 +136,9 @@ pub fn is_shut_out(desired: &Desired, state: &State) -> bool {
         && !desired.is_disabled();
     // Only root can read this.
     let login = || accounts::read_login(&desired.name.0).ok().flatten();
-    is_open && state.user.is_some() && login().is_some_and(|it| it.locked && it.expires == Some(1))
+    is_open
+        && state.user.is_some()
+        && login().is_some_and(|login| login.locked && login.expires == Some(1))
 }
 
 /// Returns the groups that the last run has listed for this user, and this run does not.
@@ -163,7 +165,8 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
         false => None,
     };
     let hash = desired.password_hash.as_ref().and_then(|hash| hash.name());
-    let has_password = match hash.filter(|_| user.is_some()) {
+    let hash = if user.is_some() { hash } else { None };
+    let has_password = match hash {
         Some(hash) => Some(
             accounts::password_matches(&desired.name.0, hash)
                 .before_change("compare the password hash")?,

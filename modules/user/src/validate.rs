@@ -90,8 +90,8 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
             .groups
             .iter()
             .flatten()
-            .any(|it| {
-                it.0 == desired.group.as_ref().map_or(desired.name.0.clone(), PrimaryGroup::text)
+            .any(|group| {
+                group.0 == desired.group.as_ref().map_or(desired.name.0.clone(), PrimaryGroup::text)
             })
             .then(|| Diagnostic::at("groups", "`groups` contains the primary group")),
         desired

@@ -69,7 +69,7 @@ impl Simple for Unit {
 
     fn check_attributes(&self) -> Result<(), Diagnostic> {
         let is_name = |text: &str| {
-            text.starts_with(|it: char| it.is_alphanumeric() || it == '_')
+            text.starts_with(|c: char| c.is_alphanumeric() || c == '_')
                 && !text.contains(['/', '*', '?', '[', ' '])
         };
         require(is_name(&self.name), "name", "must be the name of a unit")?;

@@ -71,7 +71,7 @@ pub(super) fn read(
             && directory
                 .join(".")
                 .metadata()
-                .is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o002 != 0)
+                .is_ok_and(|metadata| std::os::unix::fs::MetadataExt::mode(&metadata) & 0o002 != 0)
         {
             return Err(invalid("every user can write to its directory; move your project, or run `chmod o-w` on it".into()));
         }

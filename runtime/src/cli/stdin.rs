@@ -27,7 +27,10 @@ fn failed(source: io::Error) -> CommandError {
 pub(super) fn subject(subject: &Path) -> Result<Option<PipedSubject>, CommandError> {
     static SUBJECT: OnceLock<Result<PipedSubject, String>> = OnceLock::new();
     let read = || SUBJECT.get_or_init(|| read_subject().map_err(|error| error.to_string())).clone();
-    (subject == Path::new("-")).then(read).transpose().map_err(|it| failed(io::Error::other(it)))
+    (subject == Path::new("-"))
+        .then(read)
+        .transpose()
+        .map_err(|error| failed(io::Error::other(error)))
 }
 
 fn read_subject() -> io::Result<PipedSubject> {

@@ -40,7 +40,8 @@ fn with_ansible_tip(error: &clap::Error, text: String) -> String {
     else {
         return text;
     };
-    let paragraphs = text.split_inclusive("\n\n").filter(|it| !it.starts_with("  tip:"));
+    let paragraphs =
+        text.split_inclusive("\n\n").filter(|paragraph| !paragraph.starts_with("  tip:"));
     String::from_iter(paragraphs).replacen("\n\n", &format!("\n\n  tip: {tip}\n\n"), 1)
 }
 

@@ -154,8 +154,11 @@ pub(super) fn enclosing_description<'d, 'b>(
     drafts: &'d mut DraftChecker,
 ) -> Option<(&'d Description, Option<&'b str>)> {
     let (resource, inner) = blocks.split_first()?;
-    let labelled =
-        resource.labels.first().filter(|_| ["resource", "configuration"].contains(&resource.name));
+    let labelled = if ["resource", "configuration"].contains(&resource.name) {
+        resource.labels.first()
+    } else {
+        None
+    };
     let type_name = if resource.name == "query" { resource.name } else { labelled? };
     Some((drafts.describe(type_name)?, inner.first().map(|block| block.name)))
 }
@@ -184,9 +187,12 @@ fn values(
         }
         _ => {}
     }
-    let ensure = enclosing_description(blocks, drafts)
-        .and_then(|(description, _)| description.ensure.clone())
-        .filter(|_| name == "ensure");
+    let ensure = if name == "ensure" {
+        enclosing_description(blocks, drafts)
+            .and_then(|(description, _)| description.ensure.clone())
+    } else {
+        None
+    };
     if let Some(ensure) = ensure {
         return ensure
             .values
@@ -228,13 +234,18 @@ fn members(
         [type_name, _] => {
             let Some(description) = drafts.describe(type_name) else { return Vec::new() };
             let attributes = description.attributes.iter().filter(|attribute| attribute.exported);
-            let attributes = attributes.map(|it| {
-                item(&it.name, CompletionItemKind::FIELD, &it.attribute_type.to_string(), &it.doc)
+            let attributes = attributes.map(|attribute| {
+                item(
+                    &attribute.name,
+                    CompletionItemKind::FIELD,
+                    &attribute.attribute_type.to_string(),
+                    &attribute.doc,
+                )
             });
             let outputs = description
                 .outputs
                 .iter()
-                .map(|it| item(&it.name, CompletionItemKind::FIELD, "output", &it.doc));
+                .map(|output| item(&output.name, CompletionItemKind::FIELD, "output", &output.doc));
             attributes.chain(outputs).collect()
         }
         _ => Vec::new(),

@@ -43,10 +43,11 @@ impl<'t> Cursor<'t> {
             is_at_end(token) && !matches!(token.kind, TokenKind::NewLine | TokenKind::Symbol)
         });
         let (blocks, line) = open_blocks(&tokens);
-        let attribute = line
-            .first()
-            .filter(|_| line.iter().any(|token| token.text == "="))
-            .map(|token| unquoted(token.text));
+        let attribute = if line.iter().any(|token| token.text == "=") {
+            line.first().map(|token| unquoted(token.text))
+        } else {
+            None
+        };
         let own =
             |position, word| Self { blocks: blocks.clone(), position, word, path: path(&tokens) };
         let position = match attribute {

@@ -97,7 +97,8 @@ fn check(
     };
     let errors = check(manifest);
     // The file may be a part of the manifest in its directory.
-    match path.parent().filter(|_| errors.has_errors() && manifest == path).map(check) {
+    let directory = if errors.has_errors() && manifest == path { path.parent() } else { None };
+    match directory.map(check) {
         Some(of_directory) if of_directory.list.len() < errors.list.len() => of_directory,
         _ => errors,
     }

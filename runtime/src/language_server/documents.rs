@@ -83,8 +83,11 @@ impl Documents {
         } else {
             ""
         };
-        let inner: String =
-            inner.iter().filter(|_| !end.is_empty()).map(|line| format!("\n{line}")).collect();
+        let inner: String = if !end.is_empty() {
+            inner.iter().map(|line| format!("\n{line}")).collect()
+        } else {
+            String::new()
+        };
         Some(format!("{}{inner}{end}", first.trim_start()))
     }
 

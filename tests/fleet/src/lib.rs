@@ -102,7 +102,7 @@ impl Fleet {
     /// Starts the servers and the registry.
     pub fn start(setup: FleetSetup<'_>) -> Self {
         let [first, second, third, _] =
-            getrandom::u32().unwrap().to_be_bytes().map(|it| it % 250 + 1);
+            getrandom::u32().unwrap().to_be_bytes().map(|byte| byte % 250 + 1);
         let (namespace, address) = setup.network.unzip();
         let mut fleet = Self {
             listeners: Vec::new(),
@@ -118,7 +118,8 @@ impl Fleet {
         };
         fleet.signer = fleet.run("key new ops").expect(0, "RW").lines().next().unwrap().to_owned();
         let servers = String::from_iter(
-            (0..setup.servers).map(|it| format!("tls://{}:{} ", fleet.address, CLIENT_PORT + it)),
+            (0..setup.servers)
+                .map(|index| format!("tls://{}:{} ", fleet.address, CLIENT_PORT + index)),
         );
         fleet
             .run(&format!("fleet init {servers} --from {} --operator ops.pub", fleet.releases()))
@@ -167,9 +168,9 @@ impl Fleet {
 
     /// Cuts one server off from the others, but not from its clients. `None` joins all again.
     pub fn isolate_server(&self, index: Option<usize>) {
-        self.links
-            .iter()
-            .for_each(|(ends, link)| link.set_cut(index.is_some_and(|it| ends.contains(&it))));
+        self.links.iter().for_each(|(ends, link)| {
+            link.set_cut(index.is_some_and(|index| ends.contains(&index)))
+        });
     }
 
     pub fn start_server(&mut self, index: usize) {
@@ -225,7 +226,9 @@ impl Fleet {
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL"]);
         command.args(
-            self.namespace.iter().flat_map(|it| ["nsenter".to_owned(), format!("--net={it}")]),
+            self.namespace
+                .iter()
+                .flat_map(|namespace| ["nsenter".to_owned(), format!("--net={namespace}")]),
         );
         command.arg(program).current_dir(self.path("")).env("RUNTIME_CACHE_DIR", &self.cache);
         command
@@ -312,11 +315,14 @@ impl Fleet {
     pub fn run_agents(&self) -> Vec<Outcome> {
         let indices = Vec::from_iter(0..self.listeners.len());
         std::thread::scope(|scope| {
-            let run = |part: &[usize]| Vec::from_iter(part.iter().map(|it| self.run_agent(*it)));
+            let run =
+                |part: &[usize]| Vec::from_iter(part.iter().map(|index| self.run_agent(*index)));
             let threads = Vec::from_iter(
-                indices.chunks(indices.len().div_ceil(4)).map(|it| scope.spawn(move || run(it))),
+                indices
+                    .chunks(indices.len().div_ceil(4))
+                    .map(|part| scope.spawn(move || run(part))),
             );
-            threads.into_iter().flat_map(|it| it.join().unwrap()).collect()
+            threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
         })
     }
 
@@ -327,15 +333,15 @@ impl Fleet {
 
     /// Enrols nodes that have reported once, and that listen.
     pub fn add_nodes(&mut self, count: usize, labels: impl Fn(usize) -> Vec<&'static str>) {
-        let indices = Vec::from_iter((0..count).map(|it| self.enrol(&labels(it))));
+        let indices = Vec::from_iter((0..count).map(|index| self.enrol(&labels(index))));
         self.run_agents();
-        indices.into_iter().for_each(|it| self.listen(it));
+        indices.into_iter().for_each(|index| self.listen(index));
     }
 
     /// Returns the number of nodes on which a file has this text.
     pub fn count_with(&self, path: &str, text: &str) -> usize {
         (0..self.listeners.len())
-            .filter(|it| self.read(&format!("{}/root{path}", Self::name(*it))) == text)
+            .filter(|index| self.read(&format!("{}/root{path}", Self::name(*index))) == text)
             .count()
     }
 
@@ -364,7 +370,7 @@ pub fn request(address: &str, line: &str, host: &str, body: &str) -> String {
     while stream.read_line(&mut head).unwrap() > 2 {}
     let length = head
         .lines()
-        .find_map(|it| it.to_lowercase().strip_prefix("content-length:")?.trim().parse().ok());
+        .find_map(|line| line.to_lowercase().strip_prefix("content-length:")?.trim().parse().ok());
     stream.take(length.unwrap_or(u64::MAX)).read_to_string(&mut body).unwrap();
     head + &body
 }
@@ -374,7 +380,8 @@ pub fn site(motd: &str, others: usize, is_broken: bool) -> String {
     let file = |name: &str, path: &str, content: &str| {
         format!("resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  content = {content}\n}}\n")
     };
-    let others = (0..others).map(|it| file(&format!("f{it}"), &format!("/etc/f{it}"), "\"same\""));
+    let others =
+        (0..others).map(|index| file(&format!("f{index}"), &format!("/etc/f{index}"), "\"same\""));
     let broken = is_broken.then(|| file("config", "/etc/app/config", "file.motd.path"));
     [file("motd", "/etc/motd", &format!("{motd:?}"))]
         .into_iter()

@@ -32,7 +32,9 @@ extern "C" fn become_helper() {
     let words = line.strip_suffix(b"\0").unwrap_or_default().split(|byte| *byte == 0);
     let arguments = Vec::from_iter(words.map(|word| OsString::from_vec(word.to_vec())));
     if let Some(code) = runtime_machine::helper(&arguments) {
-        std::process::exit((0..=255).find(|it| ExitCode::from(*it) == code).map_or(1, i32::from));
+        std::process::exit(
+            (0..=255).find(|number| ExitCode::from(*number) == code).map_or(1, i32::from),
+        );
     }
 }
 

@@ -39,10 +39,9 @@ fn converged() -> InProcessNode {
 
 /// Returns the resources whose module ran.
 fn checked(report: &Report) -> Vec<String> {
-    let ran = report
-        .resources
-        .iter()
-        .filter(|resource| resource.limits.as_ref().is_some_and(|it| it.memory_used_bytes > 0));
+    let ran = report.resources.iter().filter(|resource| {
+        resource.limits.as_ref().is_some_and(|limits| limits.memory_used_bytes > 0)
+    });
     ran.map(|resource| resource.id.to_string()).collect()
 }
 

@@ -54,10 +54,10 @@ fn copy_cannot_reach_the_node() {
         "echo 1 > /sys/fs/cgroup/../cgroup.kill",
         ": < /dev/tty",
     ];
-    let script = possible_on_node.iter().chain(&only_in_copy).map(|it| {
+    let script = possible_on_node.iter().chain(&only_in_copy).map(|script| {
         format!(
             "bash -c {} > /dev/null 2>&1 && echo {0}\n",
-            testkit::machine::ssh::quoted(it.as_ref())
+            testkit::machine::ssh::quoted(script.as_ref())
         )
     });
     let before = node.machine.shell(SNAPSHOT);

@@ -65,10 +65,14 @@ pub(super) fn compare_with_apply(
 ) -> Vec<String> {
     let outcomes = |output: &MachineOutput| {
         let records = output.stdout.lines().map(|line| serde_json::from_str::<Json>(line).unwrap());
-        let resources =
-            records.filter(|it| it["record"] == "resource").map(|it| it["resource"].clone());
-        let outcome = |it: Json| {
-            (it["id"].as_str().unwrap().to_owned(), format!("{} {}", it["outcome"], it["action"]))
+        let resources = records
+            .filter(|record| record["record"] == "resource")
+            .map(|record| record["resource"].clone());
+        let outcome = |resource: Json| {
+            (
+                resource["id"].as_str().unwrap().to_owned(),
+                format!("{} {}", resource["outcome"], resource["action"]),
+            )
         };
         std::collections::BTreeMap::from_iter(resources.map(outcome))
     };
@@ -76,7 +80,7 @@ pub(super) fn compare_with_apply(
     let (mut rehearsed, mut applied) =
         (outcomes(rehearsal), outcomes(&node.run(&["show", "--json"])));
     let left = Vec::from_iter(
-        rehearsed.extract_if(.., |_, it| it.contains("not-rehearsed")).map(|(id, _)| id),
+        rehearsed.extract_if(.., |_, outcome| outcome.contains("not-rehearsed")).map(|(id, _)| id),
     );
     applied.retain(|id, _| !left.contains(id));
     assert!(

@@ -137,7 +137,7 @@ fn declared_type_is_tried_on_a_server() {
 #[test]
 fn ungrantable_module_is_refused() {
     let machine = node_without_init();
-    let git = runtime::builtins::ALL.iter().find(|it| it.name == "git").unwrap();
+    let git = runtime::builtins::ALL.iter().find(|builtin| builtin.name == "git").unwrap();
     machine.write("/root/git/git.wasm", git.bytes());
     machine.write("/root/git/try.hcl", try_file("none"));
     let command = ["runtime", "module", "try", "/root/git", "--component", "/root/git/git.wasm"];

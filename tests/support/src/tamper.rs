@@ -34,8 +34,10 @@ pub fn tamper(from: &Path, to: &Path, change: impl FnOnce(&mut Json)) {
 pub fn replace_component(from: &Path, to: &Path, old: &[u8], new: &[u8]) {
     let bundle = Bundle::open(from).unwrap_or_else(|error| panic!("{error:?}"));
     let bytes = |digest| bundle.component(digest).expect("it is in the bundle");
-    let replaced =
-        bundle.components().find(|it| bytes(*it).starts_with(old)).expect("it has the component");
+    let replaced = bundle
+        .components()
+        .find(|component| bytes(*component).starts_with(old))
+        .expect("it has the component");
     let catalog = String::from_utf8(bundle.catalog_bytes().expect("the bundle can be read"))
         .expect("it is text");
     let catalog = catalog.replace(&replaced.hex(), &ComponentDigest::of(new).hex());

@@ -198,7 +198,7 @@ pub fn parse_origin(origin: &str) -> Option<String> {
         "https" => "443",
         _ => return None,
     };
-    let with_port = authority.rsplit_once(':').filter(|_| !authority.ends_with(']'));
+    let with_port = if !authority.ends_with(']') { authority.rsplit_once(':') } else { None };
     let (host, port) = with_port.unwrap_or((authority, default_port));
     let port = if port == ANY { port.to_owned() } else { port.parse::<u16>().ok()?.to_string() };
     is_host(&host.replace('*', "x")).then(|| format!("{scheme}://{host}:{port}"))

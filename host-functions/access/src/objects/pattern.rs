@@ -251,7 +251,8 @@ fn steps_up(path: &str) -> usize {
 pub fn words(argument: &str) -> impl Iterator<Item = &str> {
     let words = argument.split(|c: char| c.is_whitespace() || "=,:;&|<>()\"'`@".contains(c));
     let words = words.map(|word| {
-        word.find('/').filter(|_| word.starts_with('-')).map_or(word, |slash| &word[slash..])
+        let slash = if word.starts_with('-') { word.find('/') } else { None };
+        slash.map_or(word, |slash| &word[slash..])
     });
     std::iter::once(argument).chain(words.filter(move |word| !word.is_empty() && *word != argument))
 }

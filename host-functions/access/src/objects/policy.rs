@@ -79,7 +79,8 @@ pub(crate) fn permit_command(
     let script = script
         .filter(|_| matches!(verb, "run" | super::CHECK) && inputs.writes.is_empty())
         .find(|word| names_written_file(files, inputs, word));
-    let checked = match script.filter(|_| !context.permissions.grant.builtin) {
+    let script = if context.permissions.grant.builtin { None } else { script };
+    let checked = match script {
         Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),
         None => objects.check_command(verb, arguments, inputs),
     };

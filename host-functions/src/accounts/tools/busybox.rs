@@ -57,8 +57,11 @@ fn create_user(name: &str, user: &NewUser) -> Result<Vec<ToolCommand>, HostCallE
     let own_group =
         user.group.is_none().then(|| ToolCommand::new("addgroup", own_group(name, user)));
     // Unlike `useradd`, `adduser` creates no directories above the home.
-    let parent =
-        user.home.as_deref().filter(|_| user.make_home).and_then(|home| home.rsplit_once('/'));
+    let parent = if user.make_home {
+        user.home.as_deref().and_then(|home| home.rsplit_once('/'))
+    } else {
+        None
+    };
     let parent = parent
         .filter(|(parent, _)| !matches!(*parent, "" | "/home"))
         .map(|(parent, _)| ToolCommand::new("mkdir", ["-p", parent]));

@@ -134,17 +134,21 @@ impl Driver for Apt {
         table: &PackageTable,
         must_stay: &dyn Fn(&str) -> bool,
     ) -> Result<Vec<PackageChange>, HostCallError> {
-        let staying = table.packages().filter(|it| {
-            it.state == super::PackageState::Installed && !it.held && must_stay(&it.name)
+        let staying = table.packages().filter(|package| {
+            package.state == super::PackageState::Installed
+                && !package.held
+                && must_stay(&package.name)
         });
         let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s", "--with-new-pkgs"])
             .and(APT_GET_OPTIONS)
             .and(["upgrade", "--"])
-            .and(staying.map(|it| format!("{}:{}={}", it.name, it.architecture, it.version)));
+            .and(staying.map(|package| {
+                format!("{}:{}={}", package.name, package.architecture, package.version)
+            }));
         let upgrade = |step: TransactionStep| PackageChange {
             subject: PackageName {
                 name: step.name,
-                architecture: step.architecture.filter(|it| it != "all"),
+                architecture: step.architecture.filter(|architecture| architecture != "all"),
             },
             verb: PackageVerb::Upgrade,
             version: step.after,
@@ -174,8 +178,9 @@ impl Driver for Apt {
             let installed = table.find(PackageManager::Apt, &change.subject);
             rows.iter().any(|row| {
                 row[0].split(':').next() == Some(&change.subject.name)
-                    && installed
-                        .is_some_and(|it| PackageManager::Apt.compare(row[1], &it.version).is_gt())
+                    && installed.is_some_and(|installed| {
+                        PackageManager::Apt.compare(row[1], &installed.version).is_gt()
+                    })
             })
         });
         Ok(upgrades)

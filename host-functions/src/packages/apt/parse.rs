@@ -69,7 +69,9 @@ pub(super) fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
     let mut offers: BTreeMap<String, PackageOffer> = BTreeMap::new();
     let (mut package, mut version) = (String::new(), "");
     for line in text.lines() {
-        if let Some(name) = line.strip_suffix(':').filter(|_| !line.starts_with(' ')) {
+        if let Some(name) = line.strip_suffix(':')
+            && !line.starts_with(' ')
+        {
             name.clone_into(&mut package);
         } else if let Some(candidate) = line.strip_prefix("  Candidate: ") {
             let candidate =
@@ -95,7 +97,8 @@ pub(super) fn providers(text: &str, name: &str) -> Vec<String> {
     let record = text.lines().skip_while(|line| line.strip_prefix("Package: ") != Some(name));
     let lines = record.skip_while(|line| line.trim_end() != "Reverse Provides:").skip(1);
     let lines = lines.take_while(|line| !line.starts_with("Package: "));
-    let names = lines.filter_map(|line| line.split([' ', ':']).next()).filter(|it| !it.is_empty());
+    let names =
+        lines.filter_map(|line| line.split([' ', ':']).next()).filter(|name| !name.is_empty());
     std::collections::BTreeSet::from_iter(names.map(str::to_owned)).into_iter().collect()
 }
 
@@ -147,7 +150,7 @@ fn step(rest: &str, installs: bool) -> Result<TransactionStep, HostCallError> {
         name: name.to_owned(),
         architecture: architecture.or(foreign).map(str::to_owned),
         before,
-        after: after.filter(|_| installs),
+        after: if installs { after } else { None },
         ..TransactionStep::default()
     })
 }

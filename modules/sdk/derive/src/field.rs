@@ -104,8 +104,8 @@ impl<'a> AttributeField<'a> {
             *source,
             *destructive,
             role.as_ref().map(Ident::span),
-            sensitive.map(|it| it.0),
-            nullable.map(|it| it.0),
+            sensitive.map(|option| option.0),
+            nullable.map(|option| option.0),
         ];
         let texts = aliases.iter().chain(checksum_of).chain(deprecated).map(syn::LitStr::span);
         match spans.into_iter().flatten().chain(texts).next() {

@@ -83,8 +83,8 @@ impl<T: Simple> Definition for SimpleType<T> {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let read = |it: Attribute| {
-            Ok((it.name().to_owned(), Self::resolve_export(it.name(), parameters)?))
+        let read = |attribute: Attribute| {
+            Ok((attribute.name().to_owned(), Self::resolve_export(attribute.name(), parameters)?))
         };
         let identity = T::attributes().into_iter().filter(Attribute::is_identity).map(read);
         let identity = identity.collect::<DefinitionResult<Vec<_>>>()?;
@@ -177,7 +177,9 @@ impl<T: Simple> Definition for SimpleType<T> {
         let mut edges = catalog.edges_of_directory(id);
         if let Some(desired) = desired {
             let orders = with_parameters(desired, T::read)?.orders();
-            edges.extend(orders.iter().flat_map(|it| it.edges(id, is_absent(desired), catalog)));
+            edges.extend(
+                orders.iter().flat_map(|order| order.edges(id, is_absent(desired), catalog)),
+            );
         }
         Ok(edges)
     }
@@ -274,9 +276,11 @@ fn compare<T: Simple>(desired: &Values, precedes_removal: bool) -> Result<Compar
     let differs =
         |left: &Value, right: &Value| json::canonical(left).ok() != json::canonical(right).ok();
     let attributes = T::attributes();
+    let declared = attributes
+        .iter()
+        .filter(|attribute| !attribute.is_identity() || T::UNNAMING.contains(&attribute.name()));
     let declared =
-        attributes.iter().filter(|it| !it.is_identity() || T::UNNAMING.contains(&it.name()));
-    let declared = declared.filter_map(|it| Some((it.name(), desired.get(it.name())?)));
+        declared.filter_map(|attribute| Some((attribute.name(), desired.get(attribute.name())?)));
     let (present, absent) = (Presence::Present.as_str().into(), Presence::Absent.as_str().into());
     let declared = declared.filter(|(name, _)| !(precedes_removal && T::VOLATILE.contains(name)));
     let mut changes = match (&values, is_absent(desired)) {
@@ -319,7 +323,7 @@ fn compare<T: Simple>(desired: &Values, precedes_removal: bool) -> Result<Compar
 fn is_empty(value: &Value) -> bool {
     value == ""
         || value.as_array().is_some_and(Vec::is_empty)
-        || value.as_object().is_some_and(|it| it.is_empty())
+        || value.as_object().is_some_and(|members| members.is_empty())
 }
 
 impl From<Error> for LifecycleError {
@@ -331,7 +335,7 @@ impl From<Error> for LifecycleError {
 
 /// Returns the outputs of an object, if the type has any.
 fn outputs<T: Simple>(found: Option<&T>) -> Result<Option<Value>> {
-    found.filter(|_| !T::describe_outputs().is_empty()).map(T::outputs).transpose()
+    if !T::describe_outputs().is_empty() { found.map(T::outputs).transpose() } else { Ok(None) }
 }
 
 fn lifecycle_error(error: Error, effect_class: EffectClass) -> LifecycleError {
@@ -391,7 +395,11 @@ impl<T: Simple> ResourceType for SimpleType<T> {
         let action = match found {
             None => Action::Create,
             Some(_) if is_absent(desired) => Action::Delete,
-            Some(_) if changes.iter().any(|it| T::REPLACING.contains(&it.attribute.as_str())) => {
+            Some(_)
+                if changes
+                    .iter()
+                    .any(|change| T::REPLACING.contains(&change.attribute.as_str())) =>
+            {
                 Action::Replace
             }
             Some(_) => Action::Update,
@@ -459,8 +467,9 @@ impl<T: Simple> ResourceType for SimpleType<T> {
     fn recover(desired: &Values, operation: &InterruptedOperation, _: &Context) -> NodeResult<()> {
         let recover = || {
             let declared = declaration::<T>(desired)?;
-            for path in
-                with_parameters(desired, Self::footprint).iter().flat_map(|it| &it.affected_paths)
+            for path in with_parameters(desired, Self::footprint)
+                .iter()
+                .flat_map(|footprint| &footprint.affected_paths)
             {
                 host::files::discard_staged(path, &operation.staging_name)?;
             }

@@ -336,7 +336,7 @@ impl Call {
         let stderr = String::from_utf8_lossy(&finished.stderr);
         if finished.status != Status::Exited(0)
             && !self.command.sockets.is_empty()
-            && self.unreachable.is_some_and(|it| stderr.contains(it))
+            && self.unreachable.is_some_and(|unreachable| stderr.contains(unreachable))
         {
             let servers = self.command.sockets.join("`, `");
             return Err(Error::NotReady(format!(

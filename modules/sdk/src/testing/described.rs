@@ -136,7 +136,7 @@ fn check_children(
 
 fn check_attributes(declaration: &Declaration, attributes: &[Attribute]) -> Result<(), Diagnostic> {
     let unknown = declaration.names().find(|name| {
-        !attributes.iter().any(|attribute| attribute.spellings().any(|it| it == *name))
+        !attributes.iter().any(|attribute| attribute.spellings().any(|spelling| spelling == *name))
     });
     if let Some(name) = unknown {
         return Err(Diagnostic::at(name, format!("unknown attribute `{name}`")));

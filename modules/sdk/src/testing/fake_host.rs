@@ -83,7 +83,9 @@ impl FakeHost {
 fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, String> {
     let desired =
         super::compile::<SimpleType<T>>(declaration, super::any_digest).map_err(|error| {
-            error.diagnostic().map_or_else(|| format!("{error:?}"), |it| it.message.clone())
+            error
+                .diagnostic()
+                .map_or_else(|| format!("{error:?}"), |diagnostic| diagnostic.message.clone())
         })?;
     let context = Context {
         remaining_ms: 60_000,
@@ -168,10 +170,9 @@ pub(crate) mod processes {
     }
 
     fn start(command: &Command, changes: bool) -> HostResult<Finished> {
-        let line = command
-            .arguments
-            .iter()
-            .fold(command.program.clone(), |line, it| line + " " + &with_placeholders(it));
+        let line = command.arguments.iter().fold(command.program.clone(), |line, argument| {
+            line + " " + &with_placeholders(argument)
+        });
         let (code, stdout) = answer(line, command.stdin.as_ref(), changes)?;
         Ok(Finished {
             status: Status::Exited(code.try_into().unwrap_or(u8::MAX)),

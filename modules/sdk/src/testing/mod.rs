@@ -71,8 +71,8 @@ pub fn export<T: Definition>(
     let source = DescribedSource::of::<T>(declaration, ReadScope::All);
     let name = T::attributes()
         .iter()
-        .find(|it| it.spellings().any(|name| name == attribute))
-        .map(|it| it.name().to_owned());
+        .find(|described| described.spellings().any(|name| name == attribute))
+        .map(|attribute| attribute.name().to_owned());
     T::resolve_export(
         name.as_deref().unwrap_or(attribute),
         &Parameters::new(declaration.id(), &source),

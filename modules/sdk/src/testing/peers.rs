@@ -100,7 +100,8 @@ struct CatalogView<'a> {
 impl CatalogView<'_> {
     fn peers_where(&self, predicate: impl Fn(&Peer) -> bool) -> Vec<Peer> {
         let visible_peer = |peer: &Peer| {
-            let desired = peer.desired.clone().filter(|_| peer.id.type_name == self.asking);
+            let desired =
+                if peer.id.type_name == self.asking { peer.desired.clone() } else { None };
             Peer { desired, ..peer.clone() }
         };
         self.peers.peers.values().filter(|peer| predicate(peer)).map(visible_peer).collect()

@@ -39,13 +39,15 @@ impl AgentRun<'_> {
         }
         let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
         // A failure from before a release says nothing about it.
-        let had_failed = manifest.last_run.as_ref().is_some_and(|it| it.has_failed);
+        let had_failed = manifest.last_run.as_ref().is_some_and(|run| run.has_failed);
         let needs_repair = if self.settings.report_only && !self.args.health_only {
             self.converge(index, &wanted, |_| {});
             false
         } else if self.args.health_only {
-            let current = current.as_ref().filter(|_| !manifest.is_current_undone);
-            let Some(cause) = current.and_then(|it| self.health_failure(it)) else { return };
+            let current = if manifest.is_current_undone { None } else { current.as_ref() };
+            let Some(cause) = current.and_then(|current| self.health_failure(current)) else {
+                return;
+            };
             self.had_source = self.reaches_source();
             self.fail_soak(Some(cause), had_failed);
             true
@@ -57,8 +59,11 @@ impl AgentRun<'_> {
             }
             // A repair would hide that the release does not last.
             let is_on_trial = !had_failed && self.state.is_soaking();
-            let cause =
-                current.as_ref().filter(|_| is_on_trial).and_then(|it| self.health_failure(it));
+            let cause = if is_on_trial {
+                current.as_ref().and_then(|current| self.health_failure(current))
+            } else {
+                None
+            };
             self.fail_soak(cause, had_failed);
             true
         } else {
@@ -67,8 +72,9 @@ impl AgentRun<'_> {
                 self.is_wanted_confirmed || manifest.is_held || !manifest.unfinished.is_empty();
             !may_try || self.try_new(index, &wanted)
         };
-        if let Some(current) =
-            current.filter(|_| needs_repair && !self.request.interrupt.is_requested())
+        if let Some(current) = current
+            && needs_repair
+            && !self.request.interrupt.is_requested()
         {
             self.repair(index, &current);
         }
@@ -77,8 +83,11 @@ impl AgentRun<'_> {
     /// Counts a failed health check against a release whose rollout is open.
     fn fail_soak(&mut self, cause: Option<String>, had_failed: bool) {
         let is_on_trial = !had_failed && self.state.is_settled() && self.state.is_soaking();
-        if let Some(taken) =
-            self.state.taken.as_mut().filter(|it| it.has_changes && is_on_trial && cause.is_some())
+        if let Some(taken) = self
+            .state
+            .taken
+            .as_mut()
+            .filter(|taken| taken.has_changes && is_on_trial && cause.is_some())
         {
             taken.soak_failure = cause;
             self.log.exits.push(Exit::Failed);
@@ -137,20 +146,22 @@ impl AgentRun<'_> {
         };
         let mut is_undone = is_cut_off || is_undone(&report);
         let unfinished = std::mem::take(&mut self.state.manifests[index].unfinished);
-        for run in unfinished.iter().rev().filter(|_| is_abandoned) {
-            is_undone |= self.undo(run.as_str());
+        if is_abandoned {
+            for run in unfinished.iter().rev() {
+                is_undone |= self.undo(run.as_str());
+            }
         }
         let manifest = &mut self.state.manifests[index];
         manifest.is_held = is_undone;
         if !is_abandoned {
             let earlier = manifest.current.replace(wanted.clone());
             (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
-            let (manifest, run) = (
-                manifest.name.clone(),
-                report.run.clone().filter(|_| {
-                    report.summary().changed > 0 || report.has_note(&NoteKind::NotUndone)
-                }),
-            );
+            let run = if report.summary().changed > 0 || report.has_note(&NoteKind::NotUndone) {
+                report.run.clone()
+            } else {
+                None
+            };
+            let (manifest, run) = (manifest.name.clone(), run);
             self.state.unsettled.extend(undo_on_failure.then_some(UnsettledRun {
                 manifest,
                 earlier,
@@ -167,7 +178,8 @@ impl AgentRun<'_> {
     fn abandon_release(&mut self, mut has_changed: bool) {
         self.is_wanted_confirmed = false;
         while let Some(UnsettledRun { manifest, earlier, run }) = self.state.unsettled.pop() {
-            let Some(index) = self.state.manifests.iter().position(|it| it.name == manifest) else {
+            let Some(index) = self.state.manifests.iter().position(|known| known.name == manifest)
+            else {
                 continue;
             };
             if run.as_ref().is_some_and(|run| self.has_revoked_access(run)) {
@@ -175,16 +187,18 @@ impl AgentRun<'_> {
                 continue;
             }
             has_changed |= run.is_some();
-            if let Some(run) = run.filter(|it| !self.undo(it.as_str())) {
+            if let Some(run) = run.filter(|run| !self.undo(run.as_str())) {
                 self.log.not_converged(format!(
                     "run {run} of `{manifest}` has no log, so some of its changes stay"
                 ));
             }
             let manifest = &mut self.state.manifests[index];
             (manifest.current, manifest.has_tried_other) = (earlier.clone(), true);
-            earlier.iter().for_each(|it| self.repair(index, it));
+            earlier.iter().for_each(|revision| self.repair(index, revision));
         }
-        for manifest in self.state.manifests.iter_mut().filter(|it| it.is_assigned && has_changed) {
+        for manifest in
+            self.state.manifests.iter_mut().filter(|manifest| manifest.is_assigned && has_changed)
+        {
             manifest.is_held = !manifest.keeps_to_wanted();
         }
     }
@@ -225,7 +239,7 @@ impl AgentRun<'_> {
             adjust(request);
             (request.again, request.run_id) = (true, None);
         });
-        (report.inspect(|it| self.confirm(it)), false)
+        (report.inspect(|report| self.confirm(report)), false)
     }
 
     fn awaits_source(&self) -> bool {
@@ -241,8 +255,8 @@ impl AgentRun<'_> {
         let manifest = &self.state.manifests[index];
         let Some(current) = manifest.current.clone() else { return false };
         // Applying another revision lifts the hold of an undo by hand, so it is noted first.
-        let plan = self.request_for(&current).and_then(|it| {
-            self.apply(&NodeRequest { mode: RunMode::Noop, allow_older: true, ..it })
+        let plan = self.request_for(&current).and_then(|request| {
+            self.apply(&NodeRequest { mode: RunMode::Noop, allow_older: true, ..request })
         });
         self.state.manifests[index].is_current_undone |=
             plan.as_ref().is_ok_and(|plan| plan.hold().is_some());
@@ -275,7 +289,7 @@ impl AgentRun<'_> {
 
     /// Rolls a run back. Returns false if it has changed nothing.
     fn undo(&mut self, run: &str) -> bool {
-        self.state.runs.retain(|it| it.run.as_str() != run);
+        self.state.runs.retain(|recorded| recorded.run.as_str() != run);
         match self.undo_with_report(run) {
             Err(NodeError::NoLog { .. }) => return false,
             Err(error) => self.log.error(&error.into()),
@@ -323,7 +337,10 @@ impl AgentRun<'_> {
     }
 
     fn confirm(&mut self, report: &Report) {
-        let Some(run) = report.run.as_ref().filter(|_| report.awaits_confirmation) else { return };
+        let Some(run) = report.run.as_ref() else { return };
+        if !report.awaits_confirmation {
+            return;
+        }
         match runtime_node::confirm_run(&self.request, run.as_str()) {
             Ok(_) => self.log.output.text(&format!("run {run} is confirmed\n")),
             Err(error) => self.log.error(&error.into()),
@@ -331,15 +348,16 @@ impl AgentRun<'_> {
     }
 
     fn health_failure(&mut self, current: &Revision) -> Option<String> {
-        let request = self.request_for(current).map(|it| NodeRequest {
+        let request = self.request_for(current).map(|request| NodeRequest {
             mode: RunMode::Noop,
             health_only: true,
             allow_older: true,
-            ..it
+            ..request
         });
-        match request.and_then(|it| self.apply(&it)) {
+        match request.and_then(|request| self.apply(&request)) {
             Ok(report) if has_failed(&report) => {
-                let cause = runtime_report::cause(&report).map(|it| it.message).unwrap_or_default();
+                let cause =
+                    runtime_report::cause(&report).map(|cause| cause.message).unwrap_or_default();
                 self.log
                     .output
                     .remark(&format!("warning: {}\n", host_access::terminal::line(&cause)));
@@ -376,16 +394,17 @@ impl AgentRun<'_> {
         let exit = Exit::of_report(&report, self.settings.report_only && differs);
         self.log.exits.push(exit);
         self.log.runs.push(runtime_report::conclusion(&report));
-        let changed = report.resources.iter().filter(|it| it.outcome == Outcome::Changed);
-        self.log.changes.extend(changed.map(|it| it.id.to_string()));
+        let changed =
+            report.resources.iter().filter(|resource| resource.outcome == Outcome::Changed);
+        self.log.changes.extend(changed.map(|resource| resource.id.to_string()));
         self.log.has_drift |= report.summary().drifted > 0;
-        let cause = runtime_report::cause(&report).map(|it| it.message);
+        let cause = runtime_report::cause(&report).map(|cause| cause.message);
         self.note_failure(index, revision, cause);
         self.note_run(index, revision, &report);
         self.note_undeclared(index, revision, &report);
         // A manifest in git may get another name. Nothing repairs the objects of the old one.
         let manifest = &mut self.state.manifests[index];
-        if let Some(last_run) = manifest.last_run.take_if(|it| it.owner != report.owner) {
+        if let Some(last_run) = manifest.last_run.take_if(|last| last.owner != report.owner) {
             let renamed = ManifestState::new(last_run.owner.to_string(), revision.clone());
             self.state.manifests.push(ManifestState {
                 is_assigned: false,
@@ -400,7 +419,7 @@ impl AgentRun<'_> {
             ended,
             succeeded: matches!(exit, Exit::Done | Exit::Changed)
                 .then_some(ended)
-                .or(last_run.as_ref().and_then(|it| it.succeeded)),
+                .or(last_run.as_ref().and_then(|run| run.succeeded)),
             has_failed: has_failed(&report),
             is_only_unhealthy: is_only_unhealthy(&report),
             seconds: started.elapsed().as_secs_f64(),
@@ -409,8 +428,8 @@ impl AgentRun<'_> {
             reboot: report
                 .notes
                 .iter()
-                .find(|it| it.kind == Some(NoteKind::Reboot))
-                .map(|it| it.message.clone()),
+                .find(|note| note.kind == Some(NoteKind::Reboot))
+                .map(|note| note.message.clone()),
         });
         Some(report)
     }
@@ -422,14 +441,18 @@ impl AgentRun<'_> {
         }
         // The same revision cannot have dropped an object, so a person has applied another one in between.
         let current = self.state.manifests[index].current.as_ref();
-        let is_by_hand = self.was_paused || current.is_some_and(|it| it.has_same_content(revision));
+        let is_by_hand =
+            self.was_paused || current.is_some_and(|current| current.has_same_content(revision));
         let notes = report.notes.iter().filter(|note| note.kind == Some(NoteKind::Undeclared));
         // Data in a directory shows only at the turn of its deletion.
-        let with_data =
-            report.resources.iter().filter(|it| it.outcome == Outcome::Skipped).filter_map(|it| {
+        let with_data = report
+            .resources
+            .iter()
+            .filter(|resource| resource.outcome == Outcome::Skipped)
+            .filter_map(|resource| {
                 let reason =
-                    it.reason.as_ref().filter(|reason| reason.starts_with(LEFT_IN_PLACE))?;
-                Some(format!("{} is {reason}", it.id))
+                    resource.reason.as_ref().filter(|reason| reason.starts_with(LEFT_IN_PLACE))?;
+                Some(format!("{} is {reason}", resource.id))
             });
         for message in notes.map(|note| note.message.clone()).chain(with_data) {
             if is_by_hand {

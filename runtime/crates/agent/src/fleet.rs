@@ -47,9 +47,9 @@ impl AgentRun<'_> {
             let may_sign = |key: &_| self.policy.may_sign_secrets(key);
             let errors = member.install_secrets(secrets, &self.request.secrets_dir, may_sign);
             errors
-                .unwrap_or_else(|it| vec![it])
+                .unwrap_or_else(|error| vec![error])
                 .into_iter()
-                .for_each(|it| self.log.error(&it.into()));
+                .for_each(|error| self.log.error(&error.into()));
         } else if member.has_other_secrets(secrets) {
             self.log.not_converged("this node only reports, so it takes no new secret".to_owned());
         }
@@ -63,28 +63,34 @@ pub(crate) fn node_state(
     settings: &AgentSettings,
     root: &Path,
 ) -> NodeState {
-    let manifests = || state.manifests.iter().filter(|it| it.is_assigned);
-    let source_errors = state.last_agent_run.iter().flat_map(|it| it.source_errors.clone());
-    let unassigned =
-        state.manifests.iter().filter(|it| !it.is_assigned).filter_map(|it| it.last_run.as_ref());
+    let manifests = || state.manifests.iter().filter(|manifest| manifest.is_assigned);
+    let source_errors = state.last_agent_run.iter().flat_map(|run| run.source_errors.clone());
+    let unassigned = state
+        .manifests
+        .iter()
+        .filter(|manifest| !manifest.is_assigned)
+        .filter_map(|manifest| manifest.last_run.as_ref());
     let mut source_errors =
-        Vec::from_iter(source_errors.chain(unassigned.map(|it| unassigned_message(&it.owner))));
-    let has_plan =
-        manifests().any(|it| it.last_run.as_ref().is_some_and(|it| it.counts.would_change > 0));
+        Vec::from_iter(source_errors.chain(unassigned.map(|run| unassigned_message(&run.owner))));
+    let has_plan = manifests()
+        .any(|manifest| manifest.last_run.as_ref().is_some_and(|run| run.counts.would_change > 0));
     source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
-    source_errors.extend(manifests().find_map(|it| it.last_run.as_ref()?.reboot.clone()));
+    source_errors
+        .extend(manifests().find_map(|manifest| manifest.last_run.as_ref()?.reboot.clone()));
     source_errors.extend(state.warnings_about_hotfixes());
-    let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
+    let mut failures = Vec::from_iter(manifests().filter_map(|manifest| manifest.failure.clone()));
     failures.extend(state.not_undone().cloned());
-    let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
-    failures.extend(soak_failure.filter(|it| state.is_soaking() && !failures.contains(it)));
+    let soak_failure = state.taken.as_ref().and_then(|taken| taken.soak_failure.clone());
+    failures
+        .extend(soak_failure.filter(|failure| state.is_soaking() && !failures.contains(failure)));
     if failures.is_empty() {
-        failures.extend(log.errors.iter().filter(|it| !source_errors.contains(it)).cloned());
+        failures.extend(log.errors.iter().filter(|error| !source_errors.contains(error)).cloned());
     }
-    let unapplied = manifests().find(|it| !it.keeps_to_wanted() && !settings.report_only);
-    failures.extend(
-        unapplied.filter(|_| failures.is_empty()).map(|it| format!("`{}` is not applied", it.name)),
-    );
+    let unapplied =
+        manifests().find(|manifest| !manifest.keeps_to_wanted() && !settings.report_only);
+    if failures.is_empty() {
+        failures.extend(unapplied.map(|manifest| format!("`{}` is not applied", manifest.name)));
+    }
     let facts = runtime_node::facts(root).ok();
     let fact = |path: &str| Some(facts.as_ref()?.get(path.split('.'))?.as_str()?.to_owned());
     NodeState {
@@ -95,19 +101,21 @@ pub(crate) fn node_state(
         .join(" "),
         release: state.taken_release(),
         changed_by: state.runs.iter().map(|run| (run.signer.clone(), run.release)).collect(),
-        answered_gate: state.taken.as_ref().and_then(|it| it.answered_gate),
-        is_affected: state.taken.as_ref().is_some_and(|it| it.has_changes),
+        answered_gate: state.taken.as_ref().and_then(|taken| taken.answered_gate),
+        is_affected: state.taken.as_ref().is_some_and(|taken| taken.has_changes),
         failures,
         warnings: source_errors,
-        notes: state.taken.iter().flat_map(|it| it.notes.clone()).collect(),
+        notes: state.taken.iter().flat_map(|taken| taken.notes.clone()).collect(),
         summaries: manifests()
-            .filter_map(|it| Some(format!("{}: {}", it.name, it.last_run.as_ref()?.summary)))
+            .filter_map(|manifest| {
+                Some(format!("{}: {}", manifest.name, manifest.last_run.as_ref()?.summary))
+            })
             .collect(),
         changes: log.changes.clone(),
         has_drift: log.has_drift,
-        key_list: member.key_list().map_or(0, |it| it.number),
+        key_list: member.key_list().map_or(0, |list| list.number),
         pause: state.pause.clone(),
-        facts: facts.as_ref().and_then(|it| serde_json::value::to_raw_value(&it.all()).ok()),
+        facts: facts.as_ref().and_then(|facts| serde_json::value::to_raw_value(&facts.all()).ok()),
         secrets: member.secret_numbers(),
         is_report_only: settings.report_only,
     }

@@ -40,13 +40,13 @@ impl FromStr for GitSource {
             let (scheme, rest) = url.split_once("://")?;
             let login = rest.split('/').next()?.rsplit_once('@').map(|(login, _)| login);
             let is_valid = ["ssh", "https", "file"].contains(&scheme)
-                && login.is_none_or(|it| scheme == "ssh" && !it.contains(':'))
+                && login.is_none_or(|login| scheme == "ssh" && !login.contains(':'))
                 && reference.starts_with(char::is_alphanumeric)
                 && !reference.contains(['*', '?', '[', '^', '~', ' '])
                 && !manifest.is_empty()
                 && Path::new(manifest)
                     .components()
-                    .all(|it| matches!(it, Component::Normal(_) | Component::CurDir));
+                    .all(|component| matches!(component, Component::Normal(_) | Component::CurDir));
             let is_full = reference.starts_with("refs/") || is_commit_id(reference);
             let reference =
                 if is_full { reference.to_owned() } else { format!("refs/heads/{reference}") };
@@ -100,7 +100,7 @@ impl GitSource {
         // A question of `ssh` would stop the run.
         command.env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "/bin/false");
         command
-            .envs(agent.settings.ca_file.iter().map(|it| ("GIT_SSL_CAINFO", it)))
+            .envs(agent.settings.ca_file.iter().map(|path| ("GIT_SSL_CAINFO", path)))
             .args(arguments);
         self.output(command, timeout)
     }
@@ -114,7 +114,7 @@ impl GitSource {
             .filter_map(|line| line.split_once('\t'))
             .find(|(_, name)| *name == self.reference);
         let id =
-            Some(found.map_or(self.reference.as_str(), |(id, _)| id)).filter(|it| is_commit_id(it));
+            Some(found.map_or(self.reference.as_str(), |(id, _)| id)).filter(|id| is_commit_id(id));
         id.map(str::to_owned).ok_or_else(|| {
             self.failed(&format!(
                 "it has no `{}`; for a tag, write `#refs/tags/NAME:`",
@@ -126,9 +126,9 @@ impl GitSource {
     /// Returns the newest commit. Its files are on the node, with the roles and modules of its lock file.
     pub(crate) fn fetch(&self, agent: &AgentRun<'_>) -> Result<Revision, CommandError> {
         let (target, source) = (self.resolve(agent)?, agent.settings.from.clone());
-        let is_known = |it: &&Revision| {
-            matches!(it, Revision::Commit { target: known, source: same, .. } if *known == target && *same == source)
-                && agent.directory.path_of(it).exists()
+        let is_known = |revision: &&Revision| {
+            matches!(revision, Revision::Commit { target: known, source: same, .. } if *known == target && *same == source)
+                && agent.directory.path_of(revision).exists()
         };
         if let Some(known) = agent.state.revisions().find(is_known) {
             return Ok(known.clone());
@@ -160,7 +160,7 @@ impl GitSource {
             &[&git_dir, "rev-parse", &format!("{target}^{{commit}}")],
             LISTING_TIMEOUT,
         )?;
-        let id = id.lines().last().filter(|it| is_commit_id(it));
+        let id = id.lines().last().filter(|line| is_commit_id(line));
         let id = id.ok_or_else(|| self.failed("it names no commit"))?.to_owned();
         // A manifest in the top directory has the name of that directory, as in a clone.
         let name = self
@@ -172,8 +172,8 @@ impl GitSource {
             .unwrap_or_default();
         let name = Path::new(name.trim_end_matches(".git").trim_start_matches('.'));
         fs::create_dir(&tree).map_err(write_failed)?;
-        let left_out =
-            export_commit(&repository, &id, &tree.join(name)).map_err(|it| self.failed(&it))?;
+        let left_out = export_commit(&repository, &id, &tree.join(name))
+            .map_err(|error| self.failed(&error))?;
         // A `tree` or a pattern would silently lack it.
         if let Some(path) =
             left_out.into_iter().next().or_else(|| lfs_pointer(&tree.join(name), Path::new("")))
@@ -190,7 +190,7 @@ impl GitSource {
         self.fetch_locked(agent, &tree.join(&manifest))?;
         let revision = Revision::Commit { id, source, target, manifest };
         let path = agent.directory.path_of(&revision);
-        let synced = fs::File::open(&tree).and_then(|it| Ok(rustix::fs::syncfs(it)?));
+        let synced = fs::File::open(&tree).and_then(|directory| Ok(rustix::fs::syncfs(directory)?));
         let _ = fs::rename(&path, staging.path().join("old"));
         synced.and_then(|()| fs::rename(&tree, &path)).map_err(write_failed)?;
         Ok(revision)
@@ -216,9 +216,9 @@ impl GitSource {
         command
             .arg("fetch")
             .arg(manifest)
-            .args(agent.settings.allow_urls.iter().map(|it| format!("--set=allow_urls={it}")));
+            .args(agent.settings.allow_urls.iter().map(|url| format!("--set=allow_urls={url}")));
         command.args(
-            agent.settings.ca_file.iter().map(|it| format!("--set=ca_file={}", it.display())),
+            agent.settings.ca_file.iter().map(|path| format!("--set=ca_file={}", path.display())),
         );
         self.output(command, FETCH_TIMEOUT)?;
         let fetched = read();

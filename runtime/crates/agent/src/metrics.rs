@@ -15,9 +15,10 @@ pub(crate) fn write(
     state: &AgentState,
     unsent_reports: usize,
 ) -> Result<(), CommandError> {
-    let is_foreign_link = |it: &&Path| {
+    let is_foreign_link = |path: &&Path| {
         let is_trusted = |owner| owner == 0 || owner == rustix::process::geteuid().as_raw();
-        it.symlink_metadata().is_ok_and(|it| it.is_symlink() && !is_trusted(it.uid()))
+        path.symlink_metadata()
+            .is_ok_and(|metadata| metadata.is_symlink() && !is_trusted(metadata.uid()))
     };
     if let Some(link) = path.ancestors().skip(1).find(is_foreign_link) {
         let source =
@@ -66,56 +67,59 @@ fn render(state: &AgentState, unsent_reports: usize) -> String {
     all.gauge(
         "agent_run_timestamp_seconds",
         "End of the last run of the agent.",
-        last.map(|it| (none(), it.ended)),
+        last.map(|run| (none(), run.ended)),
     );
     all.gauge(
         "agent_run_exit_code",
         "Exit code of the last run of the agent.",
-        last.map(|it| (none(), it.exit)),
+        last.map(|run| (none(), run.exit)),
     );
     all.gauge(
         "source_ok",
         "1 if the last run of the agent has read and accepted its source.",
-        last.map(|it| (none(), u8::from(it.is_source_ok))),
+        last.map(|run| (none(), u8::from(run.is_source_ok))),
     );
     all.gauge(
         "paused",
         "1 while the agent is paused.",
         [(none(), u8::from(state.pause.is_some()))],
     );
-    let accepted = state.accepted.as_ref().map(|(_, it)| (label("channel", &it.channel), it));
+    let accepted = state
+        .accepted
+        .as_ref()
+        .map(|(_, assignment)| (label("channel", &assignment.channel), assignment));
     all.gauge(
         "release_number",
         "Number of the accepted release.",
-        accepted.clone().map(|(labels, it)| (labels, it.number)),
+        accepted.clone().map(|(labels, assignment)| (labels, assignment.number)),
     );
     all.gauge(
         "release_expires_timestamp_seconds",
         "End of its validity.",
-        accepted.map(|(labels, it)| (labels, it.expires)),
+        accepted.map(|(labels, assignment)| (labels, assignment.expires)),
     );
     let runs = || {
         state
             .manifests
             .iter()
-            .filter(|it| it.is_assigned)
-            .filter_map(|it| it.last_run.as_ref())
-            .map(|it| (label("owner", &it.owner), it))
+            .filter(|manifest| manifest.is_assigned)
+            .filter_map(|manifest| manifest.last_run.as_ref())
+            .map(|run| (label("owner", &run.owner), run))
     };
     all.gauge(
         "last_run_timestamp_seconds",
         "End of the last run of a manifest.",
-        runs().map(|(owner, it)| (owner, it.ended)),
+        runs().map(|(owner, run)| (owner, run.ended)),
     );
     all.gauge(
         "last_success_timestamp_seconds",
         "End of its last run that has converged.",
-        runs().map(|(owner, it)| (owner, it.succeeded.unwrap_or(0))),
+        runs().map(|(owner, run)| (owner, run.succeeded.unwrap_or(0))),
     );
     all.gauge(
         "run_duration_seconds",
         "Duration of its last run.",
-        runs().map(|(owner, it)| (owner, it.seconds)),
+        runs().map(|(owner, run)| (owner, run.seconds)),
     );
     let outcomes = |(owner, run): (String, &RunRecord)| {
         let counts = json!(run.counts);
@@ -129,17 +133,17 @@ fn render(state: &AgentState, unsent_reports: usize) -> String {
     all.gauge(
         "resources_drifted",
         "Resources that somebody had changed.",
-        runs().map(|(owner, it)| (owner, it.counts.drifted)),
+        runs().map(|(owner, run)| (owner, run.counts.drifted)),
     );
     all.gauge(
         "bundle_info",
         "Bundle of its last run.",
-        runs().map(|(owner, it)| (format!("{owner},{}", label("digest", it.bundle)), 1)),
+        runs().map(|(owner, run)| (format!("{owner},{}", label("digest", run.bundle)), 1)),
     );
     all.gauge(
         "open_intents",
         "Interrupted changes that are not recovered.",
-        [(none(), runs().map(|(_, it)| it.counts.unresolved).sum::<usize>())],
+        [(none(), runs().map(|(_, run)| run.counts.unresolved).sum::<usize>())],
     );
     all.gauge(
         "reports_unsent",

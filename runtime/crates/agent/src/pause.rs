@@ -56,9 +56,11 @@ pub fn repaired_manifests(state_dir: &Path) -> BTreeSet<OwnerName> {
     let directory = AgentDirectory::of(state_dir);
     let state = directory.read_state().unwrap_or_default();
     let is_active = !directory.disabled_mark().exists()
-        && state.last_agent_run.as_ref().is_some_and(|it| it.ended > unix_time() - 2 * 86_400);
-    let repaired =
-        state.manifests.iter().filter(|it| is_active && it.is_assigned && it.current.is_some());
+        && state.last_agent_run.as_ref().is_some_and(|run| run.ended > unix_time() - 2 * 86_400);
+    let repaired = state
+        .manifests
+        .iter()
+        .filter(|manifest| is_active && manifest.is_assigned && manifest.current.is_some());
     repaired.filter_map(|manifest| Some(manifest.last_run.as_ref()?.owner.clone())).collect()
 }
 

@@ -18,9 +18,12 @@ impl AgentRun<'_> {
             return;
         };
         let (manifest, runs) = (self.state.manifests[index].name.clone(), &mut self.state.runs);
-        if report.resources.iter().any(|it| it.outcome == Outcome::Changed && !it.drift)
+        if report
+            .resources
+            .iter()
+            .any(|resource| resource.outcome == Outcome::Changed && !resource.drift)
             && !crate::apply::is_undone(report)
-            && runs.iter().filter(|it| it.release == *release && it.manifest == manifest).count()
+            && runs.iter().filter(|run| run.release == *release && run.manifest == manifest).count()
                 < MAX_RUNS_OF_RELEASE
         {
             runs.push(ReleaseRun {
@@ -40,14 +43,14 @@ impl AgentRun<'_> {
     /// If another run has the lock. The next run goes on.
     pub(crate) fn roll_back(&mut self) -> Result<(), NodeError> {
         while let Some(position) = self.state.accepted.as_ref().and_then(|(_, release)| {
-            self.state.runs.iter().rposition(|it| release.has_rolled_back(it.release))
+            self.state.runs.iter().rposition(|run| release.has_rolled_back(run.release))
         }) {
             let ReleaseRun { manifest, release, content, run, .. } =
                 self.state.runs[position].clone();
-            let manifest = self.state.manifests.iter_mut().find(|it| it.name == manifest);
+            let manifest = self.state.manifests.iter_mut().find(|known| known.name == manifest);
             // The wanted release may have the same bundle for this node.
             if let Some(manifest) =
-                manifest.filter(|it| it.is_leaving || it.wanted.file_name() != content)
+                manifest.filter(|known| known.is_leaving || known.wanted.file_name() != content)
             {
                 (manifest.current, manifest.has_tried_other) = (None, true);
                 manifest.is_assigned &= !manifest.is_leaving;
@@ -55,7 +58,7 @@ impl AgentRun<'_> {
                 self.save();
                 let (problem, access) = match self.undo_with_report(run.as_str()) {
                     Ok(report) => (
-                        runtime_report::cause(&report).map(|it| it.message),
+                        runtime_report::cause(&report).map(|cause| cause.message),
                         restored_access(&report),
                     ),
                     Err(error) if error.kind() == ErrorKind::Locked => return Err(error),
@@ -66,11 +69,9 @@ impl AgentRun<'_> {
                     Err(error) => (Some(error.to_string()), Vec::new()),
                 };
                 if let Some(taken) = &mut self.state.taken {
-                    taken.not_undone.extend(
-                        problem.map(|it| {
-                            format!("cannot undo all of release {}: {it}", release.number)
-                        }),
-                    );
+                    taken.not_undone.extend(problem.map(|problem| {
+                        format!("cannot undo all of release {}: {problem}", release.number)
+                    }));
                     taken.notes.extend(access);
                 }
             }
@@ -81,6 +82,6 @@ impl AgentRun<'_> {
 }
 
 pub(crate) fn restored_access(undo: &Report) -> Vec<String> {
-    let lines = undo.resources.iter().flat_map(|it| &it.log);
+    let lines = undo.resources.iter().flat_map(|resource| &resource.log);
     lines.filter_map(|line| line.strip_prefix("warning: ")).map(str::to_owned).collect()
 }

@@ -95,7 +95,7 @@ impl AgentRunLog<'_> {
     }
 
     fn exit(&self) -> Exit {
-        Exit::ALL.into_iter().find(|it| self.exits.contains(it)).unwrap_or(Exit::Done)
+        Exit::ALL.into_iter().find(|exit| self.exits.contains(exit)).unwrap_or(Exit::Done)
     }
 }
 
@@ -132,7 +132,7 @@ pub fn run(
             Policy::load(path, request.builtins)
         });
     let (mut is_source_ok, mut source_errors) = (false, None);
-    let was_paused = state.pause.take_if(|it| it.is_over() && !args.health_only).is_some();
+    let was_paused = state.pause.take_if(|pause| pause.is_over() && !args.health_only).is_some();
     match policy {
         _ if state.pause.is_some() => {
             output.text(&format!(
@@ -143,7 +143,7 @@ pub fn run(
         Err(error) => log.error(&NodeError::from(error).into()),
         Ok(policy) => {
             let (settings, source, directory) = (&settings, &source, &directory);
-            let had_revision = state.manifests.iter().any(|it| it.current.is_some());
+            let had_revision = state.manifests.iter().any(|manifest| manifest.current.is_some());
             let mut agent = AgentRun {
                 args,
                 environment,
@@ -179,14 +179,18 @@ pub fn run(
         let source_errors = source_errors.unwrap_or_else(|| errors.clone());
         state.last_agent_run =
             Some(AgentRunRecord { ended, exit, is_source_ok, errors, source_errors });
-    } else if let Some(last_agent_run) = state.last_agent_run.as_mut().filter(|_| exit != 0) {
+    } else if let Some(last_agent_run) = state.last_agent_run.as_mut()
+        && exit != 0
+    {
         (last_agent_run.exit, last_agent_run.errors) = (exit, errors);
     }
     match directory.write_state(&state) {
         Ok(()) => directory.prune(&state),
         Err(error) => log.error(&error),
     }
-    if let Some(member) = member.as_ref().filter(|_| !args.health_only || !log.exits.is_empty()) {
+    if let Some(member) = member.as_ref()
+        && (!args.health_only || !log.exits.is_empty())
+    {
         fleet::report(member, fleet::node_state(member, &state, &log, &settings, &root), &mut log);
     }
     let unsent = member.as_ref().map_or(0, Member::unsent_reports);
@@ -205,7 +209,7 @@ impl AgentRun<'_> {
     /// Asks the source what the node should run. Returns false if it keeps to what it had.
     fn update(&mut self) -> bool {
         let fetched = self.fetch();
-        self.had_source = !fetched.as_ref().is_err_and(|it| it.exit() == Exit::Io);
+        self.had_source = !fetched.as_ref().is_err_and(|fetched| fetched.exit() == Exit::Io);
         let wanted = match fetched {
             Ok(Some(wanted)) => wanted,
             Ok(None) => return true,
@@ -214,7 +218,9 @@ impl AgentRun<'_> {
                 return false;
             }
         };
-        if let Some((_, assignment)) = self.state.accepted.as_ref().filter(|_| wanted.is_empty()) {
+        if let Some((_, assignment)) = self.state.accepted.as_ref()
+            && wanted.is_empty()
+        {
             self.log.not_converged(format!(
                 "{} has no bundle for the labels and facts of this node",
                 assignment.title()
@@ -242,15 +248,17 @@ impl AgentRun<'_> {
             self.state
                 .taken
                 .iter_mut()
-                .for_each(|it| (it.soak_failure, it.not_undone) = (None, Vec::new()));
+                .for_each(|taken| (taken.soak_failure, taken.not_undone) = (None, Vec::new()));
         }
         if self.is_wanted_confirmed && !self.settings.report_only {
             self.roll_back()?;
         }
-        for problem in self.state.not_undone().filter(|_| !self.args.health_only) {
-            self.log.not_converged(format!(
-                "{problem}; clean up by hand, and run `runtime agent run --again`"
-            ));
+        if !self.args.health_only {
+            for problem in self.state.not_undone() {
+                self.log.not_converged(format!(
+                    "{problem}; clean up by hand, and run `runtime agent run --again`"
+                ));
+            }
         }
         for index in 0..self.state.manifests.len() {
             // Those that leave come last.
@@ -277,9 +285,13 @@ impl AgentRun<'_> {
 
     /// Names the manifests that still have objects, and that nothing repairs. Forgets the others.
     fn report_unassigned(&mut self) {
-        let owner_of = |it: &ManifestState| it.last_run.as_ref().map(|run| run.owner.clone());
+        let owner_of = |state: &ManifestState| state.last_run.as_ref().map(|run| run.owner.clone());
         let assigned = Vec::from_iter(
-            self.state.manifests.iter().filter(|it| it.is_assigned).filter_map(owner_of),
+            self.state
+                .manifests
+                .iter()
+                .filter(|manifest| manifest.is_assigned)
+                .filter_map(owner_of),
         );
         let NodeRequest { root, state_dir, scratch, .. } = self.request.clone();
         let state = StateRequest { root, state_dir, scratch };
@@ -297,7 +309,7 @@ impl AgentRun<'_> {
         };
         self.state.hotfixes.retain(|owner| !assigned.contains(owner) && has_objects(owner));
         self.state.manifests.retain(|manifest| {
-            let Some(owner) = owner_of(manifest).filter(|it| !assigned.contains(it)) else {
+            let Some(owner) = owner_of(manifest).filter(|owner| !assigned.contains(owner)) else {
                 return manifest.is_assigned;
             };
             let is_kept = has_objects(&owner);

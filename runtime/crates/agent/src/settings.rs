@@ -25,10 +25,15 @@ impl AgentSettings {
     /// Returns the source. Fails if a setting has no effect with it.
     pub fn source(&self) -> Result<Source, String> {
         let paths = [&self.metrics, &self.ca_file];
-        if paths.into_iter().flatten().any(|it| !it.is_absolute()) || self.from.starts_with('.') {
+        if paths.into_iter().flatten().any(|path| !path.is_absolute()) || self.from.starts_with('.')
+        {
             return Err("paths must be absolute".to_owned());
         }
-        if self.metrics.as_ref().is_some_and(|it| it.extension().is_none_or(|it| it != "prom")) {
+        if self
+            .metrics
+            .as_ref()
+            .is_some_and(|path| path.extension().is_none_or(|extension| extension != "prom"))
+        {
             return Err("the node exporter reads only files that end in `.prom`".to_owned());
         }
         if !self.from.starts_with("git+") {
@@ -52,7 +57,7 @@ impl AgentSettings {
     pub(crate) fn allowed_urls(&self) -> Result<Vec<UrlPrefix>, String> {
         self.allow_urls
             .iter()
-            .map(|it| it.parse::<UrlPrefix>().map_err(|error| error.to_string()))
+            .map(|url| url.parse::<UrlPrefix>().map_err(|error| error.to_string()))
             .collect()
     }
 
@@ -67,7 +72,7 @@ impl AgentSettings {
     pub fn to_text(&self) -> String {
         let settings = self.values();
         let width = settings.keys().map(String::len).max().unwrap_or_default();
-        let text = |it: &Json| it.as_str().map_or(it.to_string(), quoted);
+        let text = |value: &Json| value.as_str().map_or(value.to_string(), quoted);
         let line = |(name, value): (&String, &Json)| match value.as_array() {
             Some(items) => {
                 format!("{name:width$} = [{}]\n", Vec::from_iter(items.iter().map(text)).join(", "))
@@ -88,9 +93,9 @@ impl AgentSettings {
             return Err(usage(message, "run `runtime agent enable` first"));
         }
         let real =
-            private_directory::check_ancestors(path).map_err(|it| invalid(it.to_string()))?;
+            private_directory::check_ancestors(path).map_err(|error| invalid(error.to_string()))?;
         private_directory::own_file(real.parent().unwrap_or(&real), &real)
-            .map_err(|it| invalid(format!("{it}; it must belong to root, with mode 0644")))?;
+            .map_err(|error| invalid(format!("{error}; it must belong to root, with mode 0644")))?;
         let settings = Self::parse(runtime_controller::read_text(&real)?).map_err(invalid)?;
         let source = settings.source().map_err(invalid)?;
         Ok((settings, source))
@@ -98,18 +103,22 @@ impl AgentSettings {
 
     fn parse(text: String) -> Result<Self, String> {
         let source = SourceText::new("agent.hcl", text);
-        let describe = |it: &runtime_language::diagnostic::Diagnostic| {
-            format!("line {}: {}", it.span.as_ref().map_or(1, |it| it.line), it.summary)
+        let describe = |diagnostic: &runtime_language::diagnostic::Diagnostic| {
+            format!(
+                "line {}: {}",
+                diagnostic.span.as_ref().map_or(1, |span| span.line),
+                diagnostic.summary
+            )
         };
-        let body = runtime_language::parse::body(&source).map_err(|it| describe(&it))?;
+        let body =
+            runtime_language::parse::body(&source).map_err(|diagnostic| describe(&diagnostic))?;
         if let Some(block) = body.blocks().next() {
             return Err(format!("unknown block `{}`", block.ident.as_str()));
         }
         let mut reader = BlockReader { source: &source, errors: Vec::new() };
-        let values = Map::from_iter(
-            body.attributes()
-                .filter_map(|it| Some((it.key.as_str().to_owned(), reader.constant(it)?.0))),
-        );
+        let values = Map::from_iter(body.attributes().filter_map(|attribute| {
+            Some((attribute.key.as_str().to_owned(), reader.constant(attribute)?.0))
+        }));
         match reader.errors.first() {
             Some(error) => Err(describe(error)),
             None => serde_json::from_value(values.into()).map_err(|error| error.to_string()),

@@ -40,7 +40,7 @@ impl AgentRun<'_> {
             Source::Git(git) => {
                 self.policy
                     .check_unsigned_source(&self.settings.from)
-                    .map_err(|it| refused("git", &it))?;
+                    .map_err(|refusal| refused("git", &refusal))?;
                 (self.state.accepted, self.state.taken) = (None, None);
                 Ok(Some(vec![(git.manifest.clone(), git.fetch(self)?)]))
             }
@@ -74,7 +74,7 @@ impl AgentRun<'_> {
         self.learn_keys(&assignment)?;
         self.policy
             .assigning_signer(&assignment.signer, None)
-            .map_err(|it| refused(&assignment.title(), &it))?;
+            .map_err(|refusal| refused(&assignment.title(), &refusal))?;
         if assignment.channel != channel {
             let error = DistributionError::refused(format!(
                 "{} is not for this node, which follows `{channel}`",
@@ -88,7 +88,7 @@ impl AgentRun<'_> {
         let fact = |path: &str| {
             facts
                 .as_ref()
-                .and_then(|it| it.get(path.split('.').filter(|_| !path.is_empty())))
+                .and_then(|facts| facts.get(path.split('.').filter(|_| !path.is_empty())))
                 .unwrap_or(Json::Null)
         };
         let due = self.due_release(&assignment);
@@ -96,17 +96,18 @@ impl AgentRun<'_> {
         let (host, labels) = (self.settings.host.as_ref(), &self.settings.labels);
         let bundles = release.bundles_for(&NodeIdentity { host, labels, fact: &fact })?;
         // Whoever has published it did not know this node, and so did not mean to take its manifests away.
-        if bundles.is_empty() && release.bundles.iter().any(|it| !it.hosts.is_empty()) {
+        if bundles.is_empty() && release.bundles.iter().any(|bundle| !bundle.hosts.is_empty()) {
             let message =
                 format!("{} was not compiled for this node; publish again", release.title());
             return Err(DistributionError::refused(message).into());
         }
         let Assignment { allow_older, allow_removals, .. } = *release;
         let signer = assignment.signer.clone();
-        let revisions = Vec::from_iter(bundles.iter().map(|it| {
-            let (owner, signer, channel) = (it.owner.clone(), signer.clone(), channel.to_owned());
+        let revisions = Vec::from_iter(bundles.iter().map(|bundle| {
+            let (owner, signer, channel) =
+                (bundle.owner.clone(), signer.clone(), channel.to_owned());
             Revision::Bundle {
-                digest: it.digest,
+                digest: bundle.digest,
                 owner,
                 signer,
                 channel,
@@ -117,56 +118,73 @@ impl AgentRun<'_> {
             }
         }));
         // A release also decides which manifests the node no longer gets.
-        let assigned = self.state.manifests.iter().filter(|it| it.is_assigned).filter_map(|it| {
-            match &it.wanted {
-                Revision::Bundle { owner, channel: same, .. }
-                    if same == channel && authorize(&it.wanted, &self.policy).is_ok() =>
-                {
-                    Some(owner)
-                }
-                _ => None,
-            }
-        });
-        let owners = Vec::from_iter(bundles.iter().map(|it| &it.owner).chain(assigned));
-        self.check_key(&signer, &owners).map_err(|it| refused(&assignment.title(), &it))?;
+        let assigned =
+            self.state.manifests.iter().filter(|manifest| manifest.is_assigned).filter_map(
+                |manifest| match &manifest.wanted {
+                    Revision::Bundle { owner, channel: same, .. }
+                        if same == channel && authorize(&manifest.wanted, &self.policy).is_ok() =>
+                    {
+                        Some(owner)
+                    }
+                    _ => None,
+                },
+            );
+        let owners = Vec::from_iter(bundles.iter().map(|bundle| &bundle.owner).chain(assigned));
+        self.check_key(&signer, &owners)
+            .map_err(|refusal| refused(&assignment.title(), &refusal))?;
         if is_new {
             self.check_order(&assignment, &owners)?;
         }
         assignment.check_expiry()?;
         let earlier = std::cell::LazyCell::new(|| self.stored_parts());
-        for (bundle, revision) in bundles.iter().zip(&revisions).filter(|_| due.is_some()) {
-            let path = self.directory.path_of(revision);
-            if !path.exists() {
-                registry.pull_bundle(release, bundle, &path, self.request.builtins, &earlier)?;
+        if due.is_some() {
+            for (bundle, revision) in bundles.iter().zip(&revisions) {
+                let path = self.directory.path_of(revision);
+                if !path.exists() {
+                    registry.pull_bundle(
+                        release,
+                        bundle,
+                        &path,
+                        self.request.builtins,
+                        &earlier,
+                    )?;
+                }
             }
         }
         let is_known = |new: &Revision| {
-            self.state
-                .manifests
-                .iter()
-                .any(|it| it.current.as_ref().is_some_and(|it| it.has_same_content(new)))
+            self.state.manifests.iter().any(|manifest| {
+                manifest.current.as_ref().is_some_and(|current| current.has_same_content(new))
+            })
         };
-        let complete =
-            assignment.rollout.iter().flat_map(|it| &it.earlier).flat_map(|it| &it.bundles);
-        let is_proven = |new: &&AssignedBundle| complete.clone().any(|it| it.digest == new.digest);
-        let taken = due.map(|it| TakenRelease {
-            id: it.release(),
+        let complete = assignment
+            .rollout
+            .iter()
+            .flat_map(|rollout| &rollout.earlier)
+            .flat_map(|release| &release.bundles);
+        let is_proven =
+            |new: &&AssignedBundle| complete.clone().any(|bundle| bundle.digest == new.digest);
+        let taken = due.map(|assignment| TakenRelease {
+            id: assignment.release(),
             has_changes: !revisions.iter().all(is_known)
-                || (it.rollout.is_some() && !bundles.iter().all(is_proven)),
+                || (assignment.rollout.is_some() && !bundles.iter().all(is_proven)),
             answered_gate: None,
             soak_failure: None,
             // It may be a key that still logs in, so only a person dismisses it.
             not_undone: self.state.not_undone().cloned().collect(),
             notes: Vec::new(),
         });
-        let wanted =
-            due.map(|_| bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect());
+        let wanted = due.map(|_| {
+            bundles.iter().map(|bundle| bundle.owner.to_string()).zip(revisions).collect()
+        });
         drop(earlier);
         if taken.as_ref().is_some_and(|new| Some(new.id) != self.state.taken_release()) {
             self.state.taken = taken;
         }
-        let opened = self.open_gate(&assignment).map(|it| it.opened);
-        self.state.taken.iter_mut().for_each(|it| it.answered_gate = it.answered_gate.max(opened));
+        let opened = self.open_gate(&assignment).map(|gate| gate.opened);
+        self.state
+            .taken
+            .iter_mut()
+            .for_each(|taken| taken.answered_gate = taken.answered_gate.max(opened));
         let position =
             AssignmentPosition { release: assignment.release(), signed_at: assignment.signed_at };
         self.state.positions.entry(channel.to_owned()).or_default().insert(signer, position);
@@ -184,7 +202,7 @@ impl AgentRun<'_> {
         rollout
             .earlier
             .as_deref()
-            .filter(|earlier| taken.is_none_or(|it| it.pushed_at <= earlier.pushed_at))
+            .filter(|earlier| taken.is_none_or(|taken| taken.pushed_at <= earlier.pushed_at))
     }
 
     /// Returns the gate, if it holds for this assignment.
@@ -193,7 +211,7 @@ impl AgentRun<'_> {
     }
 
     fn is_gate_of(&self, gate: &Gate, assignment: &Assignment) -> bool {
-        let owners = Vec::from_iter(assignment.bundles.iter().map(|it| &it.owner));
+        let owners = Vec::from_iter(assignment.bundles.iter().map(|bundle| &bundle.owner));
         (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
             && (gate.signer == assignment.signer || self.check_key(&gate.signer, &owners).is_ok())
     }
@@ -211,11 +229,13 @@ impl AgentRun<'_> {
         owners: &[&OwnerName],
     ) -> Result<(), DistributionError> {
         let positions = self.state.positions.get(&assignment.channel).into_iter().flatten();
-        let mut positions =
-            positions.filter(|(key, _)| self.check_key(key, owners).is_ok()).map(|(_, it)| it);
+        let mut positions = positions
+            .filter(|(key, _)| self.check_key(key, owners).is_ok())
+            .map(|(_, assignment)| assignment);
         // A later signature does not help an earlier push: a registry may have had it renewed.
-        let Some(last) = positions.find(|it| {
-            (it.release.pushed_at, it.signed_at) > (assignment.pushed_at, assignment.signed_at)
+        let Some(last) = positions.find(|position| {
+            (position.release.pushed_at, position.signed_at)
+                > (assignment.pushed_at, assignment.signed_at)
         }) else {
             return Ok(());
         };
@@ -229,9 +249,13 @@ impl AgentRun<'_> {
     }
 
     fn stored_parts(&self) -> Vec<PartSource> {
-        let parts = |it: &Revision| {
-            Bundle::open(&self.directory.path_of(it)).and_then(|it| it.parts()).ok()
+        let parts = |revision: &Revision| {
+            Bundle::open(&self.directory.path_of(revision)).and_then(|bundle| bundle.parts()).ok()
         };
-        self.state.manifests.iter().filter_map(|it| parts(it.current.as_ref()?)).collect()
+        self.state
+            .manifests
+            .iter()
+            .filter_map(|manifest| parts(manifest.current.as_ref()?))
+            .collect()
     }
 }

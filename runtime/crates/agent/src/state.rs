@@ -147,7 +147,7 @@ impl ManifestState {
     }
 
     pub(crate) fn keeps_to_wanted(&self) -> bool {
-        self.current.as_ref().is_some_and(|it| it.has_same_content(&self.wanted))
+        self.current.as_ref().is_some_and(|current| current.has_same_content(&self.wanted))
     }
 }
 
@@ -215,8 +215,9 @@ impl Revision {
 
     /// Returns true if `other` is this one, or a renewal of it.
     fn is_same_push(&self, other: &Self) -> bool {
-        let push =
-            |it: &Self| if let Self::Bundle { release, .. } = it { release.pushed_at } else { 0 };
+        let push = |revision: &Self| {
+            if let Self::Bundle { release, .. } = revision { release.pushed_at } else { 0 }
+        };
         self.has_same_content(other) && push(self) == push(other)
     }
 
@@ -242,27 +243,30 @@ impl AgentState {
 
     /// Replaces what the source wants.
     pub(crate) fn want(&mut self, wanted: Vec<(String, Revision)>) {
-        let mut earlier =
-            BTreeMap::from_iter(self.manifests.drain(..).map(|it| (it.name.clone(), it)));
+        let mut earlier = BTreeMap::from_iter(
+            self.manifests.drain(..).map(|manifest| (manifest.name.clone(), manifest)),
+        );
         for (name, wanted) in wanted {
             // A manifest may move within a repository, or between git and releases.
-            let is_moved = |it: &&ManifestState| match wanted {
+            let is_moved = |state: &&ManifestState| match wanted {
                 Revision::Bundle { .. } => {
-                    it.last_run.as_ref().is_some_and(|run| run.owner.as_str() == name)
+                    state.last_run.as_ref().is_some_and(|run| run.owner.as_str() == name)
                 }
-                Revision::Commit { .. } => it.is_assigned,
+                Revision::Commit { .. } => state.is_assigned,
             };
-            let key =
-                earlier.get(&name).or(earlier.values().find(is_moved)).map(|it| it.name.clone());
-            self.manifests.push(match key.and_then(|it| earlier.remove(&it)) {
+            let key = earlier
+                .get(&name)
+                .or(earlier.values().find(is_moved))
+                .map(|manifest| manifest.name.clone());
+            self.manifests.push(match key.and_then(|key| earlier.remove(&key)) {
                 Some(it) => ManifestState {
                     name,
-                    failure: it.failure.filter(|_| it.wanted.has_same_content(&wanted)),
+                    failure: if it.wanted.has_same_content(&wanted) { it.failure } else { None },
                     is_held: it.is_held && it.wanted.is_same_push(&wanted),
                     // Another key may have signed the same bundle.
-                    current: it
-                        .current
-                        .map(|it| if it.has_same_content(&wanted) { wanted.clone() } else { it }),
+                    current: it.current.map(|current| {
+                        if current.has_same_content(&wanted) { wanted.clone() } else { current }
+                    }),
                     wanted,
                     is_assigned: true,
                     is_leaving: false,
@@ -271,36 +275,39 @@ impl AgentState {
                 None => ManifestState::new(name, wanted),
             });
         }
-        self.manifests.extend(earlier.into_values().map(|it| ManifestState {
+        self.manifests.extend(earlier.into_values().map(|manifest| ManifestState {
             is_leaving: true,
-            is_assigned: it.is_assigned && it.current.is_some(),
-            wanted: it.current.clone().unwrap_or(it.wanted),
-            ..it
+            is_assigned: manifest.is_assigned && manifest.current.is_some(),
+            wanted: manifest.current.clone().unwrap_or(manifest.wanted),
+            ..manifest
         }));
     }
 
     pub(crate) fn taken_release(&self) -> Option<ReleaseId> {
-        self.taken.as_ref().map(|it| it.id)
+        self.taken.as_ref().map(|taken| taken.id)
     }
 
     pub(crate) fn not_undone(&self) -> impl Iterator<Item = &String> {
-        self.taken.iter().flat_map(|it| &it.not_undone)
+        self.taken.iter().flat_map(|taken| &taken.not_undone)
     }
 
     /// Returns true if the node has taken a release whose rollout was open at the last run.
     pub(crate) fn is_soaking(&self) -> bool {
-        let open = self.accepted.as_ref().filter(|(_, it)| it.rollout.is_some());
-        open.is_some_and(|(_, it)| Some(it.release()) == self.taken_release())
+        let open = self.accepted.as_ref().filter(|(_, assignment)| assignment.rollout.is_some());
+        open.is_some_and(|(_, assignment)| Some(assignment.release()) == self.taken_release())
     }
 
     /// Returns true if each manifest keeps to the wanted release.
     pub(crate) fn is_settled(&self) -> bool {
-        self.manifests.iter().all(|it| !it.is_assigned || it.keeps_to_wanted())
+        self.manifests.iter().all(|manifest| !manifest.is_assigned || manifest.keeps_to_wanted())
     }
 
     pub(crate) fn revisions(&self) -> impl Iterator<Item = &Revision> {
-        let earlier = self.unsettled.iter().flat_map(|it| &it.earlier);
-        self.manifests.iter().flat_map(|it| it.current.iter().chain([&it.wanted])).chain(earlier)
+        let earlier = self.unsettled.iter().flat_map(|unsettled| &unsettled.earlier);
+        self.manifests
+            .iter()
+            .flat_map(|manifest| manifest.current.iter().chain([&manifest.wanted]))
+            .chain(earlier)
     }
 }
 
@@ -334,7 +341,7 @@ impl AgentDirectory {
     /// Creates the directory, and keeps other runs out while the file is open. Waits for one that runs.
     pub(crate) fn lock(&self) -> Result<File, CommandError> {
         private_directory::create_private(&self.revisions())
-            .map_err(|it| NodeError::from(StoreError::from(it)))?;
+            .map_err(|error| NodeError::from(StoreError::from(error)))?;
         let path = self.0.join("lock");
         let failed = |source| CommandError::Write { path: path.clone(), source };
         let file = File::create(&path).map_err(failed)?;
@@ -373,7 +380,7 @@ impl AgentDirectory {
 
     /// Deletes the revisions that the state does not name, and what a killed run has left.
     pub(crate) fn prune(&self, state: &AgentState) {
-        let kept = BTreeSet::from_iter(state.revisions().map(|it| self.path_of(it)));
+        let kept = BTreeSet::from_iter(state.revisions().map(|revision| self.path_of(revision)));
         for entry in fs::read_dir(self.revisions()).into_iter().flatten().flatten() {
             if !kept.contains(&entry.path()) {
                 let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));

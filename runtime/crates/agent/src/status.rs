@@ -18,7 +18,7 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
             .replace(".000", "")
     };
     let mut lines =
-        Vec::from_iter(state.pause.iter().map(|it| format!("the agent {}", it.message())));
+        Vec::from_iter(state.pause.iter().map(|pause| format!("the agent {}", pause.message())));
     match &state.last_agent_run {
         None => lines.push("the agent has not finished a run".to_owned()),
         Some(last) => {
@@ -30,29 +30,29 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
                 exit.as_str()
             ));
             lines.extend(
-                last.errors.iter().flat_map(|it| host_access::terminal::paragraph(" ", it, "    ")),
+                last.errors
+                    .iter()
+                    .flat_map(|error| host_access::terminal::paragraph(" ", error, "    ")),
             );
         }
     }
-    lines.extend(
-        state
-            .accepted
-            .iter()
-            .map(|(_, it)| format!("accepted: {}, valid until {}", it.title(), it.expiry())),
-    );
+    lines.extend(state.accepted.iter().map(|(_, assignment)| {
+        format!("accepted: {}, valid until {}", assignment.title(), assignment.expiry())
+    }));
     lines.extend(
         state
             .warnings_about_hotfixes()
-            .map(|it| format!("warning: {}", host_access::terminal::line(&it))),
+            .map(|warning| format!("warning: {}", host_access::terminal::line(&warning))),
     );
-    let accepted = state.accepted.as_ref().map(|(_, it)| it.release());
+    let accepted = state.accepted.as_ref().map(|(_, assignment)| assignment.release());
     if accepted.is_some() && accepted != state.taken_release() {
         lines.push("  its rollout has not reached this node".to_owned());
     }
     for ManifestState { name, wanted, current, last_run, is_assigned, is_current_undone, .. } in
         &state.manifests
     {
-        let current_title = current.as_ref().map_or("nothing yet".to_owned(), |it| it.title());
+        let current_title =
+            current.as_ref().map_or("nothing yet".to_owned(), |current| current.title());
         lines.push(match (is_assigned, is_current_undone) {
             (false, _) => format!("{name}: no longer assigned"),
             (_, true) => format!("{name}: {current_title} was rolled back by hand"),
@@ -61,11 +61,11 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
         lines.extend(
             current
                 .as_ref()
-                .is_none_or(|it| !it.has_same_content(wanted))
+                .is_none_or(|current| !current.has_same_content(wanted))
                 .then(|| format!("  not applied: {}", wanted.title())),
         );
         lines.extend(
-            last_run.iter().map(|it| format!("  last run: {}, {}", time(it.ended), it.summary)),
+            last_run.iter().map(|run| format!("  last run: {}, {}", time(run.ended), run.summary)),
         );
     }
     Ok(CommandResult::data(lines.join("\n") + "\n", json!({ "state": state })))

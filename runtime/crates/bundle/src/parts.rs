@@ -93,10 +93,15 @@ impl PartList {
         let own = BlobReference { digest: PartDigest::of(manifest), size: manifest.len() as u64 };
         let part = |digest: &[u8; 32], size: u64| (PartDigest::from_bytes(*digest), size);
         let mut sizes = BTreeMap::from([part(parsed.catalog.digest.bytes(), parsed.catalog.size)]);
-        sizes.extend(parsed.components.iter().map(|it| part(it.digest.bytes(), it.size)));
-        sizes.extend(parsed.assets.iter().map(|it| part(it.digest.bytes(), it.size)));
-        sizes.extend(parsed.secrets.iter().chain([&own]).map(|it| (it.digest, it.size)));
-        Ok(Self { sizes, secrets: parsed.secrets.map(|it| it.digest), manifest: own })
+        sizes.extend(
+            parsed
+                .components
+                .iter()
+                .map(|component| part(component.digest.bytes(), component.size)),
+        );
+        sizes.extend(parsed.assets.iter().map(|asset| part(asset.digest.bytes(), asset.size)));
+        sizes.extend(parsed.secrets.iter().chain([&own]).map(|part| (part.digest, part.size)));
+        Ok(Self { sizes, secrets: parsed.secrets.map(|part| part.digest), manifest: own })
     }
 
     /// Writes the archive. `copy` writes the content of a part, in the order of [`Self::sizes`].

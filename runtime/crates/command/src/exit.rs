@@ -133,7 +133,7 @@ impl Exit {
                 .rehearsal
                 .iter()
                 .flatten()
-                .filter(|it| it.kind == FindingKind::SharedFile)
+                .filter(|finding| finding.kind == FindingKind::SharedFile)
                 .count()
             > 0
         {

@@ -60,8 +60,10 @@ impl DraftChecker {
 
     /// Returns the description of a resource type, if there is a module for it.
     pub fn describe(&mut self, name: &str) -> Option<&Description> {
-        let name: TypeName =
-            name.parse().ok().filter(|_| self.modules().any(|known| known == name))?;
+        if !self.modules().any(|known| known == name) {
+            return None;
+        }
+        let name: TypeName = name.parse().ok()?;
         let (engine, modules) = (&self.engine, &self.request.modules);
         let describe = |name: &TypeName| {
             let modules = LoadedModules::from_paths(engine, modules).ok()?;

@@ -117,7 +117,9 @@ fn parse(path: &Path, format: &str, text: String) -> Result<VariableFile, Contro
 }
 
 fn extension(path: &Path) -> Option<&str> {
-    path.extension()?.to_str().filter(|it| ["age", "yaml", "yml", "json", "hcl"].contains(it))
+    path.extension()?
+        .to_str()
+        .filter(|extension| ["age", "yaml", "yml", "json", "hcl"].contains(extension))
 }
 
 fn is_of_sops(text: &str) -> bool {
@@ -141,7 +143,7 @@ fn read_without_keys(path: &Path, text: Option<String>) -> Result<VariableFile, 
             HiddenNames::Only(
                 document
                     .iter()
-                    .flat_map(|it| it.ordered_members())
+                    .flat_map(|document| document.ordered_members())
                     .map(|(name, _)| name.clone())
                     .collect(),
             )

@@ -83,7 +83,7 @@ pub fn fetch(
         }
         let files = open_directory(&directory)?;
         let mut lock = Lock::read(&files).map_err(failed)?;
-        let known = lock.roles.get(&repository.source()).filter(|_| !update).cloned();
+        let known = if update { None } else { lock.roles.get(&repository.source()).cloned() };
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
         let (locked, left_out) = match known {
             Some(locked) if !is_new => (locked, Vec::new()),
@@ -136,9 +136,9 @@ pub fn pin(
                 error.hint().iter().fold(error.to_string(), |text, hint| format!("{text}; {hint}")),
             )
         };
-        let checksum = known
-            .filter(|_| !update)
-            .map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
+        let pinned = if update { None } else { known };
+        let checksum =
+            pinned.map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
         lock.downloads.insert(address.clone(), checksum);
         write_lock(&directory, &lock).map_err(failed)?;
         Ok(PinnedDownload { address, checksum, is_new: known != Some(checksum) })

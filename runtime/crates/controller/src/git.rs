@@ -19,7 +19,8 @@ impl Checkout {
     /// Returns `None` outside a repository.
     pub fn around(directory: &Path) -> Option<Self> {
         let directory = directory.canonicalize().ok()?;
-        let root = directory.ancestors().find(|it| it.join(".git").exists())?.to_owned();
+        let root =
+            directory.ancestors().find(|ancestor| ancestor.join(".git").exists())?.to_owned();
         Some(Self { directory, root })
     }
 

@@ -31,7 +31,11 @@ impl HostBundle {
     pub fn safeguards(&self) -> Safeguards {
         Safeguards {
             has_steps: !self.steps.is_empty(),
-            has_health_checks: self.catalog.resources.iter().any(|it| !it.health.is_empty()),
+            has_health_checks: self
+                .catalog
+                .resources
+                .iter()
+                .any(|resource| !resource.health.is_empty()),
         }
     }
 
@@ -55,15 +59,17 @@ impl HostBundle {
         for resource in &self.catalog.resources {
             match &resource.state {
                 CatalogState::Compiled { semantics, .. } if semantics.sensitive => {
-                    private.extend(semantics.assets.iter().filter_map(|it| it.digest()));
+                    private.extend(semantics.assets.iter().filter_map(|asset| asset.digest()));
                 }
                 CatalogState::Deferred { sources, .. } => private.extend(sources.values()),
                 CatalogState::Compiled { .. } | CatalogState::Skipped => {}
             }
-            for options in resource.providers.iter().flat_map(|it| it.candidates.values()) {
+            for options in
+                resource.providers.iter().flat_map(|provider| provider.candidates.values())
+            {
                 match options {
                     ProviderOptions::Compiled { semantics, .. } if semantics.sensitive => {
-                        private.extend(semantics.assets.iter().filter_map(|it| it.digest()));
+                        private.extend(semantics.assets.iter().filter_map(|asset| asset.digest()));
                     }
                     ProviderOptions::Deferred { sources, .. } => private.extend(sources.values()),
                     ProviderOptions::Compiled { .. } | ProviderOptions::Refused { .. } => {}
@@ -91,14 +97,18 @@ impl HostBundle {
             let modules = (catalog.modules.get(type_name), catalog.providers.get(type_name));
             json!({ "resource": declared, "modules": modules, "inputs": [] })
         };
-        let managed = catalog.resources.iter().filter(|it| it.state != CatalogState::Skipped);
-        let mut declarations = BTreeMap::from_iter(managed.map(|it| (&it.id, declaration(it))));
-        let edges = catalog.edges.iter().map(|it| (it.dependent.clone(), json!(it.key())));
+        let managed =
+            catalog.resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
+        let mut declarations =
+            BTreeMap::from_iter(managed.map(|resource| (&resource.id, declaration(resource))));
+        let edges = catalog.edges.iter().map(|edge| (edge.dependent.clone(), json!(edge.key())));
         let secrets = self.secrets.iter();
         let secrets =
             secrets.filter_map(|(slot, value)| Some((slot.resource()?, json!(value.text()))));
         for (id, input) in edges.chain(secrets) {
-            let inputs = declarations.get_mut(&id).and_then(|it| it["inputs"].as_array_mut());
+            let inputs = declarations
+                .get_mut(&id)
+                .and_then(|declaration| declaration["inputs"].as_array_mut());
             inputs.into_iter().for_each(|inputs| inputs.push(input.clone()));
         }
         declarations
@@ -110,12 +120,12 @@ fn remove_spans(json: &mut Json) {
     let is_span = |text: &str| {
         let numbers = text.rsplit_once(':').and_then(|(_, end)| end.split_once('+'));
         numbers.is_some_and(|(column, length)| {
-            [column, length].iter().all(|it| it.parse::<u32>().is_ok())
+            [column, length].iter().all(|number| number.parse::<u32>().is_ok())
         })
     };
     match json {
         Json::Array(items) => {
-            items.get_mut(1).filter(|it| it.as_str().is_some_and(is_span)).map(Json::take);
+            items.get_mut(1).filter(|item| item.as_str().is_some_and(is_span)).map(Json::take);
             items.iter_mut().for_each(remove_spans);
         }
         Json::Object(members) => {

@@ -41,8 +41,8 @@ impl HostsFile {
     /// Returns `explicit`, or else `hosts.hcl` beside the manifest. The working directory counts without a manifest, or
     /// if its project contains the manifest.
     pub fn find(explicit: Option<&Path>, manifest: Option<&Path>) -> Self {
-        let beside = manifest.map(|it| manifest_directory(it).join(HOSTS_FILE));
-        let beside = beside.map(|it| it.strip_prefix(".").map_or(it.clone(), Path::to_owned));
+        let beside = manifest.map(|path| manifest_directory(path).join(HOSTS_FILE));
+        let beside = beside.map(|path| path.strip_prefix(".").map_or(path.clone(), Path::to_owned));
         let is_elsewhere = |path: &Path| {
             Project::around(Path::new(".")).confine(&manifest_directory(path)).is_err()
         };
@@ -87,7 +87,10 @@ impl HostsFile {
     pub fn is_stream(&self) -> bool {
         self.command().is_some()
             || (self.is_explicit
-                && self.path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()))
+                && self
+                    .path
+                    .metadata()
+                    .is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir()))
     }
 
     /// Returns the project with the inventory and its variables. A pipe lies in none, so its variables are beside the manifest.
@@ -129,8 +132,10 @@ impl HostsFile {
 
     /// Returns all files that [`Self::read`] may read. `None` if they are not known.
     pub(crate) fn inputs(&self) -> Option<Vec<PathBuf>> {
-        let variables =
-            self.variable_files().ok().filter(|_| !self.is_of_ansible() && !self.is_stream())?;
+        if self.is_of_ansible() || self.is_stream() {
+            return None;
+        }
+        let variables = self.variable_files().ok()?;
         let own = Some(self.path.clone()).filter(|path| path.symlink_metadata().is_ok());
         Some(own.into_iter().chain(variables.into_iter().map(|(_, path)| path)).collect())
     }
@@ -197,20 +202,23 @@ impl HostsFile {
             .args(
                 self.manifest_directory
                     .iter()
-                    .flat_map(|it| ["--playbook-dir".as_ref(), it.as_os_str()]),
+                    .flat_map(|directory| ["--playbook-dir".as_ref(), directory.as_os_str()]),
             )
             .env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
             .output();
         let list = list.map_err(|error| failed(spawn_error_message(&error)))?;
-        manifest::hosts_of_inventory(&list.stdout)
-            .ok()
-            .filter(|_| list.status.success())
-            .ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))
+        let hosts = if list.status.success() {
+            manifest::hosts_of_inventory(&list.stdout).ok()
+        } else {
+            None
+        };
+        hosts.ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))
     }
 
     /// Fails if variables lie beside the manifest, and the inventory does not.
     fn refuse_unread(&self, name: &str) -> Result<(), ControllerError> {
-        let Some(beside) = self.manifest_directory.as_ref().map(|it| it.join(name)) else {
+        let Some(beside) = self.manifest_directory.as_ref().map(|directory| directory.join(name))
+        else {
             return Ok(());
         };
         let expected = self.beside(name);

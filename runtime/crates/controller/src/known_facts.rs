@@ -80,7 +80,9 @@ impl OtherHosts for KnownFacts {
     fn facts(&self, name: &str) -> Result<OtherFacts, String> {
         let host = self.hosts.iter().find(|host| host.name == name);
         let host = host.ok_or_else(|| format!("unknown host `{name}`"))?;
-        if let Some(gather) = self.gather.as_ref().filter(|_| self.answer(name).is_none()) {
+        if let Some(gather) = self.gather.as_ref()
+            && self.answer(name).is_none()
+        {
             self.note(host, gather(host));
         }
         let reason = match self.answer(name) {

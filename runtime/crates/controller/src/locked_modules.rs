@@ -44,8 +44,9 @@ impl LockedModule {
 
     /// Returns true if all that a reviewer reads here is true for this module.
     pub(crate) fn describes(&self, module: &[u8]) -> bool {
-        let agrees = |it: ModuleMetadata| {
-            (&it.version, &it.signer, &it.requests) == (&self.version, &self.signer, &self.requests)
+        let agrees = |metadata: ModuleMetadata| {
+            (&metadata.version, &metadata.signer, &metadata.requests)
+                == (&self.version, &self.signer, &self.requests)
         };
         ComponentDigest::of(module) == self.digest
             && ModuleMetadata::verified(module).ok().flatten().is_some_and(agrees)
@@ -65,7 +66,8 @@ pub struct FetchedModule {
 impl FetchedModule {
     /// Returns why somebody must accept the upgrade. Empty if it needs nobody.
     pub fn concerns(&self) -> Vec<&'static str> {
-        let Some(earlier) = self.earlier.as_ref().filter(|it| it.digest != self.locked.digest)
+        let Some(earlier) =
+            self.earlier.as_ref().filter(|earlier| earlier.digest != self.locked.digest)
         else {
             return Vec::new();
         };
@@ -81,19 +83,27 @@ impl FetchedModule {
     /// Returns a line for each request that comes or goes, and for each attribute that may break a manifest.
     pub fn differences(&self) -> Vec<String> {
         let (new, none) = (&self.locked, BTreeSet::new());
-        let requests = self.earlier.as_ref().map_or(&none, |it| &it.requests);
+        let requests = self.earlier.as_ref().map_or(&none, |earlier| &earlier.requests);
         let mut lines =
-            Vec::from_iter(new.requests.difference(requests).map(|it| format!("+ {it}")));
-        lines.extend(requests.difference(&new.requests).map(|it| format!("- {it}")));
+            Vec::from_iter(new.requests.difference(requests).map(|request| format!("+ {request}")));
+        lines.extend(requests.difference(&new.requests).map(|request| format!("- {request}")));
         if let Some(earlier) = &self.earlier {
-            let name = |it: &str| it.trim_end_matches(REQUIRED).to_owned();
-            let names = BTreeSet::from_iter(new.attributes.iter().map(|it| name(it)));
-            let removed =
-                earlier.attributes.iter().map(|it| name(it)).filter(|it| !names.contains(it));
-            lines.extend(removed.map(|it| format!("- attribute `{it}`")));
-            let required =
-                new.attributes.difference(&earlier.attributes).filter(|it| it.ends_with(REQUIRED));
-            lines.extend(required.map(|it| format!("! attribute `{}` is now required", name(it))));
+            let name = |attribute: &str| attribute.trim_end_matches(REQUIRED).to_owned();
+            let names = BTreeSet::from_iter(new.attributes.iter().map(|attribute| name(attribute)));
+            let removed = earlier
+                .attributes
+                .iter()
+                .map(|attribute| name(attribute))
+                .filter(|name| !names.contains(name));
+            lines.extend(removed.map(|name| format!("- attribute `{name}`")));
+            let required = new
+                .attributes
+                .difference(&earlier.attributes)
+                .filter(|attribute| attribute.ends_with(REQUIRED));
+            lines.extend(
+                required
+                    .map(|attribute| format!("! attribute `{}` is now required", name(attribute))),
+            );
         }
         lines
     }
@@ -149,7 +159,7 @@ pub fn fetch_modules(
                 .with_hint("write the same address in both blocks")
                 .into());
         }
-        if let Some(expected) = block.signer.as_ref().filter(|it| **it != locked.signer) {
+        if let Some(expected) = block.signer.as_ref().filter(|signer| **signer != locked.signer) {
             let message = format!(
                 "the module `{name}` is signed by another key, {}, and not by {expected}",
                 locked.signer
@@ -211,13 +221,15 @@ fn fetch_module(
         earlier: earlier.cloned(),
         is_new,
     };
-    let has_copy = |it: &LockedModule| {
-        files.read_at_most(&it.path(name), it.size).is_ok_and(|copy| it.describes(&copy))
+    let has_copy = |module: &LockedModule| {
+        files
+            .read_at_most(&module.path(name), module.size)
+            .is_ok_and(|copy| module.describes(&copy))
     };
-    let is_current = |it: &&LockedModule| {
+    let is_current = |module: &&LockedModule| {
         !options.update
-            && it.source == source
-            && signer.as_ref().is_none_or(|key| *key == it.signer)
+            && module.source == source
+            && signer.as_ref().is_none_or(|key| *key == module.signer)
     };
     if let Some(locked) = earlier.filter(is_current) {
         if has_copy(locked) {
@@ -244,8 +256,9 @@ fn fetch_module(
         crate::describe_component(&bytes, request.builtins, request.cache.clone())?;
     let attributes = description.into_type().attributes.into_iter();
     let ModuleMetadata { version, signer, requests, .. } = metadata;
-    let attributes =
-        attributes.map(|it| it.name + if it.required { REQUIRED } else { "" }).collect();
+    let attributes = attributes
+        .map(|attribute| attribute.name + if attribute.required { REQUIRED } else { "" })
+        .collect();
     let locked = LockedModule {
         source,
         version,

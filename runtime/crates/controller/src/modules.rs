@@ -63,7 +63,7 @@ fn locate(
             let locked =
                 Lock::read(files).ok().and_then(|mut lock| lock.modules.remove(&block.name));
             let locked = locked
-                .filter(|it| it.source == reference.to_string())
+                .filter(|locked| locked.source == reference.to_string())
                 .ok_or(FileError::NotFound)?;
             Ok((locked.path(&block.name), Some(locked)))
         }
@@ -79,13 +79,13 @@ fn check_origin(
     let refused = |reason: String| {
         DistributionError::refused(format!("the module `{}` {reason}", block.name))
     };
-    if locked.is_some_and(|it| !it.describes(module)) {
+    if locked.is_some_and(|locked| !locked.describes(module)) {
         let error = refused(format!("in `{MODULES_DIRECTORY}` does not match `{LOCK_FILE}`"));
         return Err(error.with_hint("run `runtime fetch` with the same manifest").into());
     }
     let metadata = ModuleMetadata::verified(module)
         .map_err(|error| refused(format!("is not what was signed: {error}")))?;
-    match (&block.signer, metadata.map(|it| it.signer)) {
+    match (&block.signer, metadata.map(|metadata| metadata.signer)) {
         (Some(_), None) => {
             Err(refused("has no signature, but its block names a `signer`".to_owned()).into())
         }
@@ -110,7 +110,9 @@ fn user_of_replaced_builtin<'m>(
         return None;
     }
     let others = manifest.with_roles().filter(|part| lacks_block(part));
-    others.flat_map(|part| &part.resources).find(|it| it.id.type_name.as_str() == type_name)
+    others
+        .flat_map(|part| &part.resources)
+        .find(|resource| resource.id.type_name.as_str() == type_name)
 }
 
 impl LoadedModules {

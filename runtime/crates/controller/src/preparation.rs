@@ -169,7 +169,7 @@ impl Preparation {
             let decrypted =
                 request.hosts_file().read_decrypted(std::slice::from_ref(host), &request.keys)?;
             inputs.host(
-                decrypted.hosts.iter().find(|it| it.name == *name).unwrap_or(host),
+                decrypted.hosts.iter().find(|host| host.name == *name).unwrap_or(host),
                 &manifest,
             );
         }
@@ -232,7 +232,7 @@ impl Preparation {
     fn rollouts_of(&self, host: &Host) -> Vec<&RolloutBlock> {
         let holds = |rollout: &&RolloutBlock| {
             let hosts = self.inventory.select_known(&rollout.selector).unwrap_or_default();
-            rollout.selector == "all" || hosts.iter().any(|it| it.name == host.name)
+            rollout.selector == "all" || hosts.iter().any(|selected| selected.name == host.name)
         };
         self.manifest.rollouts.iter().filter(holds).collect()
     }
@@ -255,8 +255,11 @@ impl Preparation {
             Arc::clone(&self.files) as _,
         )
         .map_err(ControllerError::Manifest)?;
-        let steps: Option<Vec<_>> =
-            self.rollouts_of(host).into_iter().map(|it| evaluation.steps_alone(it)).collect();
+        let steps: Option<Vec<_>> = self
+            .rollouts_of(host)
+            .into_iter()
+            .map(|rollout| evaluation.steps_alone(rollout))
+            .collect();
         let steps = steps.ok_or_else(|| ControllerError::Manifest(evaluation.diagnostics()))?;
         Ok((self.manifest.name.clone(), steps.into_iter().flatten().collect()))
     }
@@ -305,7 +308,7 @@ impl Preparation {
             self.inputs.target_host().zip(self.inputs.other_hosts.as_ref()),
         ) {
             (TargetFacts::File(path), _) => Some(read_facts(path)?),
-            (_, Some((host, others))) => others.facts(&host.name).ok().map(|it| it.facts),
+            (_, Some((host, others))) => others.facts(&host.name).ok().map(|cached| cached.facts),
             (_, None) => None,
         };
         let acquire = self.acquirer(Arc::new(NoProgress))?;
@@ -319,7 +322,7 @@ impl Preparation {
     fn mistyped_variables(&self, host: &Host) -> impl Iterator<Item = Diagnostic> {
         let declared = &self.manifest.variables;
         host.variables.keys().filter(|name| !declared.contains_key(*name)).filter_map(|name| {
-            let unset = declared.keys().filter(|it| !host.variables.contains_key(*it));
+            let unset = declared.keys().filter(|variable| !host.variables.contains_key(*variable));
             let hint = suggest::mistyping(name, unset.map(String::as_str))?;
             let warning = Diagnostic::general(format!(
                 "the manifest has no variable `{name}`, which the host sets"
@@ -571,12 +574,13 @@ impl BundleContents {
     #[expect(clippy::disallowed_methods, reason = "compares the real paths of files")]
     pub(super) fn check_output(&self, output: &Path) -> Result<(), ControllerError> {
         let Ok(output) = output.canonicalize() else { return Ok(()) };
-        let size = output.metadata().ok().map(|it| it.len());
+        let size = output.metadata().ok().map(|metadata| metadata.len());
         let stored = self.compiled.assets.values().filter_map(|asset| match &asset.content {
             AssetLocation::Stored(stored) => Some(&stored.path),
             AssetLocation::Bytes(_) => None,
         });
-        let may_be_output = |path: &&PathBuf| path.metadata().ok().map(|it| it.len()) == size;
+        let may_be_output =
+            |path: &&PathBuf| path.metadata().ok().map(|metadata| metadata.len()) == size;
         let read = self.files.files_read();
         match stored
             .chain(&*read)

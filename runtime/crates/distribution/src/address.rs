@@ -146,7 +146,10 @@ mod tests {
             "https://ann:secret@example.org/a",
             "r.example/site:stable",
         ] {
-            assert!(text.parse::<Address>().is_err_and(|it| !it.contains("secret")), "{text}");
+            assert!(
+                text.parse::<Address>().is_err_and(|error| !error.contains("secret")),
+                "{text}"
+            );
         }
     }
 }

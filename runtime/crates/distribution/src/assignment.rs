@@ -107,14 +107,15 @@ pub struct NodeIdentity<'n> {
 
 impl AssignedBundle {
     fn is_for(&self, node: &NodeIdentity<'_>) -> bool {
-        let is_name =
-            |name: &String| ["hostname", "fqdn"].into_iter().any(|it| (node.fact)(it) == **name);
+        let is_name = |name: &String| {
+            ["hostname", "fqdn"].into_iter().any(|path| (node.fact)(path) == **name)
+        };
         let has_label = |label| {
             node.labels.contains(label)
-                || node.host.map_or_else(|| is_name(label), |it| it == label)
+                || node.host.map_or_else(|| is_name(label), |host| host == label)
         };
         self.labels.iter().all(has_label)
-            && (self.hosts.is_empty() || node.host.is_some_and(|it| self.hosts.contains(it)))
+            && (self.hosts.is_empty() || node.host.is_some_and(|host| self.hosts.contains(host)))
             && (self.audience.is_empty() || self.audience.iter().any(is_name))
             && self.facts.iter().all(|(path, value)| (node.fact)(path) == *value)
     }
@@ -134,7 +135,7 @@ impl AssignedBundle {
             Vec::from_iter(self.audience.union(&self.hosts).map(String::as_str)).join(" or ");
         let facts = self.facts.iter().map(|(path, value)| format!("{path} = {value}"));
         let conditions = self.labels.iter().cloned().chain([audience]).chain(facts);
-        match Vec::from_iter(conditions.filter(|it| !it.is_empty())).join(", ") {
+        match Vec::from_iter(conditions.filter(|condition| !condition.is_empty())).join(", ") {
             text if text.is_empty() => "all".to_owned(),
             text => host_access::terminal::line(&host_access::text::truncate(text, 200)),
         }
@@ -224,14 +225,17 @@ impl Assignment {
         &self,
         node: &NodeIdentity<'_>,
     ) -> Result<Vec<&AssignedBundle>, DistributionError> {
-        let mut selected = Vec::from_iter(self.bundles.iter().filter(|it| it.is_for(node)));
+        let mut selected = Vec::from_iter(self.bundles.iter().filter(|bundle| bundle.is_for(node)));
         let all = selected.clone();
-        selected.retain(|it| {
-            !all.iter()
-                .any(|other| other.owner == it.owner && other.is_within(it) && !it.is_within(other))
+        selected.retain(|bundle| {
+            !all.iter().any(|other| {
+                other.owner == bundle.owner && other.is_within(bundle) && !bundle.is_within(other)
+            })
         });
         for (index, first) in selected.iter().enumerate() {
-            if let Some(second) = selected[index + 1..].iter().find(|it| it.owner == first.owner) {
+            if let Some(second) =
+                selected[index + 1..].iter().find(|bundle| bundle.owner == first.owner)
+            {
                 let (title, owner, first, second) =
                     (self.title(), &first.owner, first.nodes(), second.nodes());
                 let message = format!(
@@ -260,13 +264,13 @@ mod tests {
     fn assignment(key: &SecretKey, bundles: &[&str]) -> Assignment {
         let bundle = |text: &&str| {
             let (systems, labels): (Vec<_>, Vec<_>) =
-                text.split(' ').skip(1).partition(|it| ["debian", "rocky"].contains(it));
+                text.split(' ').skip(1).partition(|word| ["debian", "rocky"].contains(word));
             AssignedBundle {
                 owner: text.split(' ').next().unwrap().parse().unwrap(),
                 digest: BundleDigest::of(text.as_bytes()),
                 labels: labels.into_iter().map(Into::into).collect(),
                 audience: BTreeSet::new(),
-                facts: systems.into_iter().map(|it| ("os.id".into(), it.into())).collect(),
+                facts: systems.into_iter().map(|system| ("os.id".into(), system.into())).collect(),
                 pack: Blob { digest: PartDigest::of(b""), size: 0 },
                 hosts: BTreeSet::new(),
             }
@@ -284,13 +288,15 @@ mod tests {
             &["base debian", "base rocky", "site", "site web", "site db", "site db web1"],
         );
         let selected = |labels: &[&str], hostname: &str| {
-            let labels = Vec::from_iter(labels.iter().map(|&it| it.to_owned()));
+            let labels = Vec::from_iter(labels.iter().map(|&label| label.to_owned()));
             let fact = |path: &str| if path == "os.id" { "rocky".into() } else { hostname.into() };
             let bundles =
                 all.bundles_for(&NodeIdentity { host: None, labels: &labels, fact: &fact }).ok()?;
             Some(
-                Vec::from_iter(bundles.iter().map(|it| format!("{}: {}", it.owner, it.nodes())))
-                    .join("; "),
+                Vec::from_iter(
+                    bundles.iter().map(|bundle| format!("{}: {}", bundle.owner, bundle.nodes())),
+                )
+                .join("; "),
             )
         };
         assert_eq!(selected(&[], "a").unwrap(), r#"base: os.id = "rocky"; site: all"#);

@@ -33,24 +33,25 @@ impl Registry {
         let mut document: Json = self.document(self.tag())?.ok_or_else(|| missing("image"))?;
         if let Some(variants) = document["manifests"].as_array() {
             let processor = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-            let fits = |it: &&Json| {
-                it["platform"]["os"] == "linux" && it["platform"]["architecture"] == processor
+            let fits = |manifest: &&Json| {
+                manifest["platform"]["os"] == "linux"
+                    && manifest["platform"]["architecture"] == processor
             };
             let digest = variants
                 .iter()
                 .find(fits)
-                .and_then(|it| it["digest"].as_str()?.parse::<PartDigest>().ok());
+                .and_then(|variant| variant["digest"].as_str()?.parse::<PartDigest>().ok());
             let digest = digest.ok_or_else(|| missing(&format!("image for linux/{processor}")))?;
             document = self.document(&digest.to_string())?.ok_or_else(|| missing("image"))?;
         }
         let manifest: OciManifest =
             serde_json::from_value(document).map_err(|_| missing("valid image"))?;
-        if manifest.layers.iter().fold(0, |sum, it| it.blob.size.saturating_add(sum))
+        if manifest.layers.iter().fold(0, |sum, layer| layer.blob.size.saturating_add(sum))
             > MAX_IMAGE_BYTES
         {
             return Err(missing(&format!("image within the limit of {MAX_IMAGE_BYTES} bytes")));
         }
-        Ok(manifest.layers.iter().map(|it| ImageLayer(it.blob)).collect())
+        Ok(manifest.layers.iter().map(|layer| ImageLayer(layer.blob)).collect())
     }
 
     /// Writes a layer to `output`, which the caller must discard after an error.

@@ -33,14 +33,16 @@ pub struct ModuleInterfaces {
 /// Returns true if a tag such as `1.2` can have this version. One such as `latest` can have any.
 fn tag_allows(tag: &str, version: &Version) -> bool {
     let is_version =
-        Version::parse(tag).is_ok() || tag.split('.').all(|it| it.parse::<u64>().is_ok());
-    !is_version || tag == version.to_string() || series_tags(version).iter().any(|it| it == tag)
+        Version::parse(tag).is_ok() || tag.split('.').all(|number| number.parse::<u64>().is_ok());
+    !is_version
+        || tag == version.to_string()
+        || series_tags(version).iter().any(|series| series == tag)
 }
 
 /// Returns the tags that follow the newest version of a series: `1.3` and `1`.
 fn series_tags(version: &Version) -> Vec<String> {
     let tags = [format!("{}.{}", version.major, version.minor), version.major.to_string()];
-    tags.into_iter().filter(|_| version.pre.is_empty()).collect()
+    if version.pre.is_empty() { tags.into_iter().collect() } else { Vec::new() }
 }
 
 impl Registry {
@@ -82,7 +84,9 @@ impl Registry {
 
     fn read_module(&self, blob: &Blob) -> Result<SignedModule, DistributionError> {
         let bytes = self.read_blob(blob, "the module", MAX_COMPONENT_BYTES)?;
-        match ModuleMetadata::verified(&bytes).and_then(|it| it.ok_or(SignatureError::Missing)) {
+        match ModuleMetadata::verified(&bytes)
+            .and_then(|metadata| metadata.ok_or(SignatureError::Missing))
+        {
             Ok(metadata) => Ok(SignedModule { bytes, metadata }),
             Err(error) => {
                 Err(DistributionError::refused(format!("the module `{}`: {error}", self.address)))
@@ -120,14 +124,16 @@ impl Registry {
         };
         let mut tags = vec![version.to_string()];
         for tag in series_tags(&version) {
-            let newest = self.module_with_tag(&tag)?.map(|it| it.metadata);
-            if let Some(other) = newest.as_ref().filter(|it| it.name != module.metadata.name) {
+            let newest = self.module_with_tag(&tag)?.map(|module| module.metadata);
+            if let Some(other) =
+                newest.as_ref().filter(|newest| newest.name != module.metadata.name)
+            {
                 let message =
                     format!("the repository of `{}` has the module `{}`", self.address, other.name);
                 return Err(DistributionError::refused(message)
                     .with_hint("use one repository for each module"));
             }
-            tags.extend(newest.is_none_or(|it| it.version <= version).then_some(tag));
+            tags.extend(newest.is_none_or(|newest| newest.version <= version).then_some(tag));
         }
         let layer = self.put_blob(|file| file.write_all(&module.bytes))?;
         let config = serde_json::json!({

@@ -34,8 +34,10 @@ impl Registry {
         parts
             .copy(&parts.digest(), &mut manifest)
             .map_err(DistributionError::io("read the bundle"))?;
-        let sizes =
-            PartList::parse(&manifest)?.sizes.into_iter().filter(|(it, _)| *it != parts.digest());
+        let sizes = PartList::parse(&manifest)?
+            .sizes
+            .into_iter()
+            .filter(|(digest, _)| *digest != parts.digest());
         let (separate, packed): (Vec<_>, Vec<_>) = sizes.partition(|(digest, size)| {
             *size >= MIN_BLOB_BYTES
                 || components.contains(&ComponentDigest::from_bytes(*digest.bytes()))
@@ -74,18 +76,18 @@ impl Registry {
         };
         let write_failed = || DistributionError::io(format!("write `{}`", path.display()));
         let directory =
-            path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+            path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let mut pack = tempfile::tempfile_in(directory).map_err(write_failed())?;
         self.copy_blob(&assigned.pack, &subject, &mut pack)?;
         pack.rewind().map_err(write_failed())?;
         let mut pack = GzDecoder::new(pack);
         let manifest = read_manifest(&mut pack)
             .ok()
-            .filter(|it| PartDigest::of(it).bytes() == assigned.digest.bytes());
+            .filter(|bytes| PartDigest::of(bytes).bytes() == assigned.digest.bytes());
         let manifest = manifest.ok_or_else(not_signed)?;
         let list = PartList::parse(&manifest)?;
         if list.secrets.is_some()
-            || list.sizes.values().fold(0, |sum: u64, it| sum.saturating_add(*it))
+            || list.sizes.values().fold(0, |sum: u64, size| sum.saturating_add(*size))
                 > MAX_BUNDLE_BYTES
         {
             return Err(not_signed());
@@ -105,7 +107,9 @@ impl Registry {
                 builtins.with_digest(&ComponentDigest::from_bytes(*digest.bytes()))
             {
                 output.write_all(builtin.bytes())
-            } else if let Some(source) = earlier.iter().find(|it| it.size(digest) == Some(size)) {
+            } else if let Some(source) =
+                earlier.iter().find(|source| source.size(digest) == Some(size))
+            {
                 source.copy(digest, output)
             } else {
                 self.copy_blob(&blob, &subject, output).map_err(io::Error::other)
@@ -118,7 +122,7 @@ impl Registry {
         if bundle.digest() != assigned.digest || bundle.catalog()?.owner != assigned.owner {
             return Err(not_signed());
         }
-        staged.persist(path).map(drop).map_err(|it| write_failed()(it.error))
+        staged.persist(path).map(drop).map_err(|error| write_failed()(error.error))
     }
 }
 

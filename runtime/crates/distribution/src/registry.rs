@@ -242,11 +242,11 @@ fn open_regular(path: &Path) -> io::Result<File> {
 fn write_public(path: &Path, content: impl Read) -> io::Result<()> {
     let directory = path.parent().unwrap_or(path);
     #[cfg(unix)]
-    let missing = Vec::from_iter(directory.ancestors().take_while(|it| !it.exists()));
+    let missing = Vec::from_iter(directory.ancestors().take_while(|path| !path.exists()));
     fs::create_dir_all(directory)?;
     // The user of a web server must get in, whatever the umask.
     #[cfg(unix)]
-    for created in missing.iter().filter(|it| it.exists()) {
+    for created in missing.iter().filter(|path| path.exists()) {
         fs::set_permissions(created, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
     }
     private_directory::replace(path, content, 0o644, Durability::Synced)

@@ -52,7 +52,8 @@ impl RegistryApi {
             Url::parse(&text).expect("the reference is valid")
         };
         let name = url("http").host_str().unwrap_or_default().replace(['[', ']'], "");
-        let is_local = name == "localhost" || name.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+        let is_local =
+            name == "localhost" || name.parse().is_ok_and(|addr: IpAddr| addr.is_loopback());
         let base = RefCell::new(url(if reference.is_plain || is_local { "http" } else { "https" }));
         Self { client, reference, base, authorization: RefCell::default() }
     }
@@ -104,7 +105,9 @@ impl RegistryApi {
         let mut request = Request::builder()
             .method(method)
             .header(header::ACCEPT, format!("{MANIFEST_TYPE}, {IMAGE_TYPES}"));
-        if let Some(value) = self.authorization.borrow().as_ref().filter(|_| self.is_own(url)) {
+        if let Some(value) = self.authorization.borrow().as_ref()
+            && self.is_own(url)
+        {
             request = request.header(header::AUTHORIZATION, value);
         }
         match payload {
@@ -126,8 +129,8 @@ impl RegistryApi {
 
     fn login_hint(&self) -> String {
         let path = self.client.settings.docker_config.as_ref();
-        let path =
-            path.map_or("Docker's configuration".to_owned(), |it| format!("`{}`", it.display()));
+        let path = path
+            .map_or("Docker's configuration".to_owned(), |path| format!("`{}`", path.display()));
         format!(
             "check the name, and the login in {path}: `docker login {}` writes it",
             self.reference.registry
@@ -171,7 +174,8 @@ impl RegistryApi {
         };
         let challenges = challenge.header(header::WWW_AUTHENTICATE).unwrap_or_default();
         let challenges = http_auth::parse_challenges(challenges).unwrap_or_default();
-        let Some(bearer) = challenges.iter().find(|it| it.scheme.eq_ignore_ascii_case("bearer"))
+        let Some(bearer) =
+            challenges.iter().find(|challenge| challenge.scheme.eq_ignore_ascii_case("bearer"))
         else {
             return basic.ok_or_else(|| denied("demands a login"));
         };
@@ -200,9 +204,9 @@ impl RegistryApi {
             self.client.send(&url, request, form, deadline)?
         } else {
             url.query_pairs_mut().extend_pairs(query);
-            let request = basic
-                .iter()
-                .fold(Request::builder(), |it, value| it.header(header::AUTHORIZATION, value));
+            let request = basic.iter().fold(Request::builder(), |builder, value| {
+                builder.header(header::AUTHORIZATION, value)
+            });
             self.client.send(&url, request, (), deadline)?
         };
         let answer = answer.success().map_err(|error| error.with_hint(self.login_hint()))?;

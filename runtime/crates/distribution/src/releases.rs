@@ -111,8 +111,10 @@ impl Registry {
     ) -> Result<(Assignment, Vec<AssignedBundle>), DistributionError> {
         self.require_writable()?;
         for (index, BundleUpload { assigned: new, .. }) in bundles.iter().enumerate() {
-            let mut earlier = bundles[..index].iter().map(|it| &it.assigned);
-            if earlier.any(|it| it.owner == new.owner && it.is_within(new) && new.is_within(it)) {
+            let mut earlier = bundles[..index].iter().map(|bundle| &bundle.assigned);
+            if earlier.any(|bundle| {
+                bundle.owner == new.owner && bundle.is_within(new) && new.is_within(bundle)
+            }) {
                 return Err(DistributionError::Usage {
                     message: format!("two bundles of `{}` are for the same nodes: {}", new.owner, new.nodes()),
                     hint: "name the label of each, as in `web=web.wasm.tar`, or compile each with `--target`".to_owned(),
@@ -130,17 +132,19 @@ impl Registry {
         for bundle in bundles {
             let pack = self.put_bundle(bundle, &mut assignment.parts)?;
             assignment.bundles.push(AssignedBundle { pack, ..bundle.assigned.clone() });
-            let builtins =
-                bundle.components.iter().filter(|it| options.builtins.with_digest(it).is_some());
+            let builtins = bundle
+                .components
+                .iter()
+                .filter(|component| options.builtins.with_digest(component).is_some());
             assignment.builtins.extend(builtins);
         }
         assignment.rollout = options.is_for_fleet.then(|| OpenRollout {
-            earlier: last
-                .clone()
-                .and_then(|it| it.rollout.clone().map_or(Some(Box::new(it)), |it| it.earlier)),
+            earlier: last.clone().and_then(|last| {
+                last.rollout.clone().map_or(Some(Box::new(last)), |rollout| rollout.earlier)
+            }),
         });
         adjust(&mut assignment);
-        let mut dropped = last.map(|it| it.bundles).unwrap_or_default();
+        let mut dropped = last.map(|release| release.bundles).unwrap_or_default();
         dropped.retain(|old| {
             !assignment.bundles.iter().any(|new| new.owner == old.owner && new.labels == old.labels)
         });
@@ -195,19 +199,24 @@ impl Registry {
             }
             newest => newest?,
         };
-        let refusal = newest.as_ref().and_then(|(_, it)| self.check_origin(it, options).err());
-        if let Some(error) =
-            refusal.as_ref().filter(|_| options.number.is_none() && !options.is_for_fleet)
+        let refusal = newest
+            .as_ref()
+            .and_then(|(_, assignment)| self.check_origin(assignment, options).err());
+        if let Some(error) = refusal.as_ref()
+            && options.number.is_none()
+            && !options.is_for_fleet
         {
             let hint = error.hint().unwrap_or_default();
             return Err(DistributionError::refused(error.to_string()).with_hint(format!(
                 "{hint}; or, to replace it, pass a `--number` above your last"
             )));
         }
-        let counted = newest.as_ref().filter(|_| refusal.is_none() || options.is_for_fleet);
-        next.number = self.next_number(counted.map(|(_, it)| it), options)?;
+        let counted =
+            if refusal.is_none() || options.is_for_fleet { newest.as_ref() } else { None };
+        next.number = self.next_number(counted.map(|(_, assignment)| assignment), options)?;
         let last = self.last_trusted(counted.map(|(blob, _)| *blob), options)?;
-        next.pushed_at = time_after(last.as_ref().map_or(0, |(_, it)| it.pushed_at));
+        next.pushed_at =
+            time_after(last.as_ref().map_or(0, |(_, assignment)| assignment.pushed_at));
         next.history.push((next.release(), description));
         if let Some((blob, last)) = &last {
             next.history.extend(last.history.iter().take(MAX_HISTORY).cloned());
@@ -328,7 +337,7 @@ impl Registry {
                 return refused(format!("{} exists already", last.title()));
             }
             (Some(number), _) => number,
-            (None, last) => last.map_or(1, |it| it.number.saturating_add(1)),
+            (None, last) => last.map_or(1, |last| last.number.saturating_add(1)),
         };
         // Somebody may have moved the tag back, or deleted it.
         if matches!(self.address, Address::Registry(_))
@@ -369,11 +378,14 @@ impl Registry {
             self.put_blob(|file| file.write_all(signed.as_bytes()))?.with_type(ASSIGNMENT_TYPE);
         let digest = config.blob.digest;
         // A registry keeps and copies only the blobs that a manifest names.
-        let earlier = assignment.rollout.iter().filter_map(|it| it.earlier.as_deref());
+        let earlier = assignment.rollout.iter().filter_map(|rollout| rollout.earlier.as_deref());
         let releases = earlier.chain([&assignment]);
-        let packs =
-            releases.clone().flat_map(|it| &it.bundles).map(|it| it.pack.with_type(PACK_TYPE));
-        let parts = releases.flat_map(|it| &it.parts).map(|it| it.with_type(PART_TYPE));
+        let packs = releases
+            .clone()
+            .flat_map(|release| &release.bundles)
+            .map(|bundle| bundle.pack.with_type(PACK_TYPE));
+        let parts =
+            releases.flat_map(|release| &release.parts).map(|part| part.with_type(PART_TYPE));
         let layers = Vec::from_iter(BTreeSet::from_iter(packs.chain(parts)));
         let manifest = OciManifest { config, layers }.to_bytes(Some(RELEASE_TYPE));
         self.put_manifest(self.tag(), &manifest)?;
@@ -382,7 +394,7 @@ impl Registry {
         }
         // No registry can compare and swap. Of two pushes at the same time, the one that was replaced fails.
         std::thread::sleep(READ_BACK_DELAY);
-        if self.manifest(self.tag())?.is_none_or(|it| it.config.blob.digest != digest) {
+        if self.manifest(self.tag())?.is_none_or(|manifest| manifest.config.blob.digest != digest) {
             let message = format!("another push has replaced {}", assignment.title());
             return Err(DistributionError::refused(message)
                 .with_hint("push again, if yours is the newer one"));
@@ -403,7 +415,7 @@ impl BundleUpload {
         upload.assigned.labels = if labels.is_empty() {
             catalog.host.into_iter().collect()
         } else {
-            labels.iter().filter(|it| *it != "all").cloned().collect()
+            labels.iter().filter(|label| *label != "all").cloned().collect()
         };
         upload.assigned.audience = catalog.audience.into_iter().collect();
         upload.assigned.facts = catalog.target_facts;
@@ -442,7 +454,8 @@ impl BundleUpload {
             facts,
             pack: Blob { digest: PartDigest::of(b""), size: 0 },
         };
-        let components = catalog.components().into_iter().map(|(_, it)| it.component).collect();
+        let components =
+            catalog.components().into_iter().map(|(_, module)| module.component).collect();
         Ok(Self { assigned, parts, components })
     }
 }

@@ -230,7 +230,11 @@ pub(super) fn peer(peer: &Peer, own_type: &TypeName) -> WitPeer {
     let visible = *own_type == peer.id.type_name;
     WitPeer {
         id: resource_id(&peer.id),
-        desired: peer.desired.as_ref().filter(|_| visible).map(|desired| desired.text().to_owned()),
+        desired: if visible {
+            peer.desired.as_ref().map(|desired| desired.text().to_owned())
+        } else {
+            None
+        },
         claims: peer.claims.iter().map(wit_claim).collect(),
         effects: peer.effects.iter().map(wit_effect).collect(),
         affected_paths: peer.affected_paths.iter().map(|path| path.0.clone()).collect(),

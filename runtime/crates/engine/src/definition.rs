@@ -51,8 +51,8 @@ impl<K: ComponentWorld> Component<K> {
         let mut store = Store::new(self.wasmtime(), DefinitionState::new());
         store.limiter(|state| &mut state.limiter);
         store.set_hostcall_fuel(HOSTCALL_BYTES);
-        clock::limit_processor_time(&mut store, self.definition_deadline(), |it| {
-            it.evaluation_time
+        clock::limit_processor_time(&mut store, self.definition_deadline(), |data| {
+            data.evaluation_time
         });
         match self.instantiate_definition(&mut store) {
             Ok((instance, guest)) => {
@@ -81,7 +81,7 @@ impl<K: ComponentWorld> Session<K> {
         self.store.data_mut().hide_inputs();
         (self.function, self.started) = (function, Instant::now());
         let limit = self.component.definition_deadline();
-        clock::limit_processor_time(&mut self.store, limit, |it| it.evaluation_time);
+        clock::limit_processor_time(&mut self.store, limit, |data| data.evaluation_time);
     }
 
     /// Asks the component to describe itself. The inner error says why the host cannot use the

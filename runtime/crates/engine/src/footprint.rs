@@ -56,7 +56,8 @@ fn claim_of(effect: &Effect) -> Claim {
 
 fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
     if effect.domain == SECRET {
-        let form = effect.key.to_string().parse::<SecretForm>().map_err(|it| it.to_string())?;
+        let form =
+            effect.key.to_string().parse::<SecretForm>().map_err(|error| error.to_string())?;
         let (key, actions) = (form.to_string().as_str().into(), vec!["read".to_owned()]);
         let qualifier = effect.qualifier.as_deref().map(crate::convert::message);
         return Ok(Effect { key, actions, qualifier, ..effect });

@@ -280,9 +280,11 @@ impl Attempt {
                     planned: planned
                         .map_err(|message| self.contract_violation(FUNCTION, message))?,
                     validation: needed.validation.map(translate::validation),
-                    stable_id: needed
-                        .stable_id
-                        .filter(|_| self.module.description().selectors.stable_id.is_some()),
+                    stable_id: if self.module.description().selectors.stable_id.is_some() {
+                        needed.stable_id
+                    } else {
+                        None
+                    },
                     observed,
                     requests,
                     needs_reboot: needed.needs_reboot,
@@ -470,7 +472,7 @@ impl Attempt {
             Ok(answer) => answer.map_err(translate::lifecycle_error).map_err(|mut error| {
                 if self.host().has_read_secret() {
                     let of_host = self.host().last_error.take().filter(|last| error.diagnostic.message.contains(last));
-                    let attribute = error.diagnostic.attribute.as_ref().filter(|_| of_host.is_none() && self.host().adds_secret);
+                    let attribute = if of_host.is_none() && self.host().adds_secret {error.diagnostic.attribute.as_ref()} else { None };
                     let hint = attribute
                         .map(|name| format!("it is about `{name}`: the reference of the type says what its values may contain"));
                     let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD_MESSAGE.to_owned());

@@ -188,8 +188,8 @@ fn check_selectors(description: &Description) -> Result<(), String> {
                     || !comparable(&block.attributes, inner)
             }
             None => {
-                let has_keys = |it: &Attribute| {
-                    matches!(it.attribute_type, AttributeType::Map(_) | AttributeType::Any)
+                let has_keys = |attribute: &Attribute| {
+                    matches!(attribute.attribute_type, AttributeType::Map(_) | AttributeType::Any)
                 };
                 inner.is_empty()
                     || !comparable(&description.attributes, outer)

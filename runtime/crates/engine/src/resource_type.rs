@@ -332,7 +332,12 @@ impl TypeSession {
     pub fn test_view(&mut self, desired: &Json) -> Result<TestedState, DefinitionError> {
         self.begin("test-view");
         let Some(guest) = self.optional(|exports| &exports.test_view)? else {
-            let names = self.component.description().attributes.iter().map(|it| it.name.clone());
+            let names = self
+                .component
+                .description()
+                .attributes
+                .iter()
+                .map(|attribute| attribute.name.clone());
             let field =
                 |name: String| (name.clone(), desired.get(name).cloned().unwrap_or_default());
             return Ok(TestedState { attributes: names.map(field).collect(), content: None });

@@ -24,8 +24,9 @@ pub(super) fn has_export(component: &Component, interface: &str) -> bool {
 
 /// Returns the major and minor version of an interface of the contract.
 fn contract_version(interface: &str) -> Option<(u32, u32)> {
-    let name =
-        ["runtime:host/", "runtime:module/"].iter().find_map(|it| interface.strip_prefix(it))?;
+    let name = ["runtime:host/", "runtime:module/"]
+        .iter()
+        .find_map(|prefix| interface.strip_prefix(prefix))?;
     let mut numbers = name.split_once('@')?.1.split('.');
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
@@ -39,7 +40,8 @@ pub(super) fn check(component: &Component, digest: ComponentDigest) -> Result<()
     if let Some(&(major, minor)) = versions.iter().find(|(major, _)| *major != CONTRACT_VERSION.0) {
         return Err(EngineError::OtherContract { digest, major, minor });
     }
-    let Some((major, minor)) = versions.into_iter().max().filter(|it| *it > CONTRACT_VERSION)
+    let Some((major, minor)) =
+        versions.into_iter().max().filter(|version| *version > CONTRACT_VERSION)
     else {
         return Ok(());
     };

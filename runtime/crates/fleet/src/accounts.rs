@@ -73,7 +73,7 @@ impl Seed {
     /// Returns a new user of this account, who cannot delete a hold or a report.
     pub(crate) fn new_user(&self, name: &str) -> Credentials {
         let denied = ["DELETE", "UPDATE", "PURGE", "RESTORE", "MSG.DELETE"]
-            .map(|it| format!("$JS.API.STREAM.{it}.>"));
+            .map(|verb| format!("$JS.API.STREAM.{verb}.>"));
         let claims = json!({ "type": "user", "subs": -1, "data": -1, "payload": -1, "pub": { "deny": denied } });
         let seed = Self::of(&KeyPair::new_user());
         Credentials {
@@ -101,7 +101,8 @@ impl Credentials {
     }
 
     pub(crate) fn parse(file: &str) -> crate::Result<Self> {
-        let line = |start| Some(file.lines().find(|it| it.starts_with(start))?.trim().to_owned());
+        let line =
+            |start| Some(file.lines().find(|line| line.starts_with(start))?.trim().to_owned());
         let parse = || {
             let seed = Seed::try_from(line("SU")?).ok()?;
             Some(Self { user: seed.public_key(), token: line("ey")?, seed: seed.0 })
@@ -131,7 +132,7 @@ impl Accounts {
             }
             claims["limits"]["wildcards"] = true.into();
             claims["revocations"] =
-                json!(BTreeMap::from_iter(revoked.iter().map(|it| (it, FOR_EVER))));
+                json!(BTreeMap::from_iter(revoked.iter().map(|key| (key, FOR_EVER))));
             (key.public_key(), self.operator.token(&key.public_key(), name, claims, issued))
         };
         [

@@ -119,7 +119,7 @@ impl Login {
         let key = Arc::clone(&self.key);
         // A server chooses the nonce, and must not get a signature of a report that way.
         let sign = move |nonce: Vec<u8>| {
-            let signature = key.sign(&nonce).ok().filter(|_| !nonce.starts_with(b"{"));
+            let signature = if !nonce.starts_with(b"{") { key.sign(&nonce).ok() } else { None };
             std::future::ready(signature.ok_or_else(|| AuthError::new("invalid nonce")))
         };
         let delay = |attempts: usize| match attempts {
@@ -212,7 +212,7 @@ impl Broker {
 
     pub(crate) async fn create_streams(&self, replicas: usize) -> Result<()> {
         const SECOND: u64 = 1_000_000_000;
-        let bucket = |it: Bucket| json!({ "name": format!("KV_{}", it.0), "subjects": [it.subject(">")], "max_msgs_per_subject": 1 });
+        let bucket = |bucket: Bucket| json!({ "name": format!("KV_{}", bucket.0), "subjects": [bucket.subject(">")], "max_msgs_per_subject": 1 });
         let mut history = bucket(HISTORY);
         (history["max_msgs_per_subject"], history["duplicate_window"]) =
             (MAX_REPORTS.into(), (3_600 * SECOND).into());
@@ -237,8 +237,9 @@ impl Broker {
                     let revision = message
                         .headers
                         .as_ref()
-                        .and_then(|it| it.get_last(async_nats::header::NATS_SEQUENCE));
-                    let revision = revision.and_then(|it| it.as_str().parse().ok()).unwrap_or(0);
+                        .and_then(|headers| headers.get_last(async_nats::header::NATS_SEQUENCE));
+                    let revision =
+                        revision.and_then(|revision| revision.as_str().parse().ok()).unwrap_or(0);
                     Ok(Entry { revision, value: message.payload.into(), ..Entry::default() })
                 }
                 Some(StatusCode::NOT_FOUND) => Ok(Entry::default()),
@@ -264,7 +265,7 @@ impl Broker {
             );
         }
         let answer = self.call(subject, headers, value, WRONG_REVISION).await?;
-        Ok(answer["seq"].as_u64().filter(|_| answer["error"].is_null()))
+        Ok(if answer["error"].is_null() { answer["seq"].as_u64() } else { None })
     }
 
     /// Replaces the token of an account on all servers, which close the connections that it revokes.
@@ -278,7 +279,7 @@ impl Broker {
         let id = runtime_model::digest::BundleDigest::of(signed).hex();
         let mut headers = HeaderMap::new();
         headers.insert(async_nats::header::NATS_MESSAGE_ID, &id[..32]);
-        if NodeReport::verified(signed, node).is_some_and(|it| it.state.is_eventful()) {
+        if NodeReport::verified(signed, node).is_some_and(|report| report.state.is_eventful()) {
             self.call(&HISTORY.subject(node.as_str()), headers.clone(), signed, 0).await?;
         }
         self.call(&LAST_REPORTS.subject(node.as_str()), headers, signed, 0).await.map(drop)
@@ -315,7 +316,7 @@ impl Broker {
         Ok(message["seq"].as_u64().map(|revision| Entry {
             subject: message["subject"].as_str().unwrap_or_default().to_owned(),
             revision,
-            value: data.and_then(|it| BASE64_STANDARD.decode(it).ok()).unwrap_or_default(),
+            value: data.and_then(|data| BASE64_STANDARD.decode(data).ok()).unwrap_or_default(),
         }))
     }
 }

@@ -140,8 +140,8 @@ impl FleetDirectory {
         }
         let credentials = accounts.fleet.new_user(&name);
         files::write(&path.join(LOGIN_FILE), credentials.to_file().as_bytes(), PRIVATE)?;
-        let (signing, signer) =
-            SecretKey::generate(None).map_err(|it| DistributionError::refused(it.to_string()))?;
+        let (signing, signer) = SecretKey::generate(None)
+            .map_err(|error| DistributionError::refused(error.to_string()))?;
         let root = RootKeys { accounts, ca: ca_key, signing: signing.to_string() };
         files::write_json(&path.join(ROOT_FILE), &root, PRIVATE)?;
         let operators = [(name, Operator { key, login: credentials.user })].into();
@@ -280,7 +280,7 @@ impl FleetDirectory {
 
     pub async fn remove_nodes(&mut self, nodes: &[Enrolment]) -> Result<()> {
         let revoke = |list: &mut KeyList, _: &Accounts| {
-            list.revoked.extend(nodes.iter().map(|it| it.id().as_str().to_owned()));
+            list.revoked.extend(nodes.iter().map(|node| node.id().as_str().to_owned()));
             Ok(())
         };
         let broker = self.change_keys(revoke).await?;

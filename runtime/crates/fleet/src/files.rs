@@ -64,8 +64,8 @@ pub(crate) fn list(directory: &Path) -> Result<Vec<PathBuf>> {
         entries => entries.and_then(Iterator::collect::<std::io::Result<Vec<_>>>),
     };
     let entries = entries.map_err(failed("read", directory))?.into_iter();
-    let visible = entries.filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
-    let mut paths = Vec::from_iter(visible.map(|it| it.path()));
+    let visible = entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    let mut paths = Vec::from_iter(visible.map(|entry| entry.path()));
     paths.sort();
     Ok(paths)
 }
@@ -78,9 +78,11 @@ pub(crate) fn modified(path: &Path) -> Option<std::time::SystemTime> {
 #[cfg(unix)]
 pub(crate) fn is_private(path: &Path) -> bool {
     use std::os::unix::fs::MetadataExt as _;
-    let owner = path.parent().and_then(|it| it.metadata().ok()).map(|it| it.uid());
-    path.symlink_metadata()
-        .is_ok_and(|it| it.is_file() && it.mode() & 0o077 == 0 && Some(it.uid()) == owner)
+    let owner =
+        path.parent().and_then(|parent| parent.metadata().ok()).map(|metadata| metadata.uid());
+    path.symlink_metadata().is_ok_and(|metadata| {
+        metadata.is_file() && metadata.mode() & 0o077 == 0 && Some(metadata.uid()) == owner
+    })
 }
 
 #[cfg(not(unix))]

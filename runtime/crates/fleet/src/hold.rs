@@ -71,9 +71,9 @@ impl Broker {
             return Ok((0, digest, None));
         }
         let lift = HoldLift::verified(&self.get(&ROLLOUT.get_subject(LIFT_KEY)).await?.value);
-        let is_lifted = lift.is_ok_and(|it| {
-            (it.revision, it.digest) == (entry.revision, digest)
-                && keys.name_of(&it.signer).is_some()
+        let is_lifted = lift.is_ok_and(|lift| {
+            (lift.revision, lift.digest) == (entry.revision, digest)
+                && keys.name_of(&lift.signer).is_some()
         });
         let unreadable = |_| Hold {
             by: "somebody".to_owned(),

@@ -35,11 +35,14 @@ impl SignedDocument for KeyList {
 
 impl KeyList {
     pub fn keys(&self) -> impl Iterator<Item = &PublicKey> {
-        self.operators.values().map(|it| &it.key)
+        self.operators.values().map(|operator| &operator.key)
     }
 
     /// Returns the name of the operator with this key.
     pub fn name_of(&self, key: &PublicKey) -> Option<&str> {
-        self.operators.iter().find(|(_, it)| it.key == *key).map(|(name, _)| name.as_str())
+        self.operators
+            .iter()
+            .find(|(_, operator)| operator.key == *key)
+            .map(|(name, _)| name.as_str())
     }
 }

@@ -112,7 +112,7 @@ impl Member {
     /// Returns the public keys in `directory`. Makes them if there are none.
     pub fn keys(directory: &Path) -> Result<NodeKeys> {
         private_directory::create_private(directory)
-            .map_err(|it| DistributionError::refused(it.to_string()))?;
+            .map_err(|error| DistributionError::refused(error.to_string()))?;
         let path = directory.join(KEYS_FILE);
         let keys = match files::read_json(&path)? {
             Some(keys) => keys,
@@ -139,7 +139,7 @@ impl Member {
         membership
             .registry_ca
             .as_ref()
-            .map(|it| files::write(&path, it.as_bytes(), PRIVATE).map(|()| path))
+            .map(|ca| files::write(&path, ca.as_bytes(), PRIVATE).map(|()| path))
             .transpose()
     }
 
@@ -151,7 +151,8 @@ impl Member {
     /// Keeps a signed list of keys, unless the node has a newer one. Returns true if it is new.
     pub fn learn_keys(&self, signed: &str, may_sign: impl Fn(&PublicKey) -> bool) -> Result<bool> {
         let is_new = KeyList::verified(signed.as_bytes()).is_ok_and(|new| {
-            may_sign(&new.signer) && self.key_list().is_none_or(|it| it.signed_at < new.signed_at)
+            may_sign(&new.signer)
+                && self.key_list().is_none_or(|list| list.signed_at < new.signed_at)
         });
         if is_new {
             files::write(&self.path(KEY_LIST), signed.as_bytes(), PRIVATE)?;
@@ -220,25 +221,25 @@ impl Member {
     pub fn queue_report(&self, state: NodeState) -> Result<()> {
         let waiting = files::list(&self.path(OUTBOX))?;
         // A run may have been killed between the two writes.
-        let queued = waiting.last().and_then(|it| it.file_name()?.to_str()?.parse().ok());
-        let count = self.last_report().map(|it| it.count).max(queued).unwrap_or(0) + 1;
+        let queued = waiting.last().and_then(|waiting| waiting.file_name()?.to_str()?.parse().ok());
+        let count = self.last_report().map(|report| report.count).max(queued).unwrap_or(0) + 1;
         let path = self.path(OUTBOX).join(format!("{count:020}"));
         files::write(&path, &self.sign_report(count, state.clone()), PRIVATE)?;
         let report = NodeReport { node: self.id.clone(), count, time: unix_time(), state };
         files::write_json(&self.path(LAST_REPORT_FILE), &report, PRIVATE)?;
-        waiting.iter().rev().skip(MAX_REPORTS - 1).try_for_each(|it| files::remove(it))
+        waiting.iter().rev().skip(MAX_REPORTS - 1).try_for_each(|path| files::remove(path))
     }
 
     /// Queues the last report again, with a pause.
     pub fn queue_pause(&self, pause: Pause) -> Result<()> {
         self.queue_report(NodeState {
             pause: Some(pause),
-            ..self.last_report().map(|it| it.state).unwrap_or_default()
+            ..self.last_report().map(|report| report.state).unwrap_or_default()
         })
     }
 
     pub fn unsent_reports(&self) -> usize {
-        files::list(&self.path(OUTBOX)).map_or(0, |it| it.len())
+        files::list(&self.path(OUTBOX)).map_or(0, |paths| paths.len())
     }
 
     /// Sends the waiting reports in their order.
@@ -291,7 +292,7 @@ impl Member {
                 () = connected.notified() => (hints.is_current, due) = (false, Instant::now()),
                 message = gates.next() => {
                     let gate = Gate::verified(&message.ok_or_else(ended)?.payload).ok();
-                    if let Some(gate) = gate.filter(|it| hints.gate.as_ref() != Some(it)) {
+                    if let Some(gate) = gate.filter(|gate| hints.gate.as_ref() != Some(gate)) {
                         let spread = random_u64() % (gate.spread.min(MAX_SPREAD_SECONDS) * 1000 + 1);
                         (hints.gate, hints.retry) = (Some(gate), FIRST_RETRY);
                         due = due.min(Instant::now() + Duration::from_millis(spread));
@@ -337,14 +338,15 @@ impl Member {
     }
 
     fn is_behind(&self, hints: &Hints) -> bool {
-        let state = self.last_report().map(|it| it.state).unwrap_or_default();
+        let state = self.last_report().map(|report| report.state).unwrap_or_default();
         if let Some(pause) = &state.pause {
             return pause.is_over();
         }
         hints.gate.as_ref().is_some_and(|gate| {
             // A thief may have dated a release in the future.
-            let has_newer = state.release.is_some_and(|it| {
-                it.pushed_at > gate.release.pushed_at && it.pushed_at / 1000 <= unix_time()
+            let has_newer = state.release.is_some_and(|release| {
+                release.pushed_at > gate.release.pushed_at
+                    && release.pushed_at / 1000 <= unix_time()
             });
             let is_done = if gate.is_complete {
                 state.release == Some(gate.release)

@@ -135,8 +135,9 @@ impl NodeState {
         self.changed_by = signers.into_iter().take(MAX_SIGNERS).collect();
         self.secrets = std::mem::take(&mut self.secrets).into_iter().take(MAX_SECRETS).collect();
         (self.version, self.system) = (printable(&self.version), printable(&self.system));
-        self.facts.take_if(|it| it.get().len() > MAX_FACTS_BYTES || it.get().contains('\n'));
-        self.pause.iter_mut().for_each(|it| it.reason = printable(&it.reason));
+        self.facts
+            .take_if(|facts| facts.get().len() > MAX_FACTS_BYTES || facts.get().contains('\n'));
+        self.pause.iter_mut().for_each(|pause| pause.reason = printable(&pause.reason));
         for list in [
             &mut self.failures,
             &mut self.warnings,
@@ -169,8 +170,9 @@ impl NodeReport {
         let key = KeyPair::from_public_key(node.as_str()).ok()?;
         key.verify(line.as_bytes(), &BASE64_STANDARD.decode(signature).ok()?).ok()?;
         // The key also signs the nonces of servers, none of which starts like this.
-        let report = serde_json::from_str::<Self>(line).ok().filter(|_| line.starts_with('{'));
-        let mut report = report.filter(|it| it.node == *node)?;
+        let report =
+            if line.starts_with('{') { serde_json::from_str::<Self>(line).ok() } else { None };
+        let mut report = report.filter(|report| report.node == *node)?;
         report.state.limit();
         Some(report)
     }
@@ -192,7 +194,7 @@ mod tests {
         let texts = vec!["\u{1b}[2J\"\\".repeat(9_000); 999];
         let [failures, warnings, notes, summaries, changes] =
             std::array::from_fn(|_| texts.clone());
-        let secrets = (0..999).map(|it| (u32::MAX - it, 9_999_999_999_999)).collect();
+        let secrets = (0..999).map(|index| (u32::MAX - index, 9_999_999_999_999)).collect();
         let state = NodeState {
             failures,
             warnings,

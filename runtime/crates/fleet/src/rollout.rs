@@ -65,9 +65,10 @@ impl WaveProgress {
                 .opened
                 .saturating_add_unsigned(gate.settings.timeout.saturating_add(gate.spread));
         let (is_counted, mut absent) = (counts_for(gate, silent_after), 0);
-        for node in nodes.iter().filter(|it| gate.reaches(it.enrolment.id()) && !takes_no_part(it))
+        for node in
+            nodes.iter().filter(|node| gate.reaches(node.enrolment.id()) && !takes_no_part(node))
         {
-            let report = node.report.as_ref().filter(|_| is_counted(node));
+            let report = if is_counted(node) { node.report.as_ref() } else { None };
             absent += usize::from(report.is_none());
             // A broker can hide all reports of a node.
             if report.is_none() && absent <= gate.excused {
@@ -75,8 +76,10 @@ impl WaveProgress {
             }
             let has_release = node.release() == Some(gate.release);
             let is_failed = has_release && node.status == NodeStatus::Failed;
-            if let Some(report) = report.filter(|it| {
-                !is_failed && node.status != NodeStatus::Silent && gate.is_answered_by(&it.state)
+            if let Some(report) = report.filter(|report| {
+                !is_failed
+                    && node.status != NodeStatus::Silent
+                    && gate.is_answered_by(&report.state)
             }) {
                 progress.good += 1;
                 affected += usize::from(report.state.is_affected);
@@ -88,14 +91,18 @@ impl WaveProgress {
             } else if !is_failed && !is_late {
                 progress.waiting += 1;
             } else {
-                let has_reported = is_failed || report.is_some_and(|it| it.time > gate.opened);
+                let has_reported =
+                    is_failed || report.is_some_and(|report| report.time > gate.opened);
                 let other = if has_reported && !has_release {
                     "has reported another release"
                 } else {
                     SILENCE
                 };
-                let cause =
-                    node.causes.first().filter(|_| has_reported).map_or(other, String::as_str);
+                let cause = if has_reported {
+                    node.causes.first().map_or(other, String::as_str)
+                } else {
+                    other
+                };
                 progress.failed += 1;
                 progress.failures.insert(failure);
                 progress.failed_nodes.push(node.name().to_owned());
@@ -135,7 +142,7 @@ impl WaveProgress {
     pub fn summary(&self) -> String {
         let counts = [(self.failed + self.accepted, "failed"), (self.waiting, "waiting")]
             .into_iter()
-            .filter(|it| it.0 > 0);
+            .filter(|count| count.0 > 0);
         let counts = [(self.good, "good")].into_iter().chain(counts);
         Vec::from_iter(counts.map(|(count, word)| format!("{count} {word}"))).join(", ")
     }
@@ -144,7 +151,7 @@ impl WaveProgress {
 /// Returns a test for the nodes that were reporting when this one was pushed, or have begun since.
 fn counts_for(gate: &Gate, silent_after: u64) -> impl Fn(&NodeView) -> bool {
     let since = (gate.release.pushed_at / 1000).saturating_sub_unsigned(silent_after);
-    move |node| node.report.as_ref().is_some_and(|it| it.time >= since)
+    move |node| node.report.as_ref().is_some_and(|report| report.time >= since)
 }
 
 /// Returns true for a node that says that it is paused, or only plans.
@@ -153,7 +160,8 @@ fn takes_no_part(node: &NodeView) -> bool {
 }
 
 fn is_live(node: &NodeView) -> bool {
-    node.status != NodeStatus::Silent && node.report.as_ref().is_some_and(|it| it.state.applies())
+    node.status != NodeStatus::Silent
+        && node.report.as_ref().is_some_and(|report| report.state.applies())
 }
 
 fn is_canary(node: &&NodeView) -> bool {
@@ -163,7 +171,7 @@ fn is_canary(node: &&NodeView) -> bool {
 /// Fails if the fleet is on hold, or the reports of the first waves would prove nothing.
 pub fn check_start(view: &FleetView) -> Result<()> {
     view.hold.as_ref().map_or(Ok(()), |hold| Err(hold.refusal()))?;
-    let live = view.nodes.iter().filter(|it| is_live(it)).count();
+    let live = view.nodes.iter().filter(|node| is_live(node)).count();
     let canaries = Vec::from_iter(view.nodes.iter().filter(is_canary));
     let message = if live == 0 || view.count(NodeStatus::Silent) > live {
         format!("only {live} of {} nodes report and apply", view.nodes.len())
@@ -194,7 +202,7 @@ pub fn first_gate(
     view: &FleetView,
 ) -> Gate {
     let nodes = &view.nodes;
-    if nodes.iter().any(|it| is_canary(&it)) {
+    if nodes.iter().any(|node| is_canary(&node)) {
         settings.waves.insert(0, 0);
     }
     let mut gate = Gate::closed(
@@ -205,22 +213,25 @@ pub fn first_gate(
     );
     gate.hold_revision = view.hold_revision;
     gate.canaries =
-        nodes.iter().filter(is_canary).map(|it| gate.position(it.enrolment.id())).collect();
+        nodes.iter().filter(is_canary).map(|node| gate.position(node.enrolment.id())).collect();
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
-    for node in nodes.iter().filter(|it| is_live(it)) {
-        let labels = Vec::from_iter(node.enrolment.labels.iter().filter(|it| *it != CANARY_LABEL));
+    for node in nodes.iter().filter(|node| is_live(node)) {
+        let labels =
+            Vec::from_iter(node.enrolment.labels.iter().filter(|label| *label != CANARY_LABEL));
         let rank =
             (!is_canary(&node), node.status != NodeStatus::Ok, gate.position(node.enrolment.id()));
         kinds
-            .entry((labels, node.report.as_ref().map(|it| &it.state.system)))
+            .entry((labels, node.report.as_ref().map(|report| &report.state.system)))
             .or_default()
             .push(rank);
     }
     let mut kinds = Vec::from_iter(kinds.into_values());
-    kinds.sort_by_key(|it| std::cmp::Reverse(it.len()));
-    gate.first = kinds.iter().take(MAX_KINDS).filter_map(|it| Some(it.iter().min()?.2)).collect();
+    kinds.sort_by_key(|kind| std::cmp::Reverse(kind.len()));
+    gate.first =
+        kinds.iter().take(MAX_KINDS).filter_map(|kind| Some(kind.iter().min()?.2)).collect();
     let sizes = wave_sizes(&gate, nodes);
-    let adds_nodes = |index: usize| sizes[index] > index.checked_sub(1).map_or(0, |it| sizes[it]);
+    let adds_nodes =
+        |index: usize| sizes[index] > index.checked_sub(1).map_or(0, |previous| sizes[previous]);
     let waves = gate.settings.waves.iter().enumerate().filter(|(index, _)| adds_nodes(*index));
     gate.settings.waves = waves.map(|(_, percent)| *percent).collect();
     open_wave(&gate, 0, view)
@@ -232,14 +243,14 @@ pub fn wave_sizes(gate: &Gate, nodes: &[NodeView]) -> Vec<usize> {
 }
 
 fn reached(gate: &Gate, nodes: &[NodeView]) -> usize {
-    nodes.iter().filter(|it| gate.reaches(it.enrolment.id())).count()
+    nodes.iter().filter(|node| gate.reaches(node.enrolment.id())).count()
 }
 
 /// Returns the gate with a threshold that lets the share of a wave pass.
 fn at_wave(gate: &Gate, wave: usize, nodes: &[NodeView]) -> Gate {
     let gate = Gate { wave, threshold: 0, ..gate.clone() };
-    let others = nodes.iter().filter(|it| !gate.reaches(it.enrolment.id()));
-    let mut positions = Vec::from_iter(others.map(|it| gate.position(it.enrolment.id())));
+    let others = nodes.iter().filter(|node| !gate.reaches(node.enrolment.id()));
+    let mut positions = Vec::from_iter(others.map(|node| gate.position(node.enrolment.id())));
     positions.sort_unstable();
     let share = (nodes.len() * usize::from(gate.percent())).div_ceil(100);
     let missing = share.saturating_sub(nodes.len() - positions.len());
@@ -256,8 +267,8 @@ fn open_wave(gate: &Gate, wave: usize, view: &FleetView) -> Gate {
     let next = at_wave(gate, wave, &view.nodes);
     let mut next = Gate { threshold: next.threshold.max(gate.threshold), ..next };
     let is_counted = counts_for(gate, view.fleet.settings.silent_after);
-    let reached = view.nodes.iter().filter(|it| next.reaches(it.enrolment.id()));
-    next.excused = reached.filter(|it| !is_counted(it)).count();
+    let reached = view.nodes.iter().filter(|node| next.reaches(node.enrolment.id()));
+    next.excused = reached.filter(|node| !is_counted(node)).count();
     reopen(next, &view.nodes)
 }
 
@@ -290,7 +301,7 @@ pub async fn announce_publisher(broker: &Broker) {
     let client = broker.client.clone();
     let Ok(mut questions) = client.subscribe(PUBLISHER_SUBJECT).await else { return };
     tokio::spawn(async move {
-        while let Some(reply) = questions.next().await.and_then(|it| it.reply) {
+        while let Some(reply) = questions.next().await.and_then(|question| question.reply) {
             let _ = client.publish(reply, "".into()).await;
         }
     });
@@ -361,15 +372,16 @@ impl Rollout<'_> {
         let deadline =
             Instant::now() + Duration::from_secs(self.gate.settings.timeout + self.gate.spread);
         let Gate { release, opened, .. } = self.gate;
-        let has_answered = |it: &NodeReport| {
-            it.state.release == Some(release) || (it.time > opened && !it.state.warnings.is_empty())
+        let has_answered = |report: &NodeReport| {
+            report.state.release == Some(release)
+                || (report.time > opened && !report.state.warnings.is_empty())
         };
         while Instant::now() < deadline
             && self
                 .view
                 .nodes
                 .iter()
-                .any(|it| is_live(it) && !it.report.as_ref().is_some_and(has_answered))
+                .any(|node| is_live(node) && !node.report.as_ref().is_some_and(has_answered))
         {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.view.refresh(self.broker).await?;

@@ -69,12 +69,13 @@ fn unreportable(name: &SecretName, names: &BTreeSet<&SecretName>) -> Option<Stri
     if names.len() > MAX_SECRETS {
         return Some(format!("its secrets would have more than {MAX_SECRETS} names"));
     }
-    let twin = names.iter().find(|it| **it != name && name_digest(it) == name_digest(name))?;
+    let twin =
+        names.iter().find(|known| **known != name && name_digest(known) == name_digest(name))?;
     Some(format!("its reports would confuse `{name}` with `{twin}`; choose another name"))
 }
 
 fn has_value(signed: &str) -> bool {
-    SealedSecret::verified(signed.as_bytes()).is_ok_and(|it| it.sealed.is_some())
+    SealedSecret::verified(signed.as_bytes()).is_ok_and(|secret| secret.sealed.is_some())
 }
 
 fn unknown_signer(secret: &SealedSecret) -> String {
@@ -103,17 +104,20 @@ impl Broker {
             let recipient: age::pq::Recipient = node.keys.recipient.parse().ok()?;
             Some(BASE64_STANDARD.encode(age::encrypt(&recipient, value).ok()?))
         };
-        let sealed =
-            update.value.map(|it| seal(it).ok_or_else(|| refused("its key for age is invalid")));
+        let sealed = update
+            .value
+            .map(|value| seal(value).ok_or_else(|| refused("its key for age is invalid")));
         let (sealed, id) = (sealed.transpose()?, node.id().as_str());
         for _ in 0..MAX_WRITES {
             let entry = self.get(&SECRETS.get_subject(id)).await?;
             let mut secrets: SignedSecrets =
                 serde_json::from_slice(&entry.value).unwrap_or_default();
-            let last =
-                secrets.get(update.name).and_then(|it| SealedSecret::verified(it.as_bytes()).ok());
-            let last =
-                last.filter(|it| update.signers.contains(&it.signer)).map_or(0, |it| it.number);
+            let last = secrets
+                .get(update.name)
+                .and_then(|text| SealedSecret::verified(text.as_bytes()).ok());
+            let last = last
+                .filter(|secret| update.signers.contains(&secret.signer))
+                .map_or(0, |last| last.number);
             let secret = SealedSecret {
                 node: node.id().clone(),
                 name: update.name.clone(),
@@ -179,11 +183,11 @@ impl Broker {
                 .stored_secrets(node.id())
                 .await?
                 .get(name)
-                .filter(|it| has_value(it))
+                .filter(|text| has_value(text))
                 .map(|_| node.name.as_str()))
         };
         let holders = stream::iter(nodes).map(holder).buffered(PARALLEL_REQUESTS);
-        holders.try_filter_map(|it| std::future::ready(Ok(it))).try_collect().await
+        holders.try_filter_map(|holder| std::future::ready(Ok(holder))).try_collect().await
     }
 
     /// Deletes the sealed secrets of a node from the broker. The node keeps what it has.
@@ -205,8 +209,8 @@ impl Member {
     /// Returns [`NodeState::secrets`](crate::NodeState::secrets).
     pub fn secret_numbers(&self) -> BTreeMap<u32, i64> {
         let accepted = self.accepted_secrets().secrets.into_values();
-        let secrets = accepted.filter_map(|it| SealedSecret::verified(it.as_bytes()).ok());
-        secrets.map(|it| (name_digest(&it.name), it.number)).collect()
+        let secrets = accepted.filter_map(|text| SealedSecret::verified(text.as_bytes()).ok());
+        secrets.map(|secret| (name_digest(&secret.name), secret.number)).collect()
     }
 
     /// Returns true if `fetched` has a secret that this node has not accepted.
@@ -289,7 +293,7 @@ impl Member {
         }
         let (value, path) = (self.unseal(&secret)?, directory.join(name.as_str()));
         let existing = files::read(&path).map_err(|error| unusable(&error))?;
-        let is_own = accepted.secrets.get(name).is_some_and(|it| has_value(it));
+        let is_own = accepted.secrets.get(name).is_some_and(|text| has_value(text));
         if !is_own && existing.is_some() && existing != value {
             return Err(format!(
                 "differs from `{}`, which somebody else has put there; delete that file",
@@ -332,7 +336,8 @@ impl Member {
         let unseal = |sealed: &String| {
             age::decrypt(&self.identity, &BASE64_STANDARD.decode(sealed).ok()?).ok()
         };
-        let value = secret.sealed.as_ref().map(|it| unseal(it).ok_or("is not sealed to this node"));
+        let value =
+            secret.sealed.as_ref().map(|sealed| unseal(sealed).ok_or("is not sealed to this node"));
         Ok(value.transpose()?.map(Into::into))
     }
 }
@@ -342,7 +347,7 @@ mod tests {
     use super::*;
 
     fn refusal(numbers: impl Iterator<Item = usize>) -> Option<String> {
-        let names = Vec::from_iter(numbers.map(|it| format!("key{it}").parse().unwrap()));
+        let names = Vec::from_iter(numbers.map(|number| format!("key{number}").parse().unwrap()));
         unreportable(&names[0], &names.iter().collect())
     }
 

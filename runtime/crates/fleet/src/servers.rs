@@ -24,7 +24,7 @@ impl FromStr for ServerAddress {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let parse = || {
-            let url = url::Url::parse(text).ok().filter(|it| it.scheme() == "tls")?;
+            let url = url::Url::parse(text).ok().filter(|url| url.scheme() == "tls")?;
             let address =
                 Self { host: url.host_str()?.to_owned(), port: url.port().unwrap_or(DEFAULT_PORT) };
             let is_plain =
@@ -72,8 +72,11 @@ impl ServerAddress {
     /// Returns the text of `nats.conf`. Its paths are relative to the working directory of the server.
     pub(crate) fn configuration(&self, all: &[Self], accounts: &str) -> String {
         let certificate = r#"cert_file: "server.crt", key_file: "server.key", timeout: 10"#;
-        let route = |it: &Self| format!("\"nats://{}:{}\"", it.host, it.port + CLUSTER_PORT_OFFSET);
-        let routes = Vec::from_iter(all.iter().filter(|it| *it != self).map(route)).join(", ");
+        let route = |server: &Self| {
+            format!("\"nats://{}:{}\"", server.host, server.port + CLUSTER_PORT_OFFSET)
+        };
+        let routes =
+            Vec::from_iter(all.iter().filter(|server| *server != self).map(route)).join(", ");
         let cluster = (all.len() > 1).then(|| {
             format!(
                 "cluster {{\n  name: runtime\n  listen: {}\n  routes: [{routes}]\n  no_advertise: true\n  \

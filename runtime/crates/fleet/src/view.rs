@@ -146,7 +146,8 @@ impl NodeView {
     }
 
     pub fn release_text(&self) -> String {
-        self.release().map_or("no release".to_owned(), |it| format!("release {}", it.number))
+        self.release()
+            .map_or("no release".to_owned(), |release| format!("release {}", release.number))
     }
 
     /// Returns true if each word is its status or a label, or is a part of its name, system or causes.
@@ -182,7 +183,8 @@ impl NodeView {
         } else if !state.failures.is_empty() {
             return (NodeStatus::Failed, state.failures.clone());
         }
-        let is_behind = self.release().map(|it| it.pushed_at) < complete.map(|it| it.pushed_at);
+        let is_behind = self.release().map(|release| release.pushed_at)
+            < complete.map(|release| release.pushed_at);
         let is_ahead = self.release().is_some_and(|own| {
             !view.is_publishing
                 && view.release.as_ref().is_some_and(|newest| newest.pushed_at < own.pushed_at)
@@ -221,23 +223,27 @@ impl NodeView {
 
     fn set_status(&mut self, (status, causes): (NodeStatus, Vec<String>)) {
         let mut causes = Vec::from_iter(
-            causes.iter().map(|it| host_access::text::replace_word(it, self.name(), "NODE")),
+            causes.iter().map(|cause| host_access::text::replace_word(cause, self.name(), "NODE")),
         );
         causes.dedup();
         if (status, &causes) == (self.status, &self.causes) && !self.search_text.is_empty() {
             return;
         }
         (self.status, self.causes) = (status, causes);
-        let state = self.report.as_ref().map(|it| &it.state);
-        let release = state.and_then(|it| it.release).map(|it| format!("\trelease={}", it.number));
-        let drift = state.filter(|it| it.has_drift).map(|_| "drift".to_owned());
+        let state = self.report.as_ref().map(|report| &report.state);
+        let release = state
+            .and_then(|state| state.release)
+            .map(|release| format!("\trelease={}", release.number));
+        let drift = state.filter(|state| state.has_drift).map(|_| "drift".to_owned());
         let values = [format!("\tname={}", self.name()), format!("\tstatus={}", status.as_str())]
             .into_iter()
-            .chain(self.enrolment.labels.iter().map(|it| format!("\tlabel={it}")))
+            .chain(self.enrolment.labels.iter().map(|label| format!("\tlabel={label}")))
             .chain(release.into_iter().chain(drift))
-            .chain(state.into_iter().flat_map(|it| [it.system.clone(), it.version.clone()]))
+            .chain(
+                state.into_iter().flat_map(|state| [state.system.clone(), state.version.clone()]),
+            )
             .chain(self.causes.iter().cloned());
-        self.search_text = values.map(|it| it.to_lowercase() + "\n").collect();
+        self.search_text = values.map(|value| value.to_lowercase() + "\n").collect();
     }
 }
 
@@ -270,9 +276,9 @@ impl FleetView {
         let was_publishing = is_publishing().await;
         let entry = broker.get(&ROLLOUT.get_subject(GATE_KEY)).await?;
         let gate = Gate::verified(&entry.value).ok();
-        let has_ended = gate.as_ref().is_some_and(|it| it.is_complete)
-            && self.gate.as_ref().is_some_and(|(it, _)| !it.is_complete);
-        if has_ended || self.registry_read.is_none_or(|it| it.elapsed() > REGISTRY_INTERVAL) {
+        let has_ended = gate.as_ref().is_some_and(|gate| gate.is_complete)
+            && self.gate.as_ref().is_some_and(|(gate, _)| !gate.is_complete);
+        if has_ended || self.registry_read.is_none_or(|read| read.elapsed() > REGISTRY_INTERVAL) {
             self.read_registry().await?;
         }
         self.is_publishing = was_publishing || is_publishing().await;
@@ -286,7 +292,8 @@ impl FleetView {
                 .checked_sub(self.cursor)
                 .is_some_and(|new| new <= (self.nodes.len() + MAX_REPORTS) as u64)
         {
-            self.add_all((self.cursor..last).map(|it| broker.report_at(it + 1))).await?;
+            self.add_all((self.cursor..last).map(|sequence| broker.report_at(sequence + 1)))
+                .await?;
         } else {
             self.reload(broker).await?;
             self.loaded = Some((Instant::now(), modified));
@@ -295,7 +302,7 @@ impl FleetView {
         let is_valid = |gate: &Gate| {
             self.fleet.keys.name_of(&gate.signer).is_some() && !self.is_replaced(gate.release)
         };
-        self.gate = gate.filter(is_valid).map(|it| (it, entry.revision));
+        self.gate = gate.filter(is_valid).map(|gate| (gate, entry.revision));
         (self.hold_revision, _, self.hold) = broker.hold(&self.fleet.keys).await?;
         self.refreshed = unix_time();
         let complete = self.complete_release();
@@ -321,11 +328,13 @@ impl FleetView {
             }
             Ok(newest) => self.release = newest,
         }
-        if let Some(keys) = self.release.as_ref().and_then(|it| it.keys.clone()) {
+        if let Some(keys) = self.release.as_ref().and_then(|release| release.keys.clone()) {
             self.fleet.learn_keys(keys.as_bytes());
         }
-        let foreign = self.release.take_if(|it| self.fleet.keys.name_of(&it.signer).is_none());
-        self.foreign_release = foreign.map(|it| it.release());
+        let foreign = self
+            .release
+            .take_if(|assignment| self.fleet.keys.name_of(&assignment.signer).is_none());
+        self.foreign_release = foreign.map(|assignment| assignment.release());
         Ok(())
     }
 
@@ -362,7 +371,13 @@ impl FleetView {
             self.gate.as_ref().filter(|(gate, _)| gate.is_complete).map(|(gate, _)| gate.release);
         let release = self.release.as_ref();
         of_gate.or_else(|| {
-            Some(release?.rollout.as_ref().map_or(release, |it| it.earlier.as_deref())?.release())
+            Some(
+                release?
+                    .rollout
+                    .as_ref()
+                    .map_or(release, |rollout| rollout.earlier.as_deref())?
+                    .release(),
+            )
         })
     }
 
@@ -394,14 +409,15 @@ impl FleetView {
             )),
             (None, _) => None,
         };
-        let expires_soon = |it: &&Assignment| {
-            it.expires - self.refreshed <= EXPIRY_NOTICE.min((it.expires - it.signed_at / 1000) / 2)
+        let expires_soon = |assignment: &&Assignment| {
+            assignment.expires - self.refreshed
+                <= EXPIRY_NOTICE.min((assignment.expires - assignment.signed_at / 1000) / 2)
         };
-        let expiry = self.release.as_ref().filter(expires_soon).map(|it| {
+        let expiry = self.release.as_ref().filter(expires_soon).map(|release| {
             format!(
                 "release {} is valid only until {}; publish again, or run `runtime bundle renew`",
-                it.number,
-                it.expiry()
+                release.number,
+                release.expiry()
             )
         });
         let registry = self.registry_problem.as_deref().map(printable);
@@ -432,17 +448,17 @@ impl FleetView {
         let mut enrolments = self.fleet.nodes()?;
         broker.add_secret_numbers(&mut enrolments, &self.fleet.keys).await?;
         let mut earlier = HashMap::<_, _>::from_iter(
-            self.nodes.drain(..).map(|it| (it.enrolment.id().clone(), it.report)),
+            self.nodes.drain(..).map(|node| (node.enrolment.id().clone(), node.report)),
         );
-        let node = |it: Enrolment| NodeView {
-            report: earlier.remove(it.id()).flatten(),
-            ..NodeView::new(it)
+        let node = |enrolment: Enrolment| NodeView {
+            report: earlier.remove(enrolment.id()).flatten(),
+            ..NodeView::new(enrolment)
         };
         self.nodes = enrolments.into_iter().map(node).collect();
-        let ids = Vec::from_iter(self.nodes.iter().map(|it| it.enrolment.id().clone()));
+        let ids = Vec::from_iter(self.nodes.iter().map(|node| node.enrolment.id().clone()));
         self.indices =
             ids.iter().enumerate().map(|(index, id)| (id.as_str().to_owned(), index)).collect();
-        self.add_all(ids.iter().map(|it| broker.last(LAST_REPORTS, it.as_str()))).await
+        self.add_all(ids.iter().map(|id| broker.last(LAST_REPORTS, id.as_str()))).await
     }
 
     async fn add_all(
@@ -451,22 +467,23 @@ impl FleetView {
     ) -> Result<()> {
         let mut entries = stream::iter(requests).buffered(PARALLEL_REQUESTS);
         while let Some(entry) = entries.try_next().await? {
-            entry.iter().for_each(|it| self.add(it));
+            entry.iter().for_each(|entry| self.add(entry));
         }
         Ok(())
     }
 
     fn add(&mut self, entry: &Entry) {
         let index = entry.subject.rsplit('.').next().and_then(|id| self.indices.get(id));
-        let Some(node) =
-            index.map(|it| &mut self.nodes[*it]).filter(|it| it.revision < entry.revision)
+        let Some(node) = index
+            .map(|index| &mut self.nodes[*index])
+            .filter(|node| node.revision < entry.revision)
         else {
             return;
         };
         node.revision = entry.revision;
         let report = NodeReport::verified(&entry.value, node.enrolment.id());
         if let Some(report) =
-            report.filter(|new| node.report.as_ref().is_none_or(|it| new.follows(it)))
+            report.filter(|new| node.report.as_ref().is_none_or(|report| new.follows(report)))
         {
             node.report = Some(report);
             node.search_text.clear();
@@ -475,11 +492,11 @@ impl FleetView {
 
     /// Returns true if the registry has a later release. `bundle push` writes no gate.
     pub(crate) fn is_replaced(&self, release: ReleaseId) -> bool {
-        self.release.as_ref().is_some_and(|it| it.pushed_at > release.pushed_at)
+        self.release.as_ref().is_some_and(|newest| newest.pushed_at > release.pushed_at)
     }
 
     pub fn node(&self, name: &str) -> Option<&NodeView> {
-        self.nodes.iter().find(|it| it.name() == name)
+        self.nodes.iter().find(|node| node.name() == name)
     }
 
     /// Returns the hosts of the inventory that are not enrolled.
@@ -495,11 +512,11 @@ impl FleetView {
 
     pub fn search(&self, query: &str) -> Vec<&NodeView> {
         let query = query.to_lowercase();
-        self.nodes.iter().filter(|it| it.matches(&query)).collect()
+        self.nodes.iter().filter(|node| node.matches(&query)).collect()
     }
 
     pub fn count(&self, status: NodeStatus) -> usize {
-        self.nodes.iter().filter(|it| it.status == status).count()
+        self.nodes.iter().filter(|node| node.status == status).count()
     }
 
     /// Describes which releases the nodes have, the newest first: `release 7 on 3, release 5 on 297`.
@@ -508,7 +525,7 @@ impl FleetView {
         self.nodes
             .iter()
             .filter_map(NodeView::release)
-            .for_each(|it| *counts.entry(it.number).or_default() += 1);
+            .for_each(|release| *counts.entry(release.number).or_default() += 1);
         let mut counts = Vec::from_iter(counts);
         counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         counts.truncate(MAX_RELEASES);
@@ -521,8 +538,8 @@ impl FleetView {
     pub fn causes(&self) -> Vec<Cause<'_>> {
         let mut nodes = BTreeMap::<_, Vec<_>>::new();
         for node in &self.nodes {
-            node.causes.iter().for_each(|it| {
-                nodes.entry((node.status, it.as_str())).or_default().push(node.name())
+            node.causes.iter().for_each(|cause| {
+                nodes.entry((node.status, cause.as_str())).or_default().push(node.name())
             });
         }
         let mut causes =
@@ -531,7 +548,7 @@ impl FleetView {
                 message,
                 nodes,
             }));
-        causes.sort_by_key(|it| (it.status, std::cmp::Reverse(it.nodes.len())));
+        causes.sort_by_key(|cause| (cause.status, std::cmp::Reverse(cause.nodes.len())));
         causes
     }
 }
@@ -545,7 +562,8 @@ impl Broker {
             let Some(entry) = self.report_after(revision, node.id()).await? else { break };
             revision = entry.revision;
             let report = NodeReport::verified(&entry.value, node.id());
-            reports.extend(report.filter(|new| reports.last().is_none_or(|it| new.follows(it))));
+            reports
+                .extend(report.filter(|new| reports.last().is_none_or(|last| new.follows(last))));
         }
         reports.reverse();
         Ok(reports)

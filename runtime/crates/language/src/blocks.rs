@@ -79,10 +79,8 @@ impl BlockReader<'_> {
                     let span = self.header(block);
                     if !allowed.blocks.contains(&name) {
                         self.unknown(&span, name, "block", allowed);
-                    } else if let Some(first) = found
-                        .blocks
-                        .insert(name, block)
-                        .filter(|_| !REPEATABLE_BLOCKS.contains(&name))
+                    } else if let Some(first) = found.blocks.insert(name, block)
+                        && !REPEATABLE_BLOCKS.contains(&name)
                     {
                         let first = self.header(first);
                         let error = Diagnostic::error(

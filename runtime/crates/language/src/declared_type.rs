@@ -100,8 +100,9 @@ impl DeclaredType {
             serde_json::from_str(variables).map_err(|error| error.to_string())?;
         let bound =
             variables.iter().map(|(name, value)| Ok((name.clone(), Value::from_json(value)?)));
-        let bound =
-            bound.collect::<Result<_, crate::value::ValueError>>().map_err(|it| it.to_string())?;
+        let bound = bound
+            .collect::<Result<_, crate::value::ValueError>>()
+            .map_err(|error| error.to_string())?;
         let value = evaluate_with(expression, &EmptyScope(Budget::new(MAX_STEPS)), 0, bound);
         match value.and_then(reject_failed_members).map(|value| value.json()) {
             Ok(Some(json)) => Ok(json.to_string()),
@@ -133,7 +134,8 @@ impl EvaluationScope for EmptyScope {
 
 impl TypeReader<'_> {
     fn file(&mut self, body: &Body) -> Option<Json> {
-        let Some(block) = body.get_blocks("type").next().filter(|_| body.len() == 1) else {
+        let block = if body.len() == 1 { body.get_blocks("type").next() } else { None };
+        let Some(block) = block else {
             let summary = "a declared type is one block: `type \"NAME\" { … }`";
             self.blocks.error(&self.blocks.span(None), summary);
             return None;
@@ -224,8 +226,7 @@ impl TypeReader<'_> {
 
     /// Returns true for `self.NAME` of a sensitive attribute, and for `self` if it has one.
     fn is_secret(&self, expression: &Expression) -> bool {
-        let is_self =
-            |it: &Expression| matches!(&it.kind, ExpressionKind::Iterator(it) if it == "self");
+        let is_self = |expression: &Expression| matches!(&expression.kind, ExpressionKind::Iterator(expression) if expression == "self");
         match &expression.kind {
             ExpressionKind::Get { of, name } => is_self(of) && self.secrets.contains(name),
             _ => is_self(expression) && !self.secrets.is_empty(),
@@ -235,7 +236,8 @@ impl TypeReader<'_> {
     /// Reports a secret that anything computes with. That would only compute with its placeholder.
     /// `is_passed_on` is true if the value of `expression` reaches the step as it is.
     fn check_secrets(&mut self, expression: &Expression, is_passed_on: bool) {
-        let is_null = |it: &Expression| it.kind == ExpressionKind::Literal(Json::Null);
+        let is_null =
+            |expression: &Expression| expression.kind == ExpressionKind::Literal(Json::Null);
         let passes_on = match &expression.kind {
             _ if self.is_secret(expression) && !is_passed_on => {
                 let summary = "a sensitive value can only be part of a text, list or object, or be compared with null";
@@ -272,7 +274,7 @@ impl TypeReader<'_> {
             }
             _ => {
                 self.is_secret(expression)
-                    || expression.children().into_iter().any(|it| self.has_secret(it))
+                    || expression.children().into_iter().any(|child| self.has_secret(child))
             }
         }
     }

@@ -207,31 +207,36 @@ fn read_header(template: &str) -> JinjaResult<(SyntaxConfig, &str)> {
     let mut syntax = SyntaxConfig::builder();
     syntax.trim_blocks(true);
     let mut delimiters = ["{%", "%}", "{{", "}}", "{#", "#}"];
-    for option in header.split(',').filter(|_| !header.is_empty()) {
-        let (name, value) = option.split_once(':').ok_or("an option of the header has no `:`")?;
-        let text =
-            value.trim().strip_prefix(['"', '\'']).and_then(|rest| rest.strip_suffix(['"', '\'']));
-        let flag = || match (text, value.trim()) {
-            (None, "True") => Ok(true),
-            (None, "False") => Ok(false),
-            // Older versions of Ansible read `"False"` as true, and newer ones refuse it.
-            _ => Err(format!("`{}` must be `True` or `False`, without quotes", name.trim())),
-        };
-        let names = [
-            "block_start",
-            "block_end",
-            "variable_start",
-            "variable_end",
-            "comment_start",
-            "comment_end",
-        ];
-        let delimiter =
-            names.iter().position(|known| name.trim().strip_suffix("_string") == Some(known));
-        match (name.trim(), delimiter.zip(text)) {
-            ("trim_blocks", _) => drop(syntax.trim_blocks(flag()?)),
-            ("lstrip_blocks", _) => drop(syntax.lstrip_blocks(flag()?)),
-            (_, Some((index, text))) if !text.contains('\\') => delimiters[index] = text,
-            (name, _) => return Err(format!("the option `{name}` is not supported")),
+    if !header.is_empty() {
+        for option in header.split(',') {
+            let (name, value) =
+                option.split_once(':').ok_or("an option of the header has no `:`")?;
+            let text = value
+                .trim()
+                .strip_prefix(['"', '\''])
+                .and_then(|rest| rest.strip_suffix(['"', '\'']));
+            let flag = || match (text, value.trim()) {
+                (None, "True") => Ok(true),
+                (None, "False") => Ok(false),
+                // Older versions of Ansible read `"False"` as true, and newer ones refuse it.
+                _ => Err(format!("`{}` must be `True` or `False`, without quotes", name.trim())),
+            };
+            let names = [
+                "block_start",
+                "block_end",
+                "variable_start",
+                "variable_end",
+                "comment_start",
+                "comment_end",
+            ];
+            let delimiter =
+                names.iter().position(|known| name.trim().strip_suffix("_string") == Some(known));
+            match (name.trim(), delimiter.zip(text)) {
+                ("trim_blocks", _) => drop(syntax.trim_blocks(flag()?)),
+                ("lstrip_blocks", _) => drop(syntax.lstrip_blocks(flag()?)),
+                (_, Some((index, text))) if !text.contains('\\') => delimiters[index] = text,
+                (name, _) => return Err(format!("the option `{name}` is not supported")),
+            }
         }
     }
     let [block_start, block_end, variable_start, variable_end, comment_start, comment_end] =

@@ -287,7 +287,7 @@ impl<'s> Lowering<'s> {
                 .for_each(|range| self.source.hide(range));
         }
         let expand = call.args.expand_final();
-        let function = functions::find(&name).filter(|_| !call.name.is_namespaced());
+        let function = if call.name.is_namespaced() { None } else { functions::find(&name) };
         let Some(function) = function else {
             let written: Vec<&str> = call
                 .name

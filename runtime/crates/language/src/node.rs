@@ -202,8 +202,8 @@ pub(crate) fn check<'e>(
         ExpressionKind::Call { name, arguments, expand }
             if let Some((query, subject)) = NodeQuery::of_call(name, arguments) =>
         {
+            let subject = if expand { None } else { subject };
             return subject
-                .filter(|_| !expand)
                 .map(drop)
                 .ok_or(NodeExpressionError::InvalidQueryArgument(query.as_str()));
         }

@@ -176,7 +176,10 @@ impl Lowering<'_> {
     pub(super) fn bare_address(&self, traversal: &hcl::Traversal) -> Option<ResourceId> {
         let hcl::Expression::Variable(type_name) = &traversal.expr else { return None };
         if type_name.as_str() == "role" {
-            let names = self.names.filter(|_| self.roles)?;
+            let names = self.names?;
+            if !self.roles {
+                return None;
+            }
             let role = role_address(traversal)?;
             return names
                 .roles
@@ -269,7 +272,7 @@ fn resolve_role(
         let error = Diagnostic::error(whole, "`role` alone is not a value");
         return Err(Box::new(error.hint("write `role.NAME.OUTPUT`".to_owned())));
     };
-    let id = ResourceId::of_role(name).ok().filter(|_| names.roles.contains(name));
+    let id = if names.roles.contains(name) { ResourceId::of_role(name).ok() } else { None };
     let Some(id) = id else { return Err(Box::new(names.unknown_role(whole, name))) };
     let next = steps.get(1);
     if !names.groups.contains(&id) {

@@ -236,7 +236,7 @@ impl GroupPaths {
     /// Opens the files through which a process [`join`]s the groups.
     fn open(&self, below: &str) -> io::Result<Vec<File>> {
         let others =
-            self.memory.iter().chain(&self.pids).filter(|it| **it != self.unified).cloned();
+            self.memory.iter().chain(&self.pids).filter(|group| **group != self.unified).cloned();
         let groups = others.chain([self.unified.join(below)]);
         groups.map(|group| File::options().write(true).open(group.join("cgroup.procs"))).collect()
     }
@@ -244,8 +244,10 @@ impl GroupPaths {
     /// Returns what the machine has run out of.
     pub(crate) fn reached_limit(&self) -> Option<&'static str> {
         let has_counted = |group: &Option<PathBuf>, file: &str, counter: &str| {
-            let text =
-                group.iter().flat_map(|it| fs::read_to_string(it.join(file))).collect::<String>();
+            let text = group
+                .iter()
+                .flat_map(|directory| fs::read_to_string(directory.join(file)))
+                .collect::<String>();
             text.lines().filter_map(|line| line.strip_prefix(counter)).any(|count| count != "0")
         };
         if has_counted(&self.memory, "memory.events.local", "oom ")
@@ -263,10 +265,10 @@ pub(crate) fn join(membership: &[File]) -> io::Result<()> {
 
 fn sweep(top: &Path) {
     let is_ours = |group: &PathBuf| {
-        group.file_name().is_some_and(|it| it.to_string_lossy().starts_with(PREFIX))
+        group.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX))
     };
     for group in subgroups(top).filter(is_ours) {
-        if let Some(_lock) = File::open(&group).ok().filter(|it| it.try_lock().is_ok()) {
+        if let Some(_lock) = File::open(&group).ok().filter(|file| file.try_lock().is_ok()) {
             // Its processes end without a keeper. The next sweep finds a group that still has some.
             let _ = remove(&group);
         }
@@ -275,7 +277,9 @@ fn sweep(top: &Path) {
 
 fn subgroups(group: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(group).into_iter().flatten().flatten();
-    entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path())
+    entries
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+        .map(|entry| entry.path())
 }
 
 /// Removes a group and all groups below it, which must be empty.

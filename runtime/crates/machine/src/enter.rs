@@ -39,7 +39,7 @@ pub(crate) fn run(target: &OsStr, command: &[OsString]) -> ExitCode {
     match enter_and_wait(target, command) {
         Ok(status) => {
             if let Some(signal) =
-                status.signal().and_then(|it| nix::sys::signal::Signal::try_from(it).ok())
+                status.signal().and_then(|number| nix::sys::signal::Signal::try_from(number).ok())
             {
                 let _ = nix::sys::signal::raise(signal);
             }
@@ -64,7 +64,9 @@ fn enter_and_wait(target: &OsStr, command: &[OsString]) -> Result<ExitStatus, Ma
     groups.ok().filter(|groups| groups.contains(&*own_group)).ok_or_else(ended)?;
     keeper::close_on_exec().step("close inherited files")?;
     let membership = target.groups.open_for_command();
-    membership.and_then(|it| control_groups::join(&it)).step("join the control groups")?;
+    membership
+        .and_then(|membership| control_groups::join(&membership))
+        .step("join the control groups")?;
     let (program, arguments) = command.split_first().ok_or_else(ended)?;
     let has_terminal = target.entry == Entry::Terminal;
     let mut namespaces = CloneFlags::CLONE_NEWNS
@@ -96,16 +98,17 @@ fn prepare_confinement(has_terminal: bool) -> Result<(), MachineError> {
     rustix::process::setsid().step("leave the terminal")?;
     rustix::process::umask(Mode::from_raw_mode(0o022));
     let streams = (io::stdin(), io::stdout(), io::stderr());
-    for stream in
-        [streams.0.as_fd(), streams.1.as_fd(), streams.2.as_fd()].iter().filter(|_| !has_terminal)
-    {
-        if !fstat(stream).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
-        {
-            return Err(MachineError::new("a confined machine gets only pipes"));
+    if !has_terminal {
+        for stream in [streams.0.as_fd(), streams.1.as_fd(), streams.2.as_fd()].iter() {
+            if !fstat(stream)
+                .is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
+            {
+                return Err(MachineError::new("a confined machine gets only pipes"));
+            }
+            // Only its owner can open a pipe again, as `/dev/stdout`.
+            let (user, group) = (Uid::from_raw(FIRST_ID), Gid::from_raw(FIRST_ID));
+            fchown(stream, Some(user), Some(group)).step("hand over a pipe")?;
         }
-        // Only its owner can open a pipe again, as `/dev/stdout`.
-        let (user, group) = (Uid::from_raw(FIRST_ID), Gid::from_raw(FIRST_ID));
-        fchown(stream, Some(user), Some(group)).step("hand over a pipe")?;
     }
     user_namespace::lower_priority()
 }

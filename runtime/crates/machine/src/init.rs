@@ -32,7 +32,7 @@ pub(crate) fn run(
         match fs::remove_dir_all(path).or_else(|_| fs::remove_file(path)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             // A mount point stays, and has lost its content.
-            Err(_) if fs::read_dir(path).is_ok_and(|mut it| it.next().is_none()) => {}
+            Err(_) if fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none()) => {}
             removed => removed.step(format!("hide {path:?}"))?,
         }
     }

@@ -33,7 +33,7 @@ fn keep() -> Result<(), MachineError> {
     io::stdin().lock().read_line(&mut line).step("read the description of the machine")?;
     let spec: MachineSpec = serde_json::from_str(&line).step("read the description")?;
     let users = spec.isolation.is_confined().then(user_namespace::create).transpose()?;
-    let users = users.as_ref().map(|it| it.as_fd());
+    let users = users.as_ref().map(|namespace| namespace.as_fd());
     // After the next namespace, `/proc/self/exe` lies on a mount that cannot be cloned.
     let programs = spec.programs.iter().map(|(path, _)| layers::open_program(path, users));
     let programs = programs.collect::<Result<Vec<_>, _>>()?;

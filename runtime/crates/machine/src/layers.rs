@@ -147,11 +147,11 @@ impl Layers {
         let mut entries = mount_table::topmost(&table);
         let top = entries
             .iter()
-            .position(|it| it.point == top.point)
-            .map_or(top, |it| entries.remove(it));
+            .position(|entry| entry.point == top.point)
+            .map_or(top, |index| entries.remove(index));
         let mut sources = vec![source(top, &["/".into()])];
         for entry in entries {
-            let is_own = OWN_DIRECTORIES.iter().any(|it| entry.point.starts_with(it));
+            let is_own = OWN_DIRECTORIES.iter().any(|directory| entry.point.starts_with(directory));
             if is_own || self.is_left_out(&entry.point) {
                 continue;
             }

@@ -66,7 +66,7 @@ impl Machine {
         if spec.isolation == (Isolation::Trusted { reboots: true }) {
             let init = Arc::clone(&machine.init);
             std::thread::spawn(move || {
-                boots.flatten().for_each(|it| init.store(it.init, Ordering::SeqCst))
+                boots.flatten().for_each(|boot| init.store(boot.init, Ordering::SeqCst))
             });
         }
         Ok(machine)

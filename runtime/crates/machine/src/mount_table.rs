@@ -63,11 +63,11 @@ fn parse(line: &[u8]) -> Option<MountEntry> {
     let (device, source, point) =
         (fields.next()?.to_vec(), path(fields.next()?), path(fields.next()?));
     let names = String::from_utf8_lossy(fields.next()?);
-    let flags = FLAGS.iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
+    let flags = FLAGS.iter().filter(|(name, _)| names.split(',').any(|listed| listed == *name));
     let flags = flags.map(|(_, flag)| *flag).collect();
     let mut rest = fields
         .skip_while(|field| *field != b"-")
-        .map(|it| String::from_utf8_lossy(it).into_owned());
+        .map(|field| String::from_utf8_lossy(field).into_owned());
     let (kind, options) = (rest.nth(1).unwrap_or_default(), rest.nth(1).unwrap_or_default());
     Some(MountEntry { device, source, point, flags, kind, options })
 }
@@ -77,10 +77,11 @@ fn unescape(field: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
     while let Some((first, tail)) = rest.split_first() {
-        let code = tail
-            .get(..3)
-            .filter(|_| *first == b'\\')
-            .and_then(|digits| std::str::from_utf8(digits).ok());
+        let code = if *first == b'\\' {
+            tail.get(..3).and_then(|digits| std::str::from_utf8(digits).ok())
+        } else {
+            None
+        };
         match code.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
             Some(byte) => (bytes.push(byte), rest = &tail[3..]).0,
             None => (bytes.push(*first), rest = tail).0,

@@ -30,7 +30,8 @@ pub fn add_loopback_address(number: usize, address: IpAddr) -> Result<(), Errno>
             let steps = [(libc::SIOCSIFADDR, address.octets()), (libc::SIOCSIFNETMASK, [255; 4])];
             steps.into_iter().try_for_each(|(operation, octets)| {
                 let mut sa_data = [0; 14];
-                sa_data[2..6].copy_from_slice(&octets.map(|it| libc::c_char::from_ne_bytes([it])));
+                sa_data[2..6]
+                    .copy_from_slice(&octets.map(|octet| libc::c_char::from_ne_bytes([octet])));
                 let mut request = interface_request(&format!("lo:{number}"));
                 let sa_family = libc::AF_INET as libc::sa_family_t;
                 request.ifr_ifru.ifru_addr = libc::sockaddr { sa_family, sa_data };

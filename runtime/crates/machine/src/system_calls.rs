@@ -67,7 +67,7 @@ const SYSTEM_WIDE: &[c_long] = &[
 pub fn restrict() -> Result<(), MachineError> {
     let value = |number: libc::c_int| u64::from(number.unsigned_abs());
     let none_of = |index: u8, allowed: &[libc::c_int]| {
-        Vec::from_iter(allowed.iter().map(|it| (index, SeccompCmpOp::Ne, value(*it))))
+        Vec::from_iter(allowed.iter().map(|constant| (index, SeccompCmpOp::Ne, value(*constant))))
     };
     let in_domain = |domain, more: Vec<_>| {
         rule_matching_all(&[vec![(0, SeccompCmpOp::Eq, value(domain))], more].concat())
@@ -97,8 +97,9 @@ pub fn restrict() -> Result<(), MachineError> {
             sockets.extend(in_domain(domain, vec![(1, SeccompCmpOp::MaskedEq(bit), bit)]));
         }
     }
-    let sockets =
-        BTreeMap::from([libc::SYS_socket, libc::SYS_socketpair].map(|it| (it, sockets.clone())));
+    let sockets = BTreeMap::from(
+        [libc::SYS_socket, libc::SYS_socketpair].map(|call| (call, sockets.clone())),
+    );
     let mut denied = BTreeMap::from_iter(SYSTEM_WIDE.iter().map(|call| (*call, vec![])));
     // The kernel would load the module of a line discipline.
     denied

@@ -248,7 +248,8 @@ impl Resource {
     /// Returns the sockets and addresses of the servers that the resource may ask, also in a plan.
     pub fn servers(&self) -> impl Iterator<Item = &Key> {
         let names_server = |effect: &&Effect| {
-            effect.domain == Domain::Http.as_str() || effect.actions.iter().any(|it| it == CONNECT)
+            effect.domain == Domain::Http.as_str()
+                || effect.actions.iter().any(|action| action == CONNECT)
         };
         self.all_effects().filter(names_server).map(|effect| &effect.key)
     }

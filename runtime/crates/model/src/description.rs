@@ -61,7 +61,7 @@ impl Description {
     /// are credentials, for example.
     pub fn is_location_attribute(&self, name: &str) -> bool {
         let is_identity = |attribute: &Attribute| attribute.name == name && attribute.identity;
-        self.selectors.configuration.iter().any(|it| it == name)
+        self.selectors.configuration.iter().any(|selected| selected == name)
             || self.attributes_of(Some(CONFIGURATION_BLOCK)).iter().any(is_identity)
     }
 

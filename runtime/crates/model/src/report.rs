@@ -86,9 +86,10 @@ impl Report {
 
     /// Puts the resources in the order of the catalog. Records come in the order in which they have ended.
     pub fn sort_like(&mut self, catalog: &super::catalog::Catalog) {
-        let positions = BTreeMap::from_iter(catalog.resources.iter().map(|it| &it.id).zip(0..));
-        self.resources.sort_by_cached_key(|it| {
-            (positions.get(&it.id).copied().unwrap_or(usize::MAX), it.id.clone())
+        let positions =
+            BTreeMap::from_iter(catalog.resources.iter().map(|resource| &resource.id).zip(0..));
+        self.resources.sort_by_cached_key(|resource| {
+            (positions.get(&resource.id).copied().unwrap_or(usize::MAX), resource.id.clone())
         });
     }
 
@@ -120,7 +121,7 @@ impl Report {
 
     /// Returns the number of findings because of which a rehearsal fails.
     pub fn problem_count(&self) -> usize {
-        self.rehearsal.iter().flatten().filter(|it| it.kind.is_problem()).count()
+        self.rehearsal.iter().flatten().filter(|finding| finding.kind.is_problem()).count()
     }
 
     /// Returns true for a rehearsal that has found nothing wrong in what it could try.

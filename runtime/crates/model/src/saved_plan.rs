@@ -77,8 +77,8 @@ pub fn difference(
     selectors: &Selectors,
     loses_nothing: bool,
 ) -> Option<String> {
-    if let Some(provider) =
-        planned.provider.as_ref().filter(|_| planned.provider != needed.provider)
+    if let Some(provider) = planned.provider.as_ref()
+        && planned.provider != needed.provider
     {
         return Some(format!("the saved plan has the provider `{provider}` for this resource"));
     }
@@ -106,19 +106,22 @@ pub fn difference(
         [&change.before, &change.after].map(|value| value.clone().unwrap_or_default())
     };
     let is_planned = |change: &Change| {
-        planned.changes.iter().filter(|it| it.attribute == change.attribute).any(|it| {
-            // An earlier resource may bring the object, and a new package index its version.
-            let has_result = it.after == change.after || !planned.prerequisites.is_empty();
-            values(it) == values(change) || (is_incomplete && has_result)
-        })
+        planned.changes.iter().filter(|expected| expected.attribute == change.attribute).any(
+            |expected| {
+                // An earlier resource may bring the object, and a new package index its version.
+                let has_result =
+                    expected.after == change.after || !planned.prerequisites.is_empty();
+                values(expected) == values(change) || (is_incomplete && has_result)
+            },
+        )
     };
     let mut replacing = needed
         .changes
         .iter()
-        .filter(|it| needed.action == Action::Replace && selectors.replaces(&it.attribute));
-    if let Some(other) = replacing
-        .find(|it| !(is_pending(it) || planned.action == Action::Replace && is_planned(it)))
-    {
+        .filter(|change| needed.action == Action::Replace && selectors.replaces(&change.attribute));
+    if let Some(other) = replacing.find(|change| {
+        !(is_pending(change) || planned.action == Action::Replace && is_planned(change))
+    }) {
         return Some(format!(
             "the saved plan does not say that `{}` can replace the object",
             other.attribute
@@ -138,13 +141,13 @@ pub fn difference(
     }
     // A file that is made from several attributes changes under the name of one. The premises cover
     // its old content.
-    let may_follow = |it: &Change| {
+    let may_follow = |change: &Change| {
         has_pending
-            && (needed.action == Action::Create || (it.before.is_none() && it.after.is_none()))
+            && (needed.action == Action::Create
+                || (change.before.is_none() && change.after.is_none()))
     };
-    let other = needed
-        .changes
-        .iter()
-        .find(|it| !(is_open || is_planned(it) || is_pending(it) || may_follow(it)))?;
+    let other = needed.changes.iter().find(|change| {
+        !(is_open || is_planned(change) || is_pending(change) || may_follow(change))
+    })?;
     Some(format!("the saved plan does not have this change of `{}`", other.attribute))
 }

@@ -88,7 +88,8 @@ pub fn slot_of(json: &Json) -> Result<Option<SecretSlot>, ReservedKey> {
     let Some(members) = json.as_object().filter(|members| members.contains_key(SECRET_KEY)) else {
         return Ok(None);
     };
-    let slot = members.get(SECRET_KEY).filter(|_| members.len() == 1).and_then(Json::as_str);
+    let slot =
+        if members.len() == 1 { members.get(SECRET_KEY).and_then(Json::as_str) } else { None };
     slot.and_then(|slot| slot.parse().ok()).map(Some).ok_or(ReservedKey)
 }
 

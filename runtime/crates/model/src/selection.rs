@@ -43,7 +43,8 @@ fn reachable<'c>(
 ) -> BTreeSet<&'c ResourceId> {
     let mut targets = BTreeMap::<_, Vec<_>>::new();
     edges.for_each(|(from, to)| targets.entry(from).or_default().push(to));
-    let (mut reached, mut pending) = (BTreeSet::new(), Vec::from_iter(start.map(|it| &it.id)));
+    let (mut reached, mut pending) =
+        (BTreeSet::new(), Vec::from_iter(start.map(|resource| &resource.id)));
     while let Some(id) = pending.pop() {
         reached.insert(id);
         pending.extend(targets.remove(id).into_iter().flatten());
@@ -65,7 +66,7 @@ impl Selection {
                     || names_address(selector, role)
                     || selector.starts_with(&format!("{role}."))
             };
-            !catalog.resources.iter().any(|it| names_resource(selector, it))
+            !catalog.resources.iter().any(|resource| names_resource(selector, resource))
                 && !catalog.skipped_roles.iter().any(may_name)
         };
         let skip = self.skip.iter().filter(|selector| !selector.is_empty());
@@ -79,12 +80,14 @@ impl Selection {
         }
         let (resources, edges) = (catalog.resources.iter(), catalog.edges.iter());
         let is_named = |resource: &&Resource| {
-            self.only.is_empty() || self.only.iter().any(|it| names_resource(it, resource))
+            self.only.is_empty()
+                || self.only.iter().any(|selector| names_resource(selector, resource))
         };
         // A resource that two roles declare stays unless both are skipped.
         let is_skipped = |resource: &&Resource| {
-            self.skip.iter().any(|it| resource.tags.contains(it))
-                || addresses(resource).all(|id| self.skip.iter().any(|it| names_address(it, id)))
+            self.skip.iter().any(|selector| resource.tags.contains(selector))
+                || addresses(resource)
+                    .all(|id| self.skip.iter().any(|selector| names_address(selector, id)))
         };
         let is_requirement = |edge: &&Edge| !edge.reason.is_subscription();
         let required = reachable(

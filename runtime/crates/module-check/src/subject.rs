@@ -142,11 +142,8 @@ fn probe_sample(
     };
     let desired = assign_all(probe, &sample, &compiled);
     let validated = desired.as_ref().and_then(|desired| validate(probe, &sample, desired));
-    let view = match desired
-        .as_ref()
-        .filter(|_| validated.is_some())
-        .and_then(|desired| probe.view(&sample, desired))
-    {
+    let valid = if validated.is_some() { desired.as_ref() } else { None };
+    let view = match valid.and_then(|desired| probe.view(&sample, desired)) {
         Some(Ok(view)) => Some(view),
         Some(Err(refusal)) => {
             let what = format!(

@@ -165,8 +165,11 @@ impl TranscriptRecorder<'_> {
             Ok(mut session) => {
                 let answer = call(&mut session);
                 let is_usable = !matches!(answer, Err(DefinitionError::Call(_)));
-                self.session =
-                    Some(session).filter(|_| is_usable && self.instances == InstanceReuse::One);
+                self.session = if is_usable && self.instances == InstanceReuse::One {
+                    Some(session)
+                } else {
+                    None
+                };
                 answer
             }
             Err(error) => Err(error.into()),

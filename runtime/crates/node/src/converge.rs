@@ -214,7 +214,8 @@ impl Work for Convergence<'_> {
         self.admitted.notes.extend(notes);
         let earlier = match (session.state.store(), id) {
             (Some(store), Some(id)) => {
-                let compiled = request.manifest.as_ref().and_then(|it| it.take_cache_file());
+                let compiled =
+                    request.manifest.as_ref().and_then(|manifest| manifest.take_cache_file());
                 if let Some(file) = compiled.or(self.admitted.cache_file.take()) {
                     CacheFile::Compiled.write(&request.location(), self.owner(), &file);
                 }
@@ -756,7 +757,7 @@ impl<'r> Convergence<'r> {
                 .admitted
                 .modules
                 .iter()
-                .map(|(name, it)| (name.clone(), it.module.clone()))
+                .map(|(name, admitted)| (name.clone(), admitted.module.clone()))
                 .collect(),
             groups: resolved.groups.clone(),
             outputs: resolved.outputs.clone(),
@@ -768,8 +769,8 @@ impl<'r> Convergence<'r> {
             rebooting: catalog
                 .resources
                 .iter()
-                .filter(|it| it.needs_reboot && request.is_for_system())
-                .map(|it| it.id.clone())
+                .filter(|resource| resource.needs_reboot && request.is_for_system())
+                .map(|resource| resource.id.clone())
                 .collect(),
             approval: request
                 .approved

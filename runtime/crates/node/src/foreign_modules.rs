@@ -32,7 +32,7 @@ impl ForeignModules {
 
     /// Adds the foreign types of a bundle. Must come before their first record or intent.
     pub(crate) fn add(&self, admitted: &AdmittedBundle) -> Result<(), NodeError> {
-        for foreign in admitted.modules.values().filter(|it| !it.grant.builtin) {
+        for foreign in admitted.modules.values().filter(|module| !module.grant.builtin) {
             let digest = foreign.module.digest();
             if !self.contains(digest) {
                 write_file(&self.directory, &digest.hex(), &[])?;

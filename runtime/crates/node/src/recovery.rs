@@ -159,7 +159,9 @@ fn modules_for(
     if let Some(admitted) = admitted {
         known.modules.extend(admitted.modules.clone());
         // Built-in providers serve only built-in types.
-        known.providers.retain(|name, _| known.modules.get(name).is_none_or(|it| it.grant.builtin));
+        known
+            .providers
+            .retain(|name, _| known.modules.get(name).is_none_or(|module| module.grant.builtin));
         for (type_name, of_type) in admitted.providers.clone() {
             known.providers.entry(type_name).or_default().extend(of_type);
         }

@@ -16,7 +16,7 @@ use crate::{last_run, recovery, stored_report};
 /// Does `work`, and returns its report.
 pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Report, NodeError> {
     // A plan has no id. It takes the same steps, and each of them writes nothing.
-    let shared_id = session.request.run_id.clone().filter(|_| W::KIND == RunKind::Apply);
+    let shared_id = if W::KIND == RunKind::Apply { session.request.run_id.clone() } else { None };
     let id = session.state.store().map(|_| shared_id.unwrap_or_else(random_run_id));
 
     // Refusals come first, so a refused run has no record. An apply also completes an interrupted

@@ -55,7 +55,7 @@ impl Policy {
         digest: Option<ComponentDigest>,
         signer: Option<&str>,
     ) -> String {
-        let own = self.builtins.named(name.as_str()).filter(|_| signer.is_none());
+        let own = if signer.is_none() { self.builtins.named(name.as_str()) } else { None };
         let digest = digest
             .or_else(|| own.map(|builtin| builtin.digest))
             .unwrap_or_else(|| ComponentDigest::of(b""));
@@ -67,7 +67,7 @@ impl Policy {
         } else {
             format!("`{name}` ({digest})")
         };
-        let signer = signer.and_then(|it| self.module_key(it));
+        let signer = signer.and_then(|signer| self.module_key(signer));
         let identity = ModuleIdentity { name, digest, builtin, signer, required: &BTreeSet::new() };
         let lists_paths = self
             .rules(&identity)
@@ -191,7 +191,9 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
     for (verb, requests) in &objects.requests {
         let when = if *verb == "read" { ", also in a plan" } else { "" };
         sentences.extend(
-            requests.iter().map(|it| format!("may send `{}`{when}", escape(&it.to_string()))),
+            requests
+                .iter()
+                .map(|request| format!("may send `{}`{when}", escape(&request.to_string()))),
         );
     }
     sentences.extend(objects.maintenance.iter().map(|(_, verb)| format!("may {verb}")));

@@ -103,7 +103,7 @@ impl Policy {
         digest: ComponentDigest,
     ) -> Option<BuiltinVersion> {
         let own = self.builtins.named(name.as_str());
-        if own.is_some_and(|it| it.digest == digest) || self.released_builtins.contains(&digest) {
+        if own.is_some_and(|own| own.digest == digest) || self.released_builtins.contains(&digest) {
             return Some(BuiltinVersion::Same);
         }
         own.and(self.other_versions.get(&digest)).copied().map(BuiltinVersion::Other)

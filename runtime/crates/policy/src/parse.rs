@@ -211,7 +211,8 @@ impl PolicyParser<'_> {
     }
 
     fn check_digest(&mut self, block: &Block, rule: &ModuleRule) {
-        let [has_digest, has_signer] = ["digest", "signer"].map(|it| block.body.has_attribute(it));
+        let [has_digest, has_signer] =
+            ["digest", "signer"].map(|name| block.body.has_attribute(name));
         if has_digest && has_signer {
             self.report_problem(
                 block.ident.span(),

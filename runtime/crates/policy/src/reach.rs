@@ -178,14 +178,15 @@ impl Reach {
             remarks.insert(0, "writes files that other programs may trust");
         }
         let reads = objects.requests.get("read");
-        let has_unsafe_read = reads.is_some_and(|reads| !reads.iter().all(|it| it.is_safe()));
+        let has_unsafe_read =
+            reads.is_some_and(|reads| !reads.iter().all(|pattern| pattern.is_safe()));
         Self {
             users,
             cause,
             remarks,
             reads_secret_files: !files.secrets.is_empty(),
             changes_server: commands(CONNECT).next().is_some()
-                || objects.requests.get("change").is_some_and(|it| !it.is_empty()),
+                || objects.requests.get("change").is_some_and(|patterns| !patterns.is_empty()),
             can_change_server_in_plan: (commands(CONNECT).next().is_some()
                 && commands("query").next().is_some())
                 || has_unsafe_read,

@@ -178,9 +178,15 @@ fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>
     ];
     let flags = [("stdin", request.stdin), ("unconfined", request.unconfined && verb == "run")];
     let mut settings = vec![(verb, format!("[{lines}]"))];
-    settings
-        .extend(lists.iter().filter(|(_, it)| !it.is_empty()).map(|(name, it)| (*name, list(it))));
-    settings.extend(flags.iter().filter(|(_, it)| *it).map(|(name, _)| (*name, "true".to_owned())));
+    settings.extend(
+        lists
+            .iter()
+            .filter(|(_, items)| !items.is_empty())
+            .map(|(name, items)| (*name, list(items))),
+    );
+    settings.extend(
+        flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (*name, "true".to_owned())),
+    );
     // Nothing keeps a program from making links, or root from giving files away.
     let can_be_root = request.users.is_empty()
         || request.users.iter().any(|user| user == "root" || user.contains('*'));

@@ -150,7 +150,7 @@ fn declared_forms(resource: &Resource, name: &SecretName) -> BTreeSet<SecretForm
             && effect
                 .qualifier
                 .as_deref()
-                .is_none_or(|it| readers.is_empty() || readers.contains(&it))
+                .is_none_or(|qualifier| readers.is_empty() || readers.contains(&qualifier))
     });
     effects.filter_map(|effect| effect.key.to_string().parse().ok()).collect()
 }
@@ -260,7 +260,8 @@ fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
     let mode =
         attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).unwrap_or(0o600)
             & 0o777;
-    let accounts = [attribute("owner"), attribute("group").filter(|_| mode & 0o070 != 0)];
+    let group = if mode & 0o070 != 0 { attribute("group") } else { None };
+    let accounts = [attribute("owner"), group];
     let accounts: BTreeSet<&str> = accounts
         .iter()
         .flatten()

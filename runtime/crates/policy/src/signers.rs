@@ -106,7 +106,10 @@ impl Policy {
     /// Lets each key on a list that `root` has signed assign releases and set secrets, as far as `root` may.
     pub fn delegate<'k>(&mut self, root: &PublicKey, keys: impl Iterator<Item = &'k PublicKey>) {
         let rule = self.signers.iter().find(|(_, rule)| rule.key == *root && rule.signs_keys);
-        let Some((name, rule)) = rule.filter(|_| !self.denies_key(root)) else { return };
+        let Some((name, rule)) = rule else { return };
+        if self.denies_key(root) {
+            return;
+        }
         let (name, rule) =
             (name.clone(), SignerRule { signs_keys: false, signs_modules: false, ..rule.clone() });
         self.signers.extend(
@@ -137,7 +140,9 @@ impl Policy {
             self.signers.iter().filter(|(_, rule)| rule.key == *key && !rule.owners.is_empty()),
         );
         let allows = |rule: &SignerRule| {
-            owner.is_none_or(|it| rule.owners.contains("*") || rule.owners.contains(it.as_str()))
+            owner.is_none_or(|owner| {
+                rule.owners.contains("*") || rule.owners.contains(owner.as_str())
+            })
         };
         match (rules.iter().find(|(_, rule)| allows(rule)), rules.first().zip(owner)) {
             (Some((name, _)), _) => Ok(name),

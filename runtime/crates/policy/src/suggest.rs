@@ -50,20 +50,25 @@ pub fn suggest(
     }
     for (name, ModuleNeeds { digest, required, resources, capabilities, signer }) in modules {
         let is_builtin = builtins.with_digest(digest).is_some();
-        let reads_secrets = |it: &Capability| {
-            !is_builtin && (it.interface.as_str(), it.action.as_str()) == ("files", "secrets")
+        let reads_secrets = |capability: &Capability| {
+            !is_builtin
+                && (capability.interface.as_str(), capability.action.as_str())
+                    == ("files", "secrets")
         };
         // These requests are narrower than the effects, which name only programs and origins.
-        let has_programs = capabilities.iter().any(|it| it.program.is_some());
+        let has_programs = capabilities.iter().any(|capability| capability.program.is_some());
         let names_servers = required.iter().any(|access| matches!(access, RequiredAccess::Object { verb: CONNECT, name, .. } if name.starts_with(host_access::TCP)));
-        let is_detailed = |it: &&Capability| {
+        let is_detailed = |capability: &&Capability| {
             let is_server_pattern = has_programs
-                && it.action == CONNECT
-                && it.scope.contains('*')
+                && capability.action == CONNECT
+                && capability.scope.contains('*')
                 && !(names_servers
-                    && it.scope.starts_with(host_access::TCP)
+                    && capability.scope.starts_with(host_access::TCP)
                     && !resources.iter().any(|id| unknown.contains(id)));
-            it.program.is_some() || it.interface == "http" || is_server_pattern || reads_secrets(it)
+            capability.program.is_some()
+                || capability.interface == "http"
+                || is_server_pattern
+                || reads_secrets(capability)
         };
         let detailed = super::requested::blocks(&Vec::from_iter(
             capabilities
@@ -122,7 +127,7 @@ pub fn suggest(
             .collect();
         let advice = signer.as_ref().and_then(|key| super::signer_advice(key, capabilities));
         let advice = String::from_iter(
-            advice.iter().flat_map(|it| it.lines()).map(|it| format!("\n# {it}")),
+            advice.iter().flat_map(|text| text.lines()).map(|line| format!("\n# {line}")),
         );
         rules.push(format!("{}{note}{advice}\n{rule}", comment(resources.iter().copied())));
     }

@@ -149,7 +149,8 @@ impl CopyRequest {
     }
 
     fn spec(&self, memory_bytes: u64, facts: &Json) -> Result<MachineSpec, CommandError> {
-        let root = self.image.clone().map_or(MachineRoot::Node, |it| MachineRoot::Layers(vec![it]));
+        let root =
+            self.image.clone().map_or(MachineRoot::Node, |image| MachineRoot::Layers(vec![image]));
         let mut spec = MachineSpec::new(root, Isolation::Confined { memory_bytes });
         spec.programs.push(("/proc/self/exe".into(), "runtime".to_owned()));
         if let Some(systemd) = self.has_systemd() {
@@ -174,9 +175,14 @@ impl CopyRequest {
             let real = path.canonicalize().unwrap_or_default();
             self.image.is_some() || real.starts_with("/run") || real.starts_with("/dev")
         };
-        let secrets =
-            fs::read_dir(&self.secrets_dir).into_iter().flatten().flatten().map(|it| it.path());
-        for path in secrets.chain(self.policy.clone()).filter(|it| it.is_file() && is_missing(it)) {
+        let secrets = fs::read_dir(&self.secrets_dir)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
+        for path in
+            secrets.chain(self.policy.clone()).filter(|path| path.is_file() && is_missing(path))
+        {
             let content = fs::read(&path)
                 .map_err(|source| CommandError::Read { path: path.clone(), source })?;
             spec.files.push(AddedFile { path, mode: 0o600, content });
@@ -187,11 +193,12 @@ impl CopyRequest {
     /// Returns the options that tell a run in the copy where its files are.
     fn arguments(&self) -> Vec<String> {
         let is_node = self.image.is_none();
+        let cache = if is_node { self.cache.as_ref() } else { None };
         let paths = [
             ("--policy", self.policy.as_ref()),
-            ("--secrets-dir", Some(&self.secrets_dir).filter(|it| it.is_absolute())),
+            ("--secrets-dir", Some(&self.secrets_dir).filter(|path| path.is_absolute())),
             ("--state-dir", Some(&self.state_dir)),
-            ("--cache-dir", self.cache.as_ref().filter(|_| is_node)),
+            ("--cache-dir", cache),
         ];
         paths
             .into_iter()
@@ -204,21 +211,28 @@ impl CopyRequest {
 fn masked_until_boot() -> impl Iterator<Item = PathBuf> {
     let units = fs::read_dir("/run/systemd/system").into_iter().flatten().flatten();
     units
-        .map(|it| it.path())
-        .filter(|it| it.read_link().is_ok_and(|it| it == Path::new("/dev/null")))
+        .map(|entry| entry.path())
+        .filter(|path| path.read_link().is_ok_and(|target| target == Path::new("/dev/null")))
 }
 
 /// Returns the addresses of the node's interfaces that servers can bind.
 fn addresses(facts: &Json) -> Vec<IpAddr> {
-    let interfaces =
-        facts["network"]["interfaces"].as_object().into_iter().flat_map(|it| it.values());
-    let lists = interfaces.flat_map(|it| [&it["ipv4"], &it["ipv6"]]).filter_map(Json::as_array);
-    let addresses = lists.flatten().filter_map(|it| it.as_str()?.split('/').next()?.parse().ok());
+    let interfaces = facts["network"]["interfaces"]
+        .as_object()
+        .into_iter()
+        .flat_map(|interfaces| interfaces.values());
+    let lists = interfaces
+        .flat_map(|interface| [&interface["ipv4"], &interface["ipv6"]])
+        .filter_map(Json::as_array);
+    let addresses =
+        lists.flatten().filter_map(|list| list.as_str()?.split('/').next()?.parse().ok());
     let is_local = |address: &IpAddr| match address {
         IpAddr::V4(address) => address.is_loopback(),
         IpAddr::V6(address) => address.is_loopback() || address.is_unicast_link_local(),
     };
-    Vec::from_iter(std::collections::BTreeSet::from_iter(addresses.filter(|it| !is_local(it))))
+    Vec::from_iter(std::collections::BTreeSet::from_iter(
+        addresses.filter(|address| !is_local(address)),
+    ))
 }
 
 pub struct NodeCopy {
@@ -261,7 +275,11 @@ impl CommandEnd {
 }
 
 fn ended(exit: Exit, message: String, hint: &str) -> CommandError {
-    CommandError::InCopy { exit, message, hint: Some(hint.to_owned()).filter(|it| !it.is_empty()) }
+    CommandError::InCopy {
+        exit,
+        message,
+        hint: Some(hint.to_owned()).filter(|hint| !hint.is_empty()),
+    }
 }
 
 impl NodeCopy {
@@ -485,7 +503,11 @@ impl NodeCopy {
                 if records.total != total {
                     observer.run_started(records.total);
                 }
-                records.resources.iter().skip(count).for_each(|it| observer.resource_finished(it));
+                records
+                    .resources
+                    .iter()
+                    .skip(count)
+                    .for_each(|resource| observer.resource_finished(resource));
             },
         )?;
         self.revealed.iter().for_each(|revealed| revealed.add(&end.stderr));
@@ -503,7 +525,9 @@ impl NodeCopy {
         let (records, end) = self.try_converge(&[], command, arguments, bundle, observer)?;
         let mut report = report_of(records, &end, bundle)?;
         // A run that awaits its confirmation would block the next one.
-        if let Some(run) = report.run.as_ref().filter(|_| report.awaits_confirmation) {
+        if let Some(run) = report.run.as_ref()
+            && report.awaits_confirmation
+        {
             let script = format!(r#"runtime confirm {run} --state-dir="$1""#);
             let end = self.script(&script, &[&self.state_dir.to_string_lossy()], "")?;
             if !end.status.success() {
@@ -538,7 +562,7 @@ impl NodeCopy {
         }
         let end = self.run(&command, io::stdin(), APPLY_TIMEOUT, |_| {})?;
         let escaped = |text: &str| {
-            String::from_iter(text.lines().map(|it| host_access::terminal::line(it) + "\n"))
+            String::from_iter(text.lines().map(|other| host_access::terminal::line(other) + "\n"))
         };
         io::Write::write_all(&mut io::stdout(), escaped(&end.stdout).as_bytes())
             .and_then(|()| io::Write::write_all(&mut io::stderr(), escaped(&end.stderr).as_bytes()))
@@ -564,7 +588,7 @@ pub fn report_of(
         }
         Some(Err(error)) => {
             let exit = Some(Exit::of_code(end.status.code()))
-                .filter(|it| !matches!(it, Exit::Done | Exit::Changed));
+                .filter(|exit| !matches!(exit, Exit::Done | Exit::Changed));
             Err(ended(exit.unwrap_or(Exit::Failed), error.message, &error.hint.unwrap_or_default()))
         }
         None => Err(ended(

@@ -20,7 +20,7 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(7 * 24 * 3600);
 pub fn directory(image: &Path, environment: &Environment) -> Result<PathBuf, CommandError> {
     CopyRequest::plain(Default::default(), environment)?;
     let unreadable = |source| CommandError::Read { path: image.to_owned(), source };
-    if let Some(address) = image.to_str().filter(|it| it.contains("://")) {
+    if let Some(address) = image.to_str().filter(|text| text.contains("://")) {
         let invalid =
             |hint| CommandError::Usage { message: "invalid address of an image".to_owned(), hint };
         let registry = Registry::new(
@@ -28,8 +28,9 @@ pub fn directory(image: &Path, environment: &Environment) -> Result<PathBuf, Com
             &environment.client(None),
         );
         let layers = registry.image_layers()?;
-        let digest =
-            Sha256::digest(String::from_iter(layers.iter().map(|it| it.digest().to_string())));
+        let digest = Sha256::digest(String::from_iter(
+            layers.iter().map(|layer| layer.digest().to_string()),
+        ));
         return unpacked(&digest, environment, |root, reserve| {
             layers.iter().try_for_each(|layer| {
                 let mut file = tempfile::tempfile_in(root).map_err(unreadable)?;
@@ -71,13 +72,17 @@ fn unpacked(
     private_directory::create_private(&images)
         .map_err(|error| unwritable(io::Error::other(error)))?;
     rustix::fs::chmod(&images, 0o700.into()).map_err(|errno| unwritable(errno.into()))?;
-    let _lock = File::open(&images).and_then(|it| it.lock().map(|()| it)).map_err(unwritable)?;
+    let _lock =
+        File::open(&images).and_then(|file| file.lock().map(|()| file)).map_err(unwritable)?;
     let directory = images.join(String::from_iter(digest.iter().map(|byte| format!("{byte:02x}"))));
     if !directory.exists() {
         let partial = images.join("partial");
         for entry in fs::read_dir(&images).map_err(unwritable)?.flatten() {
-            let idle =
-                entry.metadata().and_then(|it| it.modified()).ok().and_then(|it| it.elapsed().ok());
+            let idle = entry
+                .metadata()
+                .and_then(|metadata| metadata.modified())
+                .ok()
+                .and_then(|time| time.elapsed().ok());
             if entry.path() == partial || idle.is_some_and(|idle| idle > MAX_IDLE_TIME) {
                 fs::remove_dir_all(entry.path()).map_err(unwritable)?;
             }
@@ -92,9 +97,11 @@ fn unpacked(
         let disk = rustix::fs::statvfs(&partial).map_err(|errno| unwritable(errno.into()))?;
         fill(&partial.join("root"), disk.f_bavail * disk.f_frsize / 2)
             .inspect_err(|_| drop(fs::remove_dir_all(&partial)))?;
-        let synced = File::open(&partial).and_then(|it| Ok(rustix::fs::syncfs(it)?));
+        let synced = File::open(&partial).and_then(|file| Ok(rustix::fs::syncfs(file)?));
         synced.and_then(|()| fs::rename(&partial, &directory)).map_err(unwritable)?;
     }
-    File::open(&directory).and_then(|it| it.set_modified(SystemTime::now())).map_err(unwritable)?;
+    File::open(&directory)
+        .and_then(|file| file.set_modified(SystemTime::now()))
+        .map_err(unwritable)?;
     Ok(directory.join("root"))
 }

@@ -54,7 +54,8 @@ pub fn prepare(
     let mut notes = Vec::new();
     let left_out = copy.machine.left_out();
     if !left_out.is_empty() {
-        let mounts = list(left_out.iter().map(|it| format!("`{}` ({})", it.point, it.kind)));
+        let mounts =
+            list(left_out.iter().map(|mount| format!("`{}` ({})", mount.point, mount.kind)));
         notes.push(note(
             Severity::Warning,
             format!("the copy lacks these file systems: {mounts}"),
@@ -64,11 +65,11 @@ pub fn prepare(
     let declarations = Vec::from_iter(catalog.resources.iter().map(words));
     empty_large_logs(copy, &declarations)?;
     let mut lacking =
-        Vec::from_iter(left_out.iter().map(|it| MissingFiles::Tree(it.point.clone().into())));
+        Vec::from_iter(left_out.iter().map(|mount| MissingFiles::Tree(mount.point.clone().into())));
     if copy.is_of_node {
         let old_names = named_paths(&declarations, "/var/run/");
         let mut named = named_paths(&declarations, "/run/");
-        named.extend(old_names.iter().map(|it| it.replacen("/var", "", 1)));
+        named.extend(old_names.iter().map(|name| name.replacen("/var", "", 1)));
         lacking.extend(run_directory::copy_named(copy, &named)?);
     }
     let with_obstacle =
@@ -85,7 +86,7 @@ pub fn prepare(
     })?;
     let mut named = BTreeSet::new();
     if copy.is_of_node {
-        named.extend(keys(catalog, Domain::Unit).into_iter().filter(|it| is_active(copy, it)));
+        named.extend(keys(catalog, Domain::Unit).into_iter().filter(|unit| is_active(copy, unit)));
         named.extend(services_in_commands(&declarations));
     }
     for unit in named.into_iter().chain(copy.more_units.iter().cloned()) {
@@ -130,21 +131,28 @@ fn words(resource: &Resource) -> Words {
 
 /// Returns the paths that start with `prefix` and occur in a declaration.
 fn named_paths(declarations: &[Words], prefix: &str) -> Words {
-    declarations.iter().flatten().filter(|it| it.starts_with(prefix)).cloned().collect()
+    declarations
+        .iter()
+        .flatten()
+        .filter(|declaration| declaration.starts_with(prefix))
+        .cloned()
+        .collect()
 }
 
 /// Empties the large logs that no resource names. A program that adds a line would copy all of one into memory.
 fn empty_large_logs(copy: &NodeCopy, declarations: &[Words]) -> Result<(), CommandError> {
     let script = r#"find /var/log -type f -size +8192k "$@" -exec sh -c 'for log; do true > "$log"; done' - {} +"#;
     let named = named_paths(declarations, "/var/log/");
-    copy.script(script, &Vec::from_iter(named.iter().flat_map(|it| ["!", "-path", it])), "")
+    copy.script(script, &Vec::from_iter(named.iter().flat_map(|path| ["!", "-path", path])), "")
         .map(drop)
 }
 
 /// Returns the running services that a command names, as in `systemctl try-restart nginx`.
 fn services_in_commands(declarations: &[Words]) -> Vec<String> {
     let is_control = |word: &String| {
-        ["invoke-rc.d", "service", "systemctl"].iter().any(|it| Path::new(word).ends_with(it))
+        ["invoke-rc.d", "service", "systemctl"]
+            .iter()
+            .any(|program| Path::new(word).ends_with(program))
     };
     let commands = declarations.iter().filter(|words| words.iter().any(is_control));
     let words = BTreeSet::from_iter(commands.flatten().map(String::as_str));
@@ -162,13 +170,15 @@ fn running_services() -> Option<BTreeSet<String>> {
 }
 
 fn first_words(text: &str) -> BTreeSet<String> {
-    text.lines().filter_map(|it| Some(it.split(' ').next()?.to_owned())).collect()
+    text.lines().filter_map(|line| Some(line.split(' ').next()?.to_owned())).collect()
 }
 
 /// Returns the objects of a domain that the effects of the catalog name.
 fn keys(catalog: &Catalog, domain: Domain) -> BTreeSet<String> {
     let effects = catalog.resources.iter().flat_map(Resource::all_effects);
-    let keys = effects.filter(|it| it.domain == domain.as_str()).map(|it| it.key.display());
+    let keys = effects
+        .filter(|effect| effect.domain == domain.as_str())
+        .map(|effect| effect.key.display());
     keys.filter(|key| !key.contains('*') && !key.starts_with('-')).collect()
 }
 
@@ -176,7 +186,8 @@ fn keys(catalog: &Catalog, domain: Domain) -> BTreeSet<String> {
 fn ask_node(command: &[&str]) -> Option<String> {
     let mut program = Command::new(command[0]);
     program.args(&command[1..]).env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
-    let output = program.stdin(Stdio::null()).output().ok().filter(|it| it.status.success())?;
+    let output =
+        program.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
@@ -234,8 +245,11 @@ pub(crate) fn settled_on_node(
 
 /// Returns the files of a resource that the copy lacks, as a reason.
 fn obstacle(resource: &Resource, lacking: &[MissingFiles]) -> Option<String> {
-    let mut paths =
-        resource.claims.iter().filter(|it| it.domain == PATH).map(|it| it.key.display());
+    let mut paths = resource
+        .claims
+        .iter()
+        .filter(|claim| claim.domain == PATH)
+        .map(|claim| claim.key.display());
     paths.find_map(|key| lacking.iter().find_map(|lack| lack.obstacle(Path::new(&key))))
 }
 
@@ -247,10 +261,14 @@ pub(crate) fn note_on_stopped_units(copy: &NodeCopy) -> Option<Note> {
     let is_system = |name: &str| {
         ["systemd-", "dbus", "getty@", "serial-getty@", "user@"]
             .iter()
-            .any(|it| name.starts_with(it))
+            .any(|prefix| name.starts_with(prefix))
     };
-    let stopped =
-        list(on_node.difference(&in_copy).filter(|it| !is_system(it)).map(|it| format!("`{it}`")));
+    let stopped = list(
+        on_node
+            .difference(&in_copy)
+            .filter(|unit| !is_system(unit))
+            .map(|unit| format!("`{unit}`")),
+    );
     let hint = Some("if a change needs or affects one of them, pass `--set rehearsal_start=UNIT`");
     (!stopped.is_empty()).then(|| {
         note(Severity::Info, format!("these run on the node, and not in the copy: {stopped}"), hint)

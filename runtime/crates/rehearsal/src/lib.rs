@@ -68,10 +68,11 @@ pub fn rehearse(
     let after = Survey::of(copy)?;
     findings.extend(after.changes_since(&before, copy, &catalog, &secrecy, lists_files));
     // Even a run without changes writes its state, which may lie in a bind mount.
-    findings.retain(|it| it.kind != FindingKind::SharedFile || report.summary().changed > 0);
+    findings
+        .retain(|finding| finding.kind != FindingKind::SharedFile || report.summary().changed > 0);
     notes.extend(copy.relay.note(&secrecy));
-    let texts = findings.iter().flat_map(|it| [&it.subject, &it.message]);
-    notes.extend(secrecy::note_on_withheld(texts.chain(notes.iter().map(|it| &it.message))));
+    let texts = findings.iter().flat_map(|finding| [&finding.subject, &finding.message]);
+    notes.extend(secrecy::note_on_withheld(texts.chain(notes.iter().map(|note| &note.message))));
     if report.needs_reboot {
         notes.push(note(Severity::Info, "the reboot is not rehearsed".to_owned(), None));
     }
@@ -79,8 +80,11 @@ pub fn rehearse(
         notes.extend(imitate::note_on_stopped_units(copy));
         notes.extend(space::note_on_low_space(&after.written_since(&before), copy));
     }
-    let texts = findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]);
-    texts.chain(notes.iter_mut().map(|it| &mut it.message)).for_each(|it| secrecy.secrets.mask(it));
+    let texts =
+        findings.iter_mut().flat_map(|finding| [&mut finding.subject, &mut finding.message]);
+    texts
+        .chain(notes.iter_mut().map(|note| &mut note.message))
+        .for_each(|message| secrecy.secrets.mask(message));
     request.revealed.iter().for_each(|revealed| output.remark(&revealed.take()));
     report.rehearsal = Some(findings);
     report.notes.splice(..0, notes);
@@ -98,8 +102,8 @@ fn run_arguments(request: &NodeRequest) -> Vec<String> {
         ("--reveal", request.revealed.is_some()),
         ("--policy=none", request.without_policy),
     ]);
-    let only = request.selection.only.iter().map(|it| format!("--only={it}"));
-    let skip = request.selection.skip.iter().map(|it| format!("--skip={it}"));
+    let only = request.selection.only.iter().map(|selector| format!("--only={selector}"));
+    let skip = request.selection.skip.iter().map(|selector| format!("--skip={selector}"));
     flags
         .chain(only)
         .chain(skip)
@@ -110,7 +114,8 @@ fn run_arguments(request: &NodeRequest) -> Vec<String> {
 /// Returns the resources that a second apply has not left alone.
 pub fn unsettled(second: &Report) -> Vec<Finding> {
     let findings = second.resources.iter().filter_map(|resource| {
-        let names = Vec::from_iter(resource.changes.iter().map(|it| format!("`{}`", it.attribute)));
+        let names =
+            Vec::from_iter(resource.changes.iter().map(|change| format!("`{}`", change.attribute)));
         let message = match resource.outcome {
             Outcome::Changed if names.is_empty() => {
                 "never settles: a second apply changes it again".to_owned()

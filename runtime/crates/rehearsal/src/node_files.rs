@@ -29,15 +29,20 @@ pub(crate) fn busy_programs(
     units: &BTreeSet<String>,
 ) -> Vec<Finding> {
     let programs = Vec::from_iter(
-        processes::all().filter_map(|it| Some((id(&it.join("exe").metadata().ok()?), it))),
+        processes::all()
+            .filter_map(|process| Some((id(&process.join("exe").metadata().ok()?), process))),
     );
     let findings =
         written.iter().filter(|(_, file)| file.is_changed_in_place).filter_map(|(path, file)| {
             // `chmod` and `chown` leave the time of the content alone.
-            let old = path.symlink_metadata().ok().filter(|it| it.mtime() != file.modified)?;
+            let old = path
+                .symlink_metadata()
+                .ok()
+                .filter(|metadata| metadata.mtime() != file.modified)?;
             let running = programs.iter().filter(|(program, _)| *program == id(&old));
-            let owner =
-                running.map(|(_, it)| processes::owner_name(it)).find(|it| !units.contains(it))?;
+            let owner = running
+                .map(|(_, process)| processes::owner_name(process))
+                .find(|owner| !units.contains(owner))?;
             let message = format!("is overwritten, while `{owner}` runs it on the node");
             Some(finding(FindingKind::BusyProgram, path, message))
         });
@@ -68,11 +73,11 @@ pub(crate) fn bind_mounts(written: &[(&PathBuf, &WrittenFile)], copy: &NodeCopy)
         let is_written = |name: &Path| written.iter().any(|(path, _)| path.starts_with(name));
         let is_same = |other: &PathBuf| {
             other != point
-                && other.metadata().ok().map(|it| id(&it))
-                    == point.metadata().ok().map(|it| id(&it))
+                && other.metadata().ok().map(|metadata| id(&metadata))
+                    == point.metadata().ok().map(|metadata| id(&metadata))
         };
         let other =
-            names.into_iter().filter(is_same).find(|it| is_written(point) || is_written(it))?;
+            names.into_iter().filter(is_same).find(|name| is_written(point) || is_written(name))?;
         let message = format!("is also `{}` on the node, but not in the copy", other.display());
         Some(finding(FindingKind::SharedFile, point, message))
     });

@@ -29,7 +29,7 @@ impl Listener {
     }
 
     pub(crate) fn excludes(&self, other: &Self) -> bool {
-        let is_any = |it: &Self| it.address.bytes().all(|digit| digit == b'0');
+        let is_any = |listener: &Self| listener.address.bytes().all(|digit| digit == b'0');
         self.port == other.port && (self.address == other.address || is_any(self) || is_any(other))
     }
 }
@@ -40,8 +40,10 @@ pub(crate) fn listeners(process: &str) -> Vec<Listener> {
         let text = fs::read_to_string(format!("/proc/{process}/net/{table}")).unwrap_or_default();
         let parse = |line: &str| {
             let fields = Vec::from_iter(line.split_whitespace());
-            let (address, port) =
-                fields.get(1).filter(|_| fields.get(3) == Some(&state))?.split_once(':')?;
+            if fields.get(3) != Some(&state) {
+                return None;
+            }
+            let (address, port) = fields.get(1)?.split_once(':')?;
             let port = u16::from_str_radix(port, 16).ok()?;
             Some(Listener {
                 port: format!("{port}/{protocol}"),
@@ -61,14 +63,18 @@ pub(crate) struct SocketOwners(BTreeMap<String, String>);
 impl SocketOwners {
     pub(crate) fn find(listeners: &[&Listener]) -> Self {
         let mut owners = BTreeMap::new();
-        for process in processes::all().filter(|_| !listeners.is_empty()) {
-            let links = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
-            for target in links.filter_map(|link| fs::read_link(link.path()).ok()) {
-                let inode =
-                    target.to_str().and_then(|it| it.strip_prefix("socket:[")?.strip_suffix(']'));
-                if let Some(listener) = listeners.iter().find(|it| Some(it.inode.as_str()) == inode)
-                {
-                    owners.insert(listener.inode.clone(), processes::owner_name(&process));
+        if !listeners.is_empty() {
+            for process in processes::all() {
+                let links = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
+                for target in links.filter_map(|link| fs::read_link(link.path()).ok()) {
+                    let inode = target
+                        .to_str()
+                        .and_then(|text| text.strip_prefix("socket:[")?.strip_suffix(']'));
+                    if let Some(listener) =
+                        listeners.iter().find(|listener| Some(listener.inode.as_str()) == inode)
+                    {
+                        owners.insert(listener.inode.clone(), processes::owner_name(&process));
+                    }
                 }
             }
         }

@@ -118,13 +118,13 @@ impl Relay {
     /// Serves `listener` until the value is dropped. It reaches no repository yet.
     pub(crate) fn start(listener: TcpListener, is_open: bool) -> Arc<Self> {
         let (port, accepting) =
-            (listener.local_addr().map_or(0, |it| it.port()), listener.try_clone());
+            (listener.local_addr().map_or(0, |address| address.port()), listener.try_clone());
         let relay = Arc::new(Self { port, listener, is_open, routes: Mutex::default() });
         let weak = Arc::downgrade(&relay);
         std::thread::spawn(move || {
             for client in accepting.ok()?.incoming() {
                 let (client, weak) = (client.ok(), Weak::clone(&weak));
-                if weak.upgrade().map(|it| Arc::weak_count(&it))? <= MAX_CONNECTIONS {
+                if weak.upgrade().map(|relay| Arc::weak_count(&relay))? <= MAX_CONNECTIONS {
                     let _ = std::thread::Builder::new().spawn(move || serve(&weak, &client?).ok());
                 }
             }
@@ -165,7 +165,7 @@ impl Relay {
         // Even the question for a name could carry data, so a closed relay asks none.
         let addresses = (self.is_open || named_by.is_some())
             .then(|| resolve(url))
-            .filter(|it| !it.iter().any(is_closed));
+            .filter(|addresses| !addresses.iter().any(is_closed));
         let mut routes = self.routes();
         if addresses.is_none() && routes.refused.len() < MAX_REFUSED_NAMES {
             routes.refused.insert(url.origin().ascii_serialization());
@@ -186,7 +186,7 @@ impl Relay {
         }
         let refused = self.refused();
         let refused = BTreeSet::from_iter(refused.iter().map(|server| secrecy.new_name(server)));
-        let refused = list(refused.iter().map(|it| format!("`{it}`")));
+        let refused = list(refused.iter().map(|server| format!("`{server}`")));
         let hint = Some("`--set rehearsal_network=true` lets it download from any server");
         (!refused.is_empty())
             .then(|| note(Severity::Warning, format!("the copy could not reach {refused}"), hint))
@@ -207,7 +207,7 @@ fn is_of_node(address: &SocketAddr) -> bool {
         IpAddr::V4(ip) => ip.is_link_local() || METADATA_ADDRESSES.contains(&ip.octets()),
         IpAddr::V6(ip) => {
             ip.is_unicast_link_local()
-                || METADATA_PREFIXES.iter().any(|it| ip.segments().starts_with(it))
+                || METADATA_PREFIXES.iter().any(|prefix| ip.segments().starts_with(prefix))
         }
     };
     is_metadata || UdpSocket::bind((ip, 0)).is_ok()
@@ -229,8 +229,9 @@ fn serve(relay: &Weak<Relay>, mut client: &TcpStream) -> io::Result<()> {
     let Some((request, (addresses, is_proxy))) = request.zip(route) else {
         return client.write_all(REFUSAL.as_bytes());
     };
-    let Some(server) =
-        addresses.iter().find_map(|it| TcpStream::connect_timeout(it, CONNECT_TIMEOUT).ok())
+    let Some(server) = addresses
+        .iter()
+        .find_map(|address| TcpStream::connect_timeout(address, CONNECT_TIMEOUT).ok())
     else {
         return client.write_all(NO_ANSWER.as_bytes());
     };
@@ -260,8 +261,8 @@ mod tests {
     use super::*;
 
     fn head(lines: &[&str]) -> Option<String> {
-        ProxyRequest::parse(&Vec::from_iter(lines.iter().map(|it| (*it).to_owned())))
-            .map(|it| it.head(false))
+        ProxyRequest::parse(&Vec::from_iter(lines.iter().map(|line| (*line).to_owned())))
+            .map(|request| request.head(false))
     }
 
     #[test]
@@ -286,9 +287,9 @@ mod tests {
             let relay = Relay::start(TcpListener::bind("127.0.0.1:0").unwrap(), false);
             let urls =
                 ["https://127.0.0.1:6379", "https://10.201.8.2:5432", "https://198.51.100.7"];
-            let urls = urls.map(|it| Url::parse(it).unwrap());
-            relay.allow(urls.iter().map(|it| (named_by, it.clone())), None);
-            assert_eq!(urls.map(|it| relay.route(&it).is_some()), expected, "{named_by:?}");
+            let urls = urls.map(|url| Url::parse(url).unwrap());
+            relay.allow(urls.iter().map(|url| (named_by, url.clone())), None);
+            assert_eq!(urls.map(|url| relay.route(&url).is_some()), expected, "{named_by:?}");
         }
     }
 

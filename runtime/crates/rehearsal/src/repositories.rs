@@ -63,7 +63,7 @@ pub fn open(copy: &NodeCopy) -> Result<(), CommandError> {
 /// Returns false for a file that package managers ignore, such as a backup.
 fn is_read(path: &Path) -> bool {
     let extensions = ["conf", "d", "list", "repo", "sources"];
-    path.extension().is_none_or(|it| extensions.iter().any(|known| it == *known))
+    path.extension().is_none_or(|extension| extensions.iter().any(|known| extension == *known))
 }
 
 /// Returns true for a paragraph of apt, or a section of dnf, that is switched off.
@@ -77,7 +77,7 @@ fn is_disabled(source: &str) -> bool {
 /// Returns the content of a file beneath `root`, or of the files in a directory.
 fn texts(root: &Path, path: &str) -> Vec<String> {
     let names = fs::read_dir(root.join(&path[1..])).into_iter().flatten().flatten();
-    let paths = names.map(|it| Path::new(path).join(it.file_name())).chain([path.into()]);
+    let paths = names.map(|entry| Path::new(path).join(entry.file_name())).chain([path.into()]);
     let read = |path| {
         let (flags, root) =
             (OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, File::open(root).ok()?);
@@ -89,7 +89,7 @@ fn texts(root: &Path, path: &str) -> Vec<String> {
             .is_file()
             .then(|| std::io::read_to_string(file.take(MAX_FILE_BYTES)).ok())?
     };
-    let mut paths = Vec::from_iter(paths.filter(|it| is_read(it)));
+    let mut paths = Vec::from_iter(paths.filter(|path| is_read(path)));
     paths.sort();
     paths.into_iter().filter_map(read).collect()
 }
@@ -99,7 +99,7 @@ fn addresses(text: &str) -> Vec<Url> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words = lines.flat_map(|line| {
         line.split(|c: char| c.is_whitespace() || "\"',;".contains(c))
-            .take_while(|it| !it.starts_with('#'))
+            .take_while(|word| !word.starts_with('#'))
     });
     let start = |word: &str| word.find("http://").or_else(|| word.find("https://"));
     words.filter_map(|word| Url::parse(&word[start(word)?..]).ok()).collect()
@@ -113,8 +113,9 @@ mod tests {
     fn addresses_in_comments_do_not_count() {
         let text = "# deb http://old.example/ x\ndeb [arch=amd64] http://a.example:81/d x # http://b.example\n\
                     baseurl=https://c.example/$releasever\nURIs: mirror+http://d.example/list file:/srv";
-        let origins =
-            Vec::from_iter(addresses(text).iter().map(|it| it.origin().ascii_serialization()));
+        let origins = Vec::from_iter(
+            addresses(text).iter().map(|address| address.origin().ascii_serialization()),
+        );
         assert_eq!(origins, ["http://a.example:81", "https://c.example", "http://d.example"]);
     }
 }

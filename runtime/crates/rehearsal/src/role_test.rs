@@ -32,13 +32,17 @@ pub fn run(
     let copy =
         NodeCopy::start(&CopyRequest { image, ..CopyRequest::plain(options, environment)? })?;
     let (mut result, bundle) = file.run(run, Some(&copy.facts()?))?;
-    if let Some(bundle) = bundle.filter(|_| result.failures.is_empty()) {
+    if let Some(bundle) = bundle
+        && result.failures.is_empty()
+    {
         let bundle = Bundle::from_file(bundle).map_err(NodeError::from)?;
         let catalog = bundle.catalog().map_err(NodeError::from)?;
         let secrecy = Secrecy::of(&copy, &bundle, &catalog, Path::new(""), reveal)?;
         result.failures = match converge(&copy, (&bundle, &catalog), test, &secrecy, output) {
             Ok(failures) if failures.is_empty() => check_all(&copy, &test.checks, &secrecy)?,
-            Ok(failures) => failures.into_iter().map(|it| (run.span.clone(), it)).collect(),
+            Ok(failures) => {
+                failures.into_iter().map(|failure| (run.span.clone(), failure)).collect()
+            }
             Err(error @ CommandError::InCopy { .. }) => vec![(run.span.clone(), error.to_string())],
             Err(error) => return Err(error),
         };
@@ -67,17 +71,17 @@ fn converge(
     }
     let before = Survey::of(copy)?;
     let progress = || RunProgress::new(output, "test").without_records();
-    let mut arguments = Vec::from_iter(test.skip.iter().map(|it| format!("--skip={it}")));
+    let mut arguments =
+        Vec::from_iter(test.skip.iter().map(|selector| format!("--skip={selector}")));
     let first = copy.converge("apply", &arguments, bundle, &progress())?;
-    let failed = first
-        .resources
-        .iter()
-        .filter(|it| !it.outcome.meets_requirement() && it.outcome != Outcome::Unmet);
-    let describe = |it| {
+    let failed = first.resources.iter().filter(|resource| {
+        !resource.outcome.meets_requirement() && resource.outcome != Outcome::Unmet
+    });
+    let describe = |resource| {
         format!(
             "{}: {}",
-            runtime_report::outcome_sentence(it),
-            runtime_report::failure_text(it).replace('\n', " ")
+            runtime_report::outcome_sentence(resource),
+            runtime_report::failure_text(resource).replace('\n', " ")
         )
     };
     let failures = Vec::from_iter(failed.map(describe));
@@ -87,8 +91,8 @@ fn converge(
     arguments.push("--full".to_owned());
     let mut findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress())?);
     findings.extend(Survey::of(copy)?.changes_since(&before, copy, catalog, secrecy, false));
-    let problems = findings.iter().filter(|it| it.kind.is_problem());
-    Ok(problems.map(|it| format!("`{}` {}", it.subject, it.message)).collect())
+    let problems = findings.iter().filter(|finding| finding.kind.is_problem());
+    Ok(problems.map(|finding| format!("`{}` {}", finding.subject, finding.message)).collect())
 }
 
 fn check_all(
@@ -112,7 +116,9 @@ fn check_all(
             found = vec![message.to_owned()];
         }
         failures.extend(
-            found.into_iter().map(|it| (check.span.clone(), format!("`{}`: {it}", check.name))),
+            found
+                .into_iter()
+                .map(|failure| (check.span.clone(), format!("`{}`: {failure}", check.name))),
         );
     }
     Ok(failures)

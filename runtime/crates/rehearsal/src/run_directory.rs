@@ -34,8 +34,10 @@ pub(crate) fn copy_named(
     copy: &NodeCopy,
     named: &BTreeSet<String>,
 ) -> Result<Vec<MissingFiles>, CommandError> {
-    let paths =
-        named.iter().filter(|it| !it.contains("/..")).flat_map(|it| Path::new(it).ancestors());
+    let paths = named
+        .iter()
+        .filter(|path| !path.contains("/.."))
+        .flat_map(|path| Path::new(path).ancestors());
     let (mut directories, mut lacking) = (BTreeSet::from([Path::new("/run")]), Vec::new());
     for path in BTreeSet::from_iter(paths) {
         if !path.parent().is_some_and(|parent| directories.contains(parent)) {
@@ -50,7 +52,7 @@ pub(crate) fn copy_named(
         };
         if !is_copied {
             lacking.push(MissingFiles::Tree(path.to_owned()));
-        } else if object.metadata().is_ok_and(|it| it.is_dir()) {
+        } else if object.metadata().is_ok_and(|metadata| metadata.is_dir()) {
             directories.insert(path);
             let entry = fs::read_dir(path_of(&object)).into_iter().flatten().next();
             lacking.extend(entry.map(|_| MissingFiles::Entries(path.to_owned())));
@@ -64,7 +66,7 @@ pub(crate) fn copy_others(copy: &NodeCopy) -> Result<Option<Note>, CommandError>
     // The state has the old contents of an undo.
     let state_dir = copy.state_dir.canonicalize().unwrap_or_default();
     let is_wanted = |path: &PathBuf| {
-        *path != state_dir && !OWN_DIRECTORIES.iter().any(|it| path == Path::new(it))
+        *path != state_dir && !OWN_DIRECTORIES.iter().any(|directory| path == Path::new(directory))
     };
     let mut pending = VecDeque::from([PathBuf::from("/run")]);
     let (mut script, mut count) = (String::new(), 0);
@@ -81,9 +83,9 @@ pub(crate) fn copy_others(copy: &NodeCopy) -> Result<Option<Note>, CommandError>
         script += &format!(
             "set -- \"$(printf '{name}')\"; [ -e \"$1\" ] || [ -L \"$1\" ] || {{ {create}; }}\n"
         );
-        if object.metadata().is_ok_and(|it| it.is_dir()) {
+        if object.metadata().is_ok_and(|metadata| metadata.is_dir()) {
             let entries = fs::read_dir(path_of(&object)).into_iter().flatten().flatten();
-            let entries = entries.map(|it| path.join(it.file_name())).filter(is_wanted);
+            let entries = entries.map(|entry| path.join(entry.file_name())).filter(is_wanted);
             pending.extend(entries.take((MAX_OBJECTS + 1).saturating_sub(count + pending.len())));
         }
     }

@@ -82,8 +82,8 @@ impl<'c> Secrecy<'c> {
             || catalog
                 .resources
                 .iter()
-                .filter_map(|it| it.state.semantics())
-                .any(|it| it.sensitive);
+                .filter_map(|resource| resource.state.semantics())
+                .any(|semantics| semantics.sensitive);
         let mut values = Vec::from_iter(bundle.secrets().values().flat_map(|value| value.texts()));
         values.extend(runtime_node::secrets::texts_to_mask(secrets_dir));
         values.retain(|value| !value.trim().is_empty());
@@ -120,5 +120,7 @@ impl<'c> Secrecy<'c> {
 pub(crate) fn note_on_withheld<'t>(mut texts: impl Iterator<Item = &'t String>) -> Option<Note> {
     let message = "some names are withheld, because they contain a sensitive value or come from a command that got one";
     let hint = Some("`--reveal` shows them");
-    texts.any(|it| it.contains(WITHHELD)).then(|| note(Severity::Info, message.to_owned(), hint))
+    texts
+        .any(|text| text.contains(WITHHELD))
+        .then(|| note(Severity::Info, message.to_owned(), hint))
 }

@@ -51,8 +51,8 @@ impl TemporarySpace {
             return;
         };
         let used = (storage.f_blocks - storage.f_bfree) * storage.f_frsize;
-        self.peak_bytes.update(|it| it.max(used));
-        self.released_bytes.update(|it| it.max(self.peak_bytes.get() - used));
+        self.peak_bytes.update(|peak| peak.max(used));
+        self.released_bytes.update(|released| released.max(self.peak_bytes.get() - used));
     }
 }
 
@@ -70,11 +70,11 @@ fn file_systems<'c>(
     let (points, mut growths) = (Vec::from_iter(points), BTreeMap::<u64, Growth>::new());
     for (path, file) in written {
         // Parents come before their children.
-        let Some((_, device)) = points.iter().rfind(|(it, _)| path.starts_with(it)) else {
+        let Some((_, device)) = points.iter().rfind(|(point, _)| path.starts_with(point)) else {
             continue;
         };
         let growth = growths.entry(*device).or_default();
-        let old_bytes = path.symlink_metadata().ok().map(|it| it.blocks() * 512);
+        let old_bytes = path.symlink_metadata().ok().map(|metadata| metadata.blocks() * 512);
         growth.bytes += i128::from(file.bytes) - i128::from(old_bytes.unwrap_or_default());
         growth.files += u64::from(old_bytes.is_none());
         growth.staged_bytes =
@@ -112,7 +112,9 @@ fn used_devices(copy: &NodeCopy) -> BTreeSet<u64> {
     // An overlay keeps the directories above a deleted file.
     let is_used = |upper: &Path| {
         upper.read_dir().is_ok_and(|mut entries| entries.next().is_some())
-            || upper.metadata().is_ok_and(|it| it.modified().ok() != it.created().ok())
+            || upper
+                .metadata()
+                .is_ok_and(|metadata| metadata.modified().ok() != metadata.created().ok())
     };
     let used = copy.machine.written().filter(|(_, upper)| is_used(upper));
     used.filter_map(|(point, _)| Some(point.metadata().ok()?.dev())).collect()
@@ -127,7 +129,7 @@ pub(crate) fn note_on_low_space(
     let temporary_bytes = copy.temporary_space.released_bytes.get();
     let used_devices = used_devices(copy);
     let low = file_systems(written, copy).filter(|(point, disk, growth)| {
-        let is_used = point.metadata().is_ok_and(|it| used_devices.contains(&it.dev()));
+        let is_used = point.metadata().is_ok_and(|metadata| used_devices.contains(&metadata.dev()));
         let peak_bytes = temporary_bytes.max(if is_used { UNSAMPLED_BYTES } else { 0 });
         let is_nearly_full =
             disk.f_bfree < disk.f_blocks / 20 && free_bytes(disk) < LOW_SPACE_BYTES;

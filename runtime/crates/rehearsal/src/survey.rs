@@ -89,7 +89,8 @@ impl Survey {
     pub(crate) fn of(copy: &NodeCopy) -> Result<Self, CommandError> {
         let (mut accounts, mut failed_units) = (BTreeMap::new(), BTreeSet::new());
         let (end, mut running_units) = (copy.script(SURVEY_SCRIPT, &[], "")?, BTreeSet::new());
-        let Some(lines) = end.stdout.strip_suffix("end\n").filter(|_| end.status.success()) else {
+        let lines = if end.status.success() { end.stdout.strip_suffix("end\n") } else { None };
+        let Some(lines) = lines else {
             let message =
                 format!("cannot list the accounts and units of the copy: {}", end.failure());
             return Err(CommandError::InCopy { exit: Exit::Failed, message, hint: None });
@@ -212,7 +213,7 @@ impl Survey {
             let (old_id, _) = id_and_home(line)
                 .filter(|old| self.accounts.get(key).and_then(id_and_home) != Some(*old))?;
             let owner = processes::all()
-                .filter(|it| it.metadata().is_ok_and(|it| it.uid() == old_id))
+                .filter(|process| process.metadata().is_ok_and(|metadata| metadata.uid() == old_id))
                 .map(|process| processes::owner_name(&process))
                 .find(|owner| !before.running_units.contains(owner))?;
             let message = format!("loses its id or home, while it runs `{owner}` on the node");
@@ -227,18 +228,25 @@ impl Survey {
         secrecy: &Secrecy<'_>,
         unit_name: impl Fn(&str) -> String,
     ) -> Vec<Finding> {
-        let is_old = |it: &Listener| before.listeners.iter().any(|old| old.has_place_of(it));
-        let opened = Vec::from_iter(self.listeners.iter().filter(|it| !is_old(it)).cloned());
+        let is_old =
+            |listener: &Listener| before.listeners.iter().any(|old| old.has_place_of(listener));
+        let opened =
+            Vec::from_iter(self.listeners.iter().filter(|listener| !is_old(listener)).cloned());
         let mut on_node = if copy.is_of_node { ports::listeners("self") } else { Vec::new() };
         // The copy itself shows a conflict with a listener that it had too.
-        on_node.retain(|it| !is_old(it) && opened.iter().any(|new| new.excludes(it)));
+        on_node.retain(|listener| {
+            !is_old(listener) && opened.iter().any(|new| new.excludes(listener))
+        });
         let owners = SocketOwners::find(&Vec::from_iter(opened.iter().chain(&on_node)));
         let is_removed = |unit: &str| {
             self.files.iter().any(|(path, file)| file.is_deleted && path.ends_with(unit))
         };
         let opened = opened.iter().filter_map(|new| {
             let owner = owners.of(new);
-            let mut rivals = on_node.iter().filter(|it| new.excludes(it)).map(|it| owners.of(it));
+            let mut rivals = on_node
+                .iter()
+                .filter(|listener| new.excludes(listener))
+                .map(|listener| owners.of(listener));
             let opened = || format!("is opened by `{}`", unit_name(owner));
             match rivals.find(|rival| *rival != owner && !is_removed(rival)) {
                 Some(rival) => {
@@ -250,10 +258,12 @@ impl Survey {
             }
         });
         let is_closed = |old: &&Listener| {
-            !old.may_be_client && self.listeners.iter().all(|it| it.port != old.port)
+            !old.may_be_client && self.listeners.iter().all(|listener| listener.port != old.port)
         };
         let closed = before.listeners.iter().filter(is_closed);
-        opened.chain(closed.map(|it| finding(FindingKind::Port, &it.port, "is closed"))).collect()
+        opened
+            .chain(closed.map(|listener| finding(FindingKind::Port, &listener.port, "is closed")))
+            .collect()
     }
 
     fn file_findings(
@@ -280,7 +290,9 @@ impl Survey {
             let change = finding(FindingKind::File, &path.to_string_lossy(), change);
             let is_enabling = path.starts_with("/etc/runlevels")
                 || (path.starts_with("/etc/systemd/system")
-                    && directory.extension().is_some_and(|it| it == "wants" || it == "requires"));
+                    && directory
+                        .extension()
+                        .is_some_and(|extension| extension == "wants" || extension == "requires"));
             if is_enabling && !declared.has_unit(&name) {
                 findings.push(finding(
                     FindingKind::Unit,
@@ -288,16 +300,16 @@ impl Survey {
                     if file.is_deleted { "is disabled" } else { "is enabled" },
                 ));
             }
-            let top = path
-                .strip_prefix("/etc")
-                .ok()
-                .and_then(|it| it.iter().next())
-                .filter(|_| !is_enabling);
+            let top = if is_enabling {
+                None
+            } else {
+                path.strip_prefix("/etc").ok().and_then(|rest| rest.iter().next())
+            };
             let is_implied = |top: &std::ffi::OsStr| {
                 let top = top.to_string_lossy();
                 let stem = top
                     .strip_prefix("rc")
-                    .filter(|it| it.ends_with(".d"))
+                    .filter(|rest| rest.ends_with(".d"))
                     .map_or(top.trim_end_matches('-'), |_| "rc");
                 IMPLIED_FILES.contains(&stem)
             };

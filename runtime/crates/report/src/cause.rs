@@ -54,7 +54,10 @@ pub fn outcome_sentence(resource: &ResourceReport) -> String {
 
 /// Returns the whole reason why a resource has not succeeded.
 pub fn failure_text(resource: &ResourceReport) -> String {
-    resource.failure.as_ref().map_or_else(|| describe_failure(resource), |it| it.message.clone())
+    resource
+        .failure
+        .as_ref()
+        .map_or_else(|| describe_failure(resource), |failure| failure.message.clone())
 }
 
 /// Returns the first line of the reason why a resource has not succeeded.

@@ -26,8 +26,9 @@ pub fn render(report: &Report, view: &ReportStyle) -> String {
 
 /// Returns the report without its heading.
 pub fn body(report: &Report, view: &ReportStyle) -> String {
-    let mut lines =
-        Vec::from_iter(visible_notes(report, view).flat_map(|it| note_lines(it, &view.palette)));
+    let mut lines = Vec::from_iter(
+        visible_notes(report, view).flat_map(|note| note_lines(note, &view.palette)),
+    );
     let mut was_long = true;
     for block in resource_blocks(report, view, true).into_iter().chain(finding_blocks(report, view))
     {
@@ -77,9 +78,15 @@ fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
         _ => 2,
     };
     let block = |(index, (heading, style))| {
-        let findings = report.rehearsal.iter().flatten().filter(|it| position(it.kind) == index);
-        let lines = findings.map(|it| {
-            format!("    {} {} {}", it.kind.noun(), line(&it.subject), line(&it.message))
+        let findings =
+            report.rehearsal.iter().flatten().filter(|finding| position(finding.kind) == index);
+        let lines = findings.map(|finding| {
+            format!(
+                "    {} {} {}",
+                finding.kind.noun(),
+                line(&finding.subject),
+                line(&finding.message)
+            )
         });
         Some(Vec::from_iter([paint(style, heading)].into_iter().chain(lines)))
             .filter(|lines| lines.len() > 1)
@@ -103,7 +110,10 @@ fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec
     };
     let visible = report.resources.iter().filter(is_visible);
     let mut counts = BTreeMap::<_, usize>::new();
-    visible.clone().filter_map(shared_reason).for_each(|it| *counts.entry(it).or_default() += 1);
+    visible
+        .clone()
+        .filter_map(shared_reason)
+        .for_each(|reason| *counts.entry(reason).or_default() += 1);
     let block = |resource: &ResourceReport| {
         let count = shared_reason(resource).map_or(Some(1), |reason| counts.remove(&reason))?;
         let digest = report.modules.get(resource.id.type_name.as_str());

@@ -92,7 +92,11 @@ impl HostRun<'_> {
         result.report.iter_mut().for_each(Report::mark_confirmed);
         for resource in &undo.resources {
             let warnings = resource.log.iter().filter_map(|line| line.strip_prefix("warning: "));
-            let kept = resource.reason.as_deref().filter(|_| resource.outcome != Outcome::Changed);
+            let kept = if resource.outcome != Outcome::Changed {
+                resource.reason.as_deref()
+            } else {
+                None
+            };
             result.notes.extend(
                 warnings
                     .chain(kept)
@@ -120,10 +124,11 @@ impl HostRun<'_> {
             .session
             .as_mut()
             .and_then(|session| session.status().ok())
-            .map(|it| it.ssh_ports)
+            .map(|status| status.ssh_ports)
             .unwrap_or_default();
-        let new_ports =
-            ports.into_iter().filter(|port| before.is_some_and(|it| !it.ssh_ports.contains(port)));
+        let new_ports = ports
+            .into_iter()
+            .filter(|port| before.is_some_and(|before| !before.ssh_ports.contains(port)));
         let users = self.other_users(report);
         let users =
             Vec::from_iter([None].into_iter().chain(users.iter().map(|user| Some(user.as_str()))));
@@ -163,7 +168,11 @@ impl HostRun<'_> {
     /// Returns accounts to which the manifest gives SSH keys, first those that this run has changed.
     fn other_users(&self, report: &Report) -> Vec<String> {
         let changed = BTreeSet::from_iter(
-            report.resources.iter().filter(|it| it.outcome == Outcome::Changed).map(|it| &it.id),
+            report
+                .resources
+                .iter()
+                .filter(|resource| resource.outcome == Outcome::Changed)
+                .map(|resource| &resource.id),
         );
         let accounts = self.bundle.catalog.resources.iter().filter_map(|resource| {
             let access = resource
@@ -171,7 +180,7 @@ impl HostRun<'_> {
                 .semantics()?
                 .access
                 .as_ref()
-                .filter(|it| it.kind == AccessKind::Login)?;
+                .filter(|access| access.kind == AccessKind::Login)?;
             Some((!changed.contains(&resource.id), access.account.clone()?))
         });
         let mut accounts = Vec::from_iter(

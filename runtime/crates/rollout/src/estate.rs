@@ -123,7 +123,8 @@ impl Estate {
     }
 
     fn unlisted_hint(&self, host: &Host) -> String {
-        let names = self.inventory.hosts.iter().flat_map(|it| it.labels.iter().chain([&it.name]));
+        let names =
+            self.inventory.hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
         suggest::did_you_mean(&host.name, names.map(String::as_str))
             .unwrap_or_else(|| "no inventory has this name or label".to_owned())
     }
@@ -136,15 +137,15 @@ fn raise_open_file_limit() {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
         const WANTED: u64 = 8192;
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-        let raised =
-            current.map(|current| current.max(maximum.map_or(WANTED, |it| it.min(WANTED))));
+        let raised = current
+            .map(|current| current.max(maximum.map_or(WANTED, |maximum| maximum.min(WANTED))));
         let _ = setrlimit(Resource::Nofile, Rlimit { current: raised, maximum });
     }
 }
 
 pub fn invocation<S: ToString>(arguments: impl IntoIterator<Item = S>) -> Invocation {
     Invocation {
-        arguments: arguments.into_iter().map(|it| it.to_string()).collect(),
+        arguments: arguments.into_iter().map(|argument| argument.to_string()).collect(),
         ..Invocation::default()
     }
 }

@@ -129,14 +129,16 @@ impl HostRun<'_> {
         extra: Invocation,
     ) -> (HostResult, Option<SavedPlan>) {
         let (RunSettings { options: run, estate, .. }, host) = (self.settings, &self.host.name);
-        let is_noop = command == "plan" || options.iter().any(|it| it == "--health-only");
+        let is_noop = command == "plan" || options.iter().any(|option| option == "--health-only");
         let mut arguments = Vec::from(["--json", command, "-"].map(str::to_owned));
         arguments.extend(run.arguments.iter().cloned());
         arguments.push(format!("--author={}", json!(self.settings.options.author)));
         arguments.push(format!("--run-id={}", self.settings.run_id));
         if extra.approved_plan.is_none() {
-            arguments.extend(self.selection.only.iter().map(|it| format!("--only={it}")));
-            arguments.extend(self.selection.skip.iter().map(|it| format!("--skip={it}")));
+            arguments
+                .extend(self.selection.only.iter().map(|selector| format!("--only={selector}")));
+            arguments
+                .extend(self.selection.skip.iter().map(|selector| format!("--skip={selector}")));
         }
         arguments.extend(options);
         let invocation = Invocation { arguments, stdin: CommandInput::Bundle, ..extra };
@@ -193,7 +195,7 @@ impl HostRun<'_> {
             Some(Err(error)) => {
                 let mut result = HostResult::not_run(host, "");
                 let exit = Some(Exit::of_code(end.code))
-                    .filter(|it| !matches!(it, Exit::Done | Exit::Changed));
+                    .filter(|exit| !matches!(exit, Exit::Done | Exit::Changed));
                 result.fail(exit.unwrap_or(Exit::Failed), error.to_string());
                 return (result, None);
             }
@@ -311,7 +313,9 @@ impl HostRun<'_> {
             return (result, None);
         };
         // The host must not leave its service for an apply that it will refuse.
-        if let Some(hold) = plan.hold().filter(|_| self.settings.apply.is_some()) {
+        if let Some(hold) = plan.hold()
+            && self.settings.apply.is_some()
+        {
             let mut refused = HostResult::not_run(&self.host.name, "");
             let hint = hold.hint.as_deref().unwrap_or_default();
             refused.fail(Exit::NotConverged, format!("{}; {hint}", hold.message));
@@ -334,7 +338,7 @@ impl HostRun<'_> {
                 self.bundle
                     .steps
                     .iter()
-                    .filter(move |it| it.settings.phase == phase)
+                    .filter(move |step| step.settings.phase == phase)
                     .map(steps::describe)
             };
             let reboot = reboots.then(|| "reboot, and health checks".to_owned());
@@ -344,8 +348,8 @@ impl HostRun<'_> {
                 .collect();
             if result.outcome == HostOutcome::Unchanged && !result.steps.is_empty() {
                 result.outcome = HostOutcome::WithChanges;
-                result.exit = result.exit.map(|it| {
-                    if self.settings.options.detailed_exitcode { Exit::Changed } else { it }
+                result.exit = result.exit.map(|exit| {
+                    if self.settings.options.detailed_exitcode { Exit::Changed } else { exit }
                 });
             }
         }
@@ -492,8 +496,9 @@ impl HostRun<'_> {
         let mut is_open = true;
         // Only the checks that have failed can show that the host works again.
         let unchecked =
-            self.open_steps.iter().find(|it| **it != owner || !self.selection.is_everything());
-        if let Some(other) = unchecked.filter(|_| result.has_succeeded()).cloned() {
+            self.open_steps.iter().find(|step| **step != owner || !self.selection.is_everything());
+        let unchecked = if result.has_succeeded() { unchecked } else { None };
+        if let Some(other) = unchecked.cloned() {
             result.fail(
                 Exit::NotConverged,
                 format!("it stays out of service until a complete apply of `{other}` succeeds"),
@@ -524,10 +529,10 @@ impl HostRun<'_> {
 
     /// Returns true if a failed apply has changed nothing, or has been undone.
     fn is_as_before(&self, result: &HostResult) -> bool {
-        let is_undone = self.settings.apply.is_some_and(|it| it.undo_on_failure)
+        let is_undone = self.settings.apply.is_some_and(|apply| apply.undo_on_failure)
             && result.exit == Some(Exit::Failed);
         let is_untouched = |report: &Report| {
-            report.resources.iter().all(|it| match (it.outcome, &it.failure) {
+            report.resources.iter().all(|resource| match (resource.outcome, &resource.failure) {
                 (Outcome::Failed | Outcome::Refused, Some(failure)) => {
                     failure.effect == EffectClass::BeforeChange
                 }
@@ -565,8 +570,10 @@ impl HostRun<'_> {
         let options =
             flags.chain([format!("--confirm={}", self.mode_on_host(apply.confirm, before))]);
         // A host that an earlier apply of the saved plan has finished may change nothing more.
-        let approved_plan =
-            self.approved.and_then(|it| it.plan.as_ref()).map(|plan| json!(plan).to_string());
+        let approved_plan = self
+            .approved
+            .and_then(|approved| approved.plan.as_ref())
+            .map(|plan| json!(plan).to_string());
         let (mut result, _) = match approved_plan {
             Some(_) if self.is_settled => self.converge("plan", Vec::new(), Invocation::default()),
             _ => self.converge(
@@ -584,7 +591,8 @@ impl HostRun<'_> {
             let error = CommandError::from(error);
             result.fail(error.exit(), message(&error));
         }
-        if let Some(session) = self.session.as_mut().filter(|_| result.report.is_some())
+        if let Some(session) = self.session.as_mut()
+            && result.report.is_some()
             && let Err(error) = session.keep_parts(&self.bundle, QUERY_TIMEOUT)
         {
             tracing::info!(host = self.host.name, %error, "the host keeps no parts of the bundle");
@@ -625,7 +633,7 @@ impl HostRun<'_> {
         // A second try opens a new connection, since the apply may have restarted the network.
         let is_up = self.status().or_else(|_| self.status()).is_ok_and(stays_up);
         let is_due = self.settings.options.may_reboot
-            && result.report.as_ref().is_some_and(|it| it.needs_reboot);
+            && result.report.as_ref().is_some_and(|report| report.needs_reboot);
         if is_up && !is_due {
             return Ok(());
         }
@@ -635,8 +643,9 @@ impl HostRun<'_> {
         if is_up {
             let bundle = Arc::clone(&self.bundle);
             let _ = self.with_session(|session| session.keep_parts(&bundle, QUERY_TIMEOUT));
-            let reboot = self
-                .with_session(|it| it.output(invocation(["run", "--", "reboot"]), QUERY_TIMEOUT));
+            let reboot = self.with_session(|session| {
+                session.output(invocation(["run", "--", "reboot"]), QUERY_TIMEOUT)
+            });
             // The reboot may end the command, and the connection.
             if let Ok((end, stdout)) = reboot
                 && end.code != Some(0)
@@ -668,7 +677,7 @@ impl HostRun<'_> {
         self.attach(session)?;
         let health = self.check_whole_health(&["--health-only", "--after-reboot"]);
         if let Some(report) = &mut result.report {
-            report.needs_reboot = health.report.as_ref().is_some_and(|it| it.needs_reboot);
+            report.needs_reboot = health.report.as_ref().is_some_and(|report| report.needs_reboot);
             report.notes.retain(|note| report.needs_reboot || note.kind != Some(NoteKind::Reboot));
         }
         if let Some(cause) = failure(health) {
@@ -678,9 +687,9 @@ impl HostRun<'_> {
         result.outcome = HostOutcome::WithChanges;
         result.exit = result
             .exit
-            .map(|it| if self.settings.options.detailed_exitcode { Exit::Changed } else { it });
+            .map(|exit| if self.settings.options.detailed_exitcode { Exit::Changed } else { exit });
         let is_checked = self.bundle.safeguards().has_health_checks
-            || before.safeguards.values().any(|it| it.has_health_checks);
+            || before.safeguards.values().any(|safeguard| safeguard.has_health_checks);
         let step = if is_checked { "rebooted, and healthy" } else { "rebooted; no health check" };
         result.steps.push(step.to_owned());
         Ok(())
@@ -689,7 +698,7 @@ impl HostRun<'_> {
 
 /// Returns the cause, if health checks have failed.
 fn failure(health: HostResult) -> Option<String> {
-    let cause = health.report.as_ref().and_then(runtime_report::cause).map(|it| it.message);
+    let cause = health.report.as_ref().and_then(runtime_report::cause).map(|cause| cause.message);
     (!health.has_succeeded()).then(|| cause.or(health.error).unwrap_or_default())
 }
 

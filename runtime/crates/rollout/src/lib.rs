@@ -115,8 +115,9 @@ impl HostPayload {
     /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
     pub fn of_bundle(file: &BundleFile, path: &Path) -> Result<Self, CommandError> {
         let bundle = file.open().map_err(ControllerError::from);
-        let bundle =
-            bundle.and_then(|it| HostBundle::open(&it)).map_err(CommandError::with_bundle(path))?;
+        let bundle = bundle
+            .and_then(|bundle| HostBundle::open(&bundle))
+            .map_err(CommandError::with_bundle(path))?;
         let catalog = &bundle.catalog;
         let holders: BTreeSet<_> =
             catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
@@ -205,8 +206,8 @@ pub fn run(
     let as_markdown = matches!(purpose, RunPurpose::Plan { as_markdown: true, .. });
     match purpose {
         RunPurpose::Plan { out, .. } => {
-            out.filter(|_| !estate.is_interrupted())
-                .map_or(Ok(()), |path| run.save(&mut planned, path))?;
+            let out = if estate.is_interrupted() { None } else { out };
+            out.map_or(Ok(()), |path| run.save(&mut planned, path))?;
         }
         RunPurpose::Health | RunPurpose::Rehearse(_) => {}
         RunPurpose::Apply(apply) => {
@@ -267,7 +268,7 @@ fn saved_plan_of<'p>(plans: Option<&'p HostPlans>, host: &Host) -> Option<&'p Ho
     plans?
         .hosts
         .iter()
-        .find(|it| it.name == host.name && it.address == host.address && it.plan.is_some())
+        .find(|plan| plan.name == host.name && plan.address == host.address && plan.plan.is_some())
 }
 
 impl<'a> EstateRun<'a> {
@@ -307,7 +308,7 @@ impl<'a> EstateRun<'a> {
             |index, host, ()| {
                 self.payload
                     .check_audience(host)
-                    .map_err(|it| HostResult::of_error(&host.name, &it.into()))?;
+                    .map_err(|error| HostResult::of_error(&host.name, &error.into()))?;
                 if approved.is_some() && saved_plan_of(approved, host).is_none() {
                     let result = HostResult::not_run(
                         &host.name,
@@ -325,7 +326,7 @@ impl<'a> EstateRun<'a> {
                 });
                 match &reached {
                     Ok(ReachedHost { facts, .. }) => {
-                        facts.iter().for_each(|it| known.note(host, Ok(it.clone())))
+                        facts.iter().for_each(|fact| known.note(host, Ok(fact.clone())))
                     }
                     Err(error) => known.note(host, Err(message(error))),
                 }
@@ -356,14 +357,15 @@ impl<'a> EstateRun<'a> {
     /// Fails if a selector names nothing on any host.
     fn check_selection(&self, bundles: &[&HostBundle]) -> Result<(), CommandError> {
         let unmatched =
-            Vec::from_iter(bundles.iter().map(|it| self.selection.unmatched(&it.catalog)));
+            Vec::from_iter(bundles.iter().map(|bundle| self.selection.unmatched(&bundle.catalog)));
         let first = unmatched.first().into_iter().flatten();
         let Some(selector) =
-            first.copied().find(|it| unmatched.iter().all(|other| other.contains(it)))
+            first.copied().find(|selector| unmatched.iter().all(|other| other.contains(selector)))
         else {
             return Ok(());
         };
-        let known = BTreeSet::from_iter(bundles.iter().flat_map(|it| selectors(&it.catalog)));
+        let known =
+            BTreeSet::from_iter(bundles.iter().flat_map(|bundle| selectors(&bundle.catalog)));
         Err(usage(
             format!("`{selector}` is neither the address of a resource or role, nor a tag"),
             suggest::one_of(selector, known.iter().map(String::as_str))
@@ -384,16 +386,14 @@ impl<'a> EstateRun<'a> {
             let mut planned =
                 self.plan_host(host, session, Arc::clone(&bundle), saved_plan_of(approved, host));
             planned.result.notes.splice(..0, warnings(&bundle));
-            planned
-                .run
-                .iter_mut()
-                .filter(|_| index >= MAX_OPEN_SESSIONS)
-                .for_each(|it| it.session = None);
+            if index >= MAX_OPEN_SESSIONS {
+                planned.run.iter_mut().for_each(|run| run.session = None);
+            }
             Ok(planned)
         });
         let ended =
             |result: Box<HostResult>| PlannedHost { run: None, result: *result, saved: None };
-        Ok(planned.into_iter().map(|it| it.unwrap_or_else(ended)).collect())
+        Ok(planned.into_iter().map(|planned| planned.unwrap_or_else(ended)).collect())
     }
 
     fn plan_host(
@@ -406,10 +406,11 @@ impl<'a> EstateRun<'a> {
         let ended = |result| PlannedHost { run: None, result, saved: None };
         let unmatched = self.selection.unmatched(&bundle.catalog);
         let only = Vec::from_iter(
-            self.selection.only.iter().filter(|it| !unmatched.contains(it)).cloned(),
+            self.selection.only.iter().filter(|selector| !unmatched.contains(selector)).cloned(),
         );
-        let for_this_host =
-            |it: &String| if unmatched.contains(&it) { String::new() } else { it.clone() };
+        let for_this_host = |selector: &String| {
+            if unmatched.contains(&selector) { String::new() } else { selector.clone() }
+        };
         let skip = self.selection.skip.iter().map(for_this_host).collect();
         if only.is_empty() && !self.selection.only.is_empty() {
             return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
@@ -446,10 +447,12 @@ impl<'a> EstateRun<'a> {
             && run.session.is_some()
         {
             let rehearsal = run.rehearse(arguments);
-            let Some(report) = rehearsal.report.as_ref().filter(|_| rehearsal.has_succeeded())
-            else {
+            let Some(report) = rehearsal.report.as_ref() else {
                 return ended(rehearsal);
             };
+            if !rehearsal.has_succeeded() {
+                return ended(rehearsal);
+            }
             run.notes.extend(not_rehearsed_notes(report));
         }
         let leaves_service = run.bundle.batch.is_some() && !run.change.is_empty();
@@ -478,7 +481,8 @@ impl<'a> EstateRun<'a> {
                 error: result.error.clone(),
                 steps: result.steps.clone(),
             };
-        let is_selected = |(_, it): &(&Host, &mut PlannedHost<'_>)| it.result.exit.is_some();
+        let is_selected =
+            |(_, planned): &(&Host, &mut PlannedHost<'_>)| planned.result.exit.is_some();
         let plans = HostPlans {
             hosts_plan_version: PlansVersion::First,
             author: self.settings.options.author.clone(),
@@ -493,8 +497,8 @@ impl<'a> EstateRun<'a> {
     fn ask(&self, planned: &[PlannedHost<'_>]) -> Result<(), CommandError> {
         let results = Vec::from_iter(planned.iter().map(|host| host.result.clone()));
         let destroying =
-            results.iter().filter(|it| it.report.as_ref().is_some_and(question::destroys));
-        let hosts = overview::host_list(destroying.map(|it| it.host.as_str()));
+            results.iter().filter(|result| result.report.as_ref().is_some_and(question::destroys));
+        let hosts = overview::host_list(destroying.map(|result| result.host.as_str()));
         if hosts.is_empty() || self.settings.estate.is_interrupted() {
             return Ok(());
         }
@@ -520,8 +524,10 @@ impl<'a> EstateRun<'a> {
     /// Applies on the hosts that have planned, and replaces their results.
     fn roll_out(&self, planned: &mut [PlannedHost<'a>]) {
         let estate = self.settings.estate;
-        let runs =
-            planned.iter().enumerate().filter_map(|(index, it)| Some((index, it.run.as_ref()?)));
+        let runs = planned
+            .iter()
+            .enumerate()
+            .filter_map(|(index, planned)| Some((index, planned.run.as_ref()?)));
         let mut runs = Vec::from_iter(runs);
         // A host that is out of service comes back before another one leaves. Those that stay in service
         // pass their health checks before that, too.
@@ -530,9 +536,9 @@ impl<'a> EstateRun<'a> {
         });
         put_weakest_first(&mut runs);
         let turns = Vec::from_iter(runs.iter().map(|(index, run)| self.turn(*index, run)));
-        let failed = planned
-            .iter()
-            .filter(|it| it.run.is_none() && it.result.outcome == HostOutcome::Failed);
+        let failed = planned.iter().filter(|planned| {
+            planned.run.is_none() && planned.result.outcome == HostOutcome::Failed
+        });
         let total = turns.len();
         let mut rollout = Rollout::new(turns, self.settings.options.max_failed, failed.count());
         let (sender, ends) = mpsc::channel();
@@ -550,7 +556,7 @@ impl<'a> EstateRun<'a> {
                             let result = estate
                                 .progress
                                 .track(&host.name, "starts", || catch_panic(host, || run.apply()));
-                            let mut result = result.unwrap_or_else(|it| *it);
+                            let mut result = result.unwrap_or_else(|failure| *failure);
                             result.notes.splice(..0, notes);
                             sender.send((index, result)).expect("the receiver outlives the scope");
                         });
@@ -606,11 +612,16 @@ fn put_weakest_first(runs: &mut [(usize, &HostRun<'_>)]) {
 }
 
 fn not_rehearsed_notes(report: &Report) -> impl Iterator<Item = Note> {
-    report.resources.iter().filter(|it| it.outcome == Outcome::NotRehearsed).map(|it| {
-        let message =
-            format!("`{}` was not rehearsed: {}", it.id, runtime_report::describe_failure(it));
-        warning(message, None)
-    })
+    report.resources.iter().filter(|resource| resource.outcome == Outcome::NotRehearsed).map(
+        |resource| {
+            let message = format!(
+                "`{}` was not rehearsed: {}",
+                resource.id,
+                runtime_report::describe_failure(resource)
+            );
+            warning(message, None)
+        },
+    )
 }
 
 fn catch_panic<T>(host: &Host, work: impl FnOnce() -> T) -> Phase<T> {

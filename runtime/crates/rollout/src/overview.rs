@@ -75,7 +75,7 @@ impl HostResult {
         let has_changes = report
             .resources
             .iter()
-            .any(|it| matches!(it.outcome, Outcome::Changed | Outcome::WouldChange));
+            .any(|resource| matches!(resource.outcome, Outcome::Changed | Outcome::WouldChange));
         let exit = Exit::of_report(&report, detailed_exitcode);
         let outcome = match exit {
             Exit::Done | Exit::Changed if !has_changes => HostOutcome::Unchanged,
@@ -85,7 +85,7 @@ impl HostResult {
             Exit::NotConverged if report.is_good_rehearsal() => HostOutcome::WithChanges,
             // An account that stays on one host must not keep its key on the others.
             Exit::NotConverged
-                if report.resources.iter().all(|it| it.outcome.meets_requirement()) =>
+                if report.resources.iter().all(|resource| resource.outcome.meets_requirement()) =>
             {
                 HostOutcome::WithChanges
             }
@@ -124,7 +124,7 @@ impl HostResult {
         notes
             .chain(report)
             .chain(steps)
-            .chain(error.map(|it| paragraph("error:", it, "  ")))
+            .chain(error.map(|error| paragraph("error:", error, "  ")))
             .collect()
     }
 }
@@ -204,7 +204,7 @@ fn sections(results: &[HostResult], style: &ReportStyle) -> Vec<(String, Vec<Str
         let has_variants = group.iter().any(|(_, lines)| *lines != group[0].1);
         let hosts = Vec::from_iter(group.iter().map(|(host, _)| *host));
         let has_own_names =
-            has_variants && fold_key(&group[0].1, group[0].0).iter().any(|it| it.contains('\0'));
+            has_variants && fold_key(&group[0].1, group[0].0).iter().any(|key| key.contains('\0'));
         (
             hosts.clone(),
             FoldedBlock { hosts, has_variants, has_own_names, lines: group.swap_remove(0).1 },
@@ -226,7 +226,11 @@ fn sections(results: &[HostResult], style: &ReportStyle) -> Vec<(String, Vec<Str
 fn rows(results: &[HostResult]) -> Vec<String> {
     let groups = group_by(results.iter().map(|result| (result.summary(), result)));
     let row = |group: &Vec<&HostResult>| {
-        format!("{}: {}", host_list(group.iter().map(|it| it.host.as_str())), group[0].summary())
+        format!(
+            "{}: {}",
+            host_list(group.iter().map(|result| result.host.as_str())),
+            group[0].summary()
+        )
     };
     groups.iter().map(row).collect()
 }
@@ -241,19 +245,19 @@ fn totals(results: &[HostResult]) -> String {
         (HostOutcome::Unchanged, "unchanged"),
     ];
     let counts = words.into_iter().filter_map(|(outcome, word)| {
-        let number = results.iter().filter(|it| it.outcome == outcome).count();
+        let number = results.iter().filter(|result| result.outcome == outcome).count();
         (number > 0).then(|| format!("{number} {word}"))
     });
     let named = |words: &str, holds: fn(&Report) -> bool| {
-        let hosts = results.iter().filter(|it| it.report.as_ref().is_some_and(holds));
-        let hosts = host_list(hosts.map(|it| it.host.as_str()));
+        let hosts = results.iter().filter(|result| result.report.as_ref().is_some_and(holds));
+        let hosts = host_list(hosts.map(|result| result.host.as_str()));
         if hosts.is_empty() { hosts } else { format!("; {words} on {hosts}") }
     };
     format!(
         "{}: {}{}{}",
         count(results.len(), "host"),
         Vec::from_iter(counts).join(", "),
-        named("drift", |report| report.resources.iter().any(|it| it.drift)),
+        named("drift", |report| report.resources.iter().any(|resource| resource.drift)),
         named("reboot needed", |report| report.needs_reboot),
     )
 }

@@ -26,21 +26,26 @@ pub(crate) fn lock_peers(
     settings: &RunSettings<'_>,
     planned: &mut [PlannedHost<'_>],
 ) -> Vec<Session> {
-    let leaving = || planned.iter().filter_map(|it| it.run.as_ref()).filter(|it| it.has_steps());
+    let leaving =
+        || planned.iter().filter_map(|host| host.run.as_ref()).filter(|run| run.has_steps());
     let pool =
         |selector: &String| settings.estate.inventory.select_known(selector).unwrap_or_default();
     let mut selectors = Vec::from_iter(leaving().flat_map(|run| run.bundle.rollouts.clone()));
     selectors.sort();
     selectors.dedup();
     let pools = Vec::from_iter(selectors.iter().map(pool));
-    let selected = |host: &Host| planned.iter().find(|it| it.result.host == host.name);
+    let selected = |host: &Host| planned.iter().find(|planned| planned.result.host == host.name);
     let is_peer = |host: &&Host| {
-        selected(host).is_none_or(|it| it.run.is_none())
-            && pools.iter().flatten().any(|it| it.name == host.name)
+        selected(host).is_none_or(|planned| planned.run.is_none())
+            && pools.iter().flatten().any(|pool| pool.name == host.name)
     };
     let peers =
         Vec::from_iter(settings.estate.inventory.hosts.iter().filter(is_peer).map(|host| {
-            (host, selected(host).is_some_and(|it| it.result.outcome == HostOutcome::Unreachable))
+            (
+                host,
+                selected(host)
+                    .is_some_and(|planned| planned.result.outcome == HostOutcome::Unreachable),
+            )
         }));
     let (states, sessions): (Vec<_>, Vec<_>) =
         map_parallel(peers, PARALLEL_HOSTS, |(host, is_unreachable)| {
@@ -52,9 +57,9 @@ pub(crate) fn lock_peers(
         .unzip();
     for (selector, pool) in selectors.iter().zip(&pools) {
         let leaves = |run: &HostRun<'_>| run.has_steps() && run.bundle.rollouts.contains(selector);
-        let peers = states.iter().filter(|(name, _)| pool.iter().any(|it| it.name == *name));
+        let peers = states.iter().filter(|(name, _)| pool.iter().any(|host| host.name == *name));
         let peers = Vec::from_iter(peers);
-        let leaving = planned.iter().filter(|it| it.run.as_ref().is_some_and(leaves)).count();
+        let leaving = planned.iter().filter(|host| host.run.as_ref().is_some_and(leaves)).count();
         for host in planned.iter_mut() {
             let Some(run) = host.run.as_mut().filter(|run| leaves(run)) else { continue };
             let at_once = run.bundle.batch.unwrap_or(1).min(leaving);
@@ -95,13 +100,15 @@ fn check(
             return Err(RemoteError::Locked(format!("{holder}, through its peer {name}")).into());
         }
     }
-    let missing = Vec::from_iter(peers.iter().filter(|it| !matches!(it.1, PeerState::InService)));
+    let missing =
+        Vec::from_iter(peers.iter().filter(|peer| !matches!(peer.1, PeerState::InService)));
     if missing.is_empty() || !run.open_steps.is_empty() {
         return Ok(());
     }
-    let names = host_list(missing.iter().map(|it| it.0));
+    let names = host_list(missing.iter().map(|peer| peer.0));
     // An unreachable host alone stops nobody: it may still serve.
-    if missing.len() >= staying && missing.iter().any(|it| matches!(it.1, PeerState::OutOfService))
+    if missing.len() >= staying
+        && missing.iter().any(|peer| matches!(peer.1, PeerState::OutOfService))
     {
         return Err(CommandError::Refused(format!(
             "no host of its rollout would be left in service: bring back {names} first"

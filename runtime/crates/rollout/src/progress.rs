@@ -108,9 +108,9 @@ impl Progress {
         let state = self.state();
         let mut lines = vec![format!("{phase}: {} of {total} hosts done", state.done)];
         let active = state.active.iter().take(limit);
-        lines.extend(
-            active.map(|(host, it)| shortened(&line(&format!("{host}: {it}")), MAX_STATUS_CHARS)),
-        );
+        lines.extend(active.map(|(host, activity)| {
+            shortened(&line(&format!("{host}: {activity}")), MAX_STATUS_CHARS)
+        }));
         lines.extend(
             (state.active.len() > limit)
                 .then(|| format!("and {} more", state.active.len() - limit)),

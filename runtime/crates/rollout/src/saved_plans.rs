@@ -103,10 +103,9 @@ impl HostPlan {
         }
         let mut premises = current.premises.iter();
         let (id, _) = premises.find(|(id, premises)| {
-            saved
-                .premises
-                .get(id)
-                .is_none_or(|it| it.run != premises.run || it.files != premises.files)
+            saved.premises.get(id).is_none_or(|earlier| {
+                earlier.run != premises.run || earlier.files != premises.files
+            })
         })?;
         Some(format!("`{id}` has changed since"))
     }

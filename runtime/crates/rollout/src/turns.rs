@@ -10,12 +10,12 @@ pub(crate) struct HostChange(BTreeSet<String>);
 
 impl HostChange {
     pub(crate) fn of_plan(plan: &Report) -> Self {
-        let changing = plan.resources.iter().filter(|it| match it.outcome {
+        let changing = plan.resources.iter().filter(|resource| match resource.outcome {
             Outcome::Unchanged | Outcome::Skipped | Outcome::LeftOut | Outcome::NoProvider => false,
-            Outcome::Stuck => it.is_planned(),
+            Outcome::Stuck => resource.is_planned(),
             _ => true,
         });
-        Self(changing.map(|it| format!("{} {:?}", it.id, it.action)).collect())
+        Self(changing.map(|resource| format!("{} {:?}", resource.id, resource.action)).collect())
     }
 
     /// Adds something that no plan lists, such as a reboot.
@@ -68,7 +68,10 @@ impl Rollout {
 
     /// Returns the index of a host that starts now.
     pub(crate) fn start(&mut self) -> Option<usize> {
-        let next = self.waiting.front().filter(|_| self.tolerance.is_some())?;
+        let next = self.waiting.front()?;
+        if self.tolerance.is_none() {
+            return None;
+        }
         let limit = |turn: &Turn| if self.is_trial(turn) { 1 } else { turn.batch };
         if self.running.values().chain([next]).any(|turn| limit(turn) <= self.running.len()) {
             return None;
@@ -83,7 +86,9 @@ impl Rollout {
         match end {
             TurnEnd::Succeeded => drop(self.proven.insert(turn.change)),
             TurnEnd::Failed if self.is_trial(&turn) => self.tolerance = None,
-            TurnEnd::Failed => self.tolerance = self.tolerance.and_then(|it| it.checked_sub(1)),
+            TurnEnd::Failed => {
+                self.tolerance = self.tolerance.and_then(|tolerance| tolerance.checked_sub(1))
+            }
             TurnEnd::Unreachable => {}
         }
     }

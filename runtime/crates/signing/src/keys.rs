@@ -88,7 +88,9 @@ impl FromStr for PublicKey {
 
     fn from_str(text: &str) -> Result<Self, KeyError> {
         let is_key = text.len() == PUBLIC_KEY_LENGTH
-            && BASE64_STANDARD.decode(text).is_ok_and(|it| it.len() == 42 && it.starts_with(b"Ed"));
+            && BASE64_STANDARD
+                .decode(text)
+                .is_ok_and(|bytes| bytes.len() == 42 && bytes.starts_with(b"Ed"));
         if is_key { Ok(Self(text.to_owned())) } else { Err(KeyError::NotPublic) }
     }
 }
@@ -126,12 +128,14 @@ impl PublicKey {
             };
             // The library accepts other spellings, so that a changed file would still be valid.
             let has_size =
-                |line, size| BASE64_STANDARD.decode(line).is_ok_and(|it| it.len() == size);
+                |line, size| BASE64_STANDARD.decode(line).is_ok_and(|bytes| bytes.len() == size);
             let is_canonical = has_size(of_content, 74)
                 && has_size(of_comment, 64)
                 && signature == purpose.signature(of_content, of_comment);
-            let signature =
-                minisign::SignatureBox::from_string(signature).ok().filter(|_| is_canonical)?;
+            let signature = minisign::SignatureBox::from_string(signature).ok()?;
+            if !is_canonical {
+                return None;
+            }
             let key = minisign::PublicKey::from_base64(&self.0).ok()?;
             minisign::verify(&key, &signature, Cursor::new(content), true, false, false).ok()
         };

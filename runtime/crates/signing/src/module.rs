@@ -143,7 +143,8 @@ impl ModuleMetadata {
         let metadata: Self =
             serde_json::from_slice(metadata).map_err(|_| SignatureError::Unreadable)?;
         let signature = String::from_utf8_lossy(signature);
-        let lines = signature.split_inclusive('\n').map(|it| it.strip_prefix(line_prefix(module)));
+        let lines =
+            signature.split_inclusive('\n').map(|line| line.strip_prefix(line_prefix(module)));
         let signature = lines.collect::<Option<String>>().ok_or(SignatureError::Mismatch)?;
         metadata.signer.verify(Purpose::Module, content, &signature)?;
         Ok(Some(metadata))
@@ -191,7 +192,7 @@ mod tests {
     fn argument_cannot_imitate_another_request() {
         let run = |arguments: &[&str], users: &[&str]| {
             let [arguments, users] =
-                [arguments, users].map(|it| it.iter().map(|&it| it.to_owned()).collect());
+                [arguments, users].map(|words| words.iter().map(|&word| word.to_owned()).collect());
             let program = Some(ProgramRequest { arguments, users, ..ProgramRequest::default() });
             let [interface, action, scope, reason] =
                 ["processes", "run", "/bin/a", ""].map(Into::into);

@@ -131,7 +131,8 @@ pub(super) fn open_exclusive(
 pub fn check_format(directory: &Path) -> Result<(), StoreError> {
     let path = directory.join(FILE_NAME);
     let connection = own_file(directory, &path).ok().flatten().map(|_| open_immutable(&path));
-    match connection.and_then(Result::ok).map(|it| identify(&it, directory, &path)) {
+    match connection.and_then(Result::ok).map(|connection| identify(&connection, directory, &path))
+    {
         Some(Err(error @ StoreError::OtherVersion { .. })) => Err(error),
         _ => Ok(()),
     }

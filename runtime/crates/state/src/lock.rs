@@ -92,7 +92,8 @@ fn holder(stat: &Stat) -> Option<u32> {
 pub(super) fn describe_holder(pid: u32) -> String {
     let started_by = || {
         let arguments = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
-        let author = arguments.split('\0').find_map(|it| it.strip_prefix("--author="))?;
+        let author =
+            arguments.split('\0').find_map(|argument| argument.strip_prefix("--author="))?;
         let author: RunAuthor = serde_json::from_str(author).ok()?;
         let seconds = host_functions::reboot::process_age(pid)?.as_secs();
         Some(format!(", started {seconds} s ago by {author}"))

@@ -222,7 +222,7 @@ pub(super) fn begin(batch: &mut Batch<'_>, start: &RunStart) -> Result<(), Store
             params![run.as_str(), kind.as_str(), owner.as_ref().map(OwnerName::as_str), at],
         )
         .map_err(batch.failed("begin a run"))?;
-    let author = author.as_ref().map(|it| serde_json::to_string(it).expect("plain data"));
+    let author = author.as_ref().map(|author| serde_json::to_string(author).expect("plain data"));
     batch.log(run, None, JournalEvent::RunBegan, author.as_deref())
 }
 

@@ -184,7 +184,8 @@ impl UndoLogs {
                 .filter(|file| file.file_name() != "log");
             bytes += files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
             is_full |= applies >= limits.runs || (bytes > limits.bytes && !retained.is_empty());
-            match Log::header::<LogHeader>(&directory).filter(|_| !is_full) {
+            let header = if is_full { None } else { Log::header::<LogHeader>(&directory) };
+            match header {
                 Some(header) => {
                     applies += usize::from(header.undo.is_none());
                     retained.insert(header.run);

@@ -84,7 +84,7 @@ pub fn time(text: &str) -> Result<Duration, String> {
 }
 
 pub(super) fn percent(text: &str) -> Result<u8, String> {
-    let number = text.trim_end_matches('%').parse().ok().filter(|it| *it <= 100);
+    let number = text.trim_end_matches('%').parse().ok().filter(|percent| *percent <= 100);
     number.ok_or_else(|| "expected a whole number from 0 to 100".to_owned())
 }
 
@@ -124,7 +124,7 @@ pub(super) fn bundle_to_push(text: &str) -> Result<runtime_distribution::BundleT
             Some((labels, path)) => (labels.split(',').map(str::to_owned).collect(), path),
             None => (BTreeSet::<String>::new(), text),
         };
-    if labels.iter().any(|it| it.is_empty() || it.contains(['*', '!', ' '])) {
+    if labels.iter().any(|label| label.is_empty() || label.contains(['*', '!', ' '])) {
         return Err("expected labels such as `web,production=BUNDLE`, without patterns".to_owned());
     }
     Ok(runtime_distribution::BundleToPush { labels, path: path.into() })

@@ -34,19 +34,23 @@ pub(super) fn push(
     let bundles = args.bundles.iter().map(BundleUpload::open).collect::<Result<Vec<_>, _>>()?;
     let description =
         format!("by {}", crate::cli::context::author(&args.bundles[0].path, environment));
-    let (assignment, dropped) =
-        registry.push_release(&bundles, description, &push_options(&args.signing, &key), |it| {
-            (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
-        })?;
+    let (assignment, dropped) = registry.push_release(
+        &bundles,
+        description,
+        &push_options(&args.signing, &key),
+        |options| {
+            (options.allow_older, options.allow_removals) = (args.allow_older, args.allow_removals);
+        },
+    )?;
     Ok(CommandResult { remark: dropped_warnings(&dropped), ..answer("pushed", &assignment) })
 }
 
 fn dropped_warnings(dropped: &[AssignedBundle]) -> String {
-    let warning = |it: &AssignedBundle| {
+    let warning = |bundle: &AssignedBundle| {
         format!(
             "warning: the last release had a bundle of `{}` for {}, and this one has none\n",
-            it.owner,
-            it.nodes()
+            bundle.owner,
+            bundle.nodes()
         )
     };
     dropped.iter().map(warning).collect()
@@ -92,14 +96,17 @@ pub(super) fn pull(
     }
     let Some(path) = &args.output else { return Ok(result) };
     key::refuse_as_output(path)?;
-    let is_selected = |it: &&AssignedBundle| {
-        args.owner.as_ref().is_none_or(|owner| *owner == it.owner)
+    let is_selected = |bundle: &&AssignedBundle| {
+        args.owner.as_ref().is_none_or(|owner| *owner == bundle.owner)
             && args.digest.as_ref().is_none_or(|start| {
-                it.digest.hex().starts_with(start.trim_start_matches("sha256:"))
+                bundle.digest.hex().starts_with(start.trim_start_matches("sha256:"))
             })
     };
     let selected = Vec::from_iter(assignment.bundles.iter().filter(is_selected));
-    match selected.first().filter(|first| selected.iter().all(|it| it.digest == first.digest)) {
+    match selected
+        .first()
+        .filter(|first| selected.iter().all(|bundle| bundle.digest == first.digest))
+    {
         Some(bundle) => {
             registry.pull_bundle(&assignment, bundle, path, crate::builtins::ALL, &[])?
         }
@@ -117,8 +124,8 @@ pub(super) fn pull(
 }
 
 fn bundle_lines(assignment: &Assignment) -> String {
-    let row = |it: &AssignedBundle| {
-        vec![it.owner.to_string(), it.digest.short(), format!("for {}", it.nodes())]
+    let row = |bundle: &AssignedBundle| {
+        vec![bundle.owner.to_string(), bundle.digest.short(), format!("for {}", bundle.nodes())]
     };
     table(&Vec::from_iter(assignment.bundles.iter().map(row)), "  ")
         .into_iter()

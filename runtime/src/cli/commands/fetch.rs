@@ -41,18 +41,24 @@ pub(super) fn run(
     let refused = Vec::from_iter(modules.iter().filter(|module| options.refuses(module)));
     if !refused.is_empty() {
         output.text(&text);
-        let reasons = refused.iter().map(|it| {
-            format!("`{}` {} {}", it.name, it.locked.version, it.concerns().join(", and "))
+        let reasons = refused.iter().map(|change| {
+            format!(
+                "`{}` {} {}",
+                change.name,
+                change.locked.version,
+                change.concerns().join(", and ")
+            )
         });
-        let options = String::from_iter(refused.iter().map(|it| format!(" --accept {}", it.name)));
+        let options =
+            String::from_iter(refused.iter().map(|change| format!(" --accept {}", change.name)));
         let error = DistributionError::refused(Vec::from_iter(reasons).join("\n"));
         return Err(error
             .with_hint(format!("no module is upgraded; to take it, add `{}`", options.trim()))
             .into());
     }
-    let modules = Vec::from_iter(
-        modules.iter().map(|it| json!({ "name": it.name, "locked": it.locked, "new": it.is_new })),
-    );
+    let modules = Vec::from_iter(modules.iter().map(
+        |module| json!({ "name": module.name, "locked": module.locked, "new": module.is_new }),
+    ));
     let mut downloads = Vec::new();
     for one in runtime_controller::pin(&request, args.update, output.download_bar())? {
         let word = if one.is_new { "pinned   " } else { "unchanged" };
@@ -89,6 +95,9 @@ fn describe_module(module: &FetchedModule, is_refused: bool) -> String {
             earlier.version, earlier.signer, locked.signer
         ),
     };
-    let details = module.differences().into_iter().map(|it| format!("           {}\n", line(&it)));
+    let details = module
+        .differences()
+        .into_iter()
+        .map(|difference| format!("           {}\n", line(&difference)));
     format!("{word}  {name}  {summary}\n{}", String::from_iter(details))
 }

@@ -25,7 +25,7 @@ pub(super) fn new(
     let [secret_path, public_path] =
         ["key", "pub"].map(|extension| PathBuf::from(format!("{name}.{extension}")));
     if let Some(path) =
-        [&secret_path, &public_path].into_iter().find(|it| it.symlink_metadata().is_ok())
+        [&secret_path, &public_path].into_iter().find(|path| path.symlink_metadata().is_ok())
     {
         let message = format!("`{}` exists already", path.display());
         return Err(usage(message, "choose another name"));
@@ -58,7 +58,7 @@ fn answer(key: &PublicKey) -> CommandResult {
 
 /// Fails if an output would replace a key.
 pub(super) fn refuse_as_output(path: &Path) -> Result<(), CommandError> {
-    if path.is_file() && read_file(path).is_ok_and(|it| it.starts_with("untrusted comment:")) {
+    if path.is_file() && read_file(path).is_ok_and(|text| text.starts_with("untrusted comment:")) {
         let message = format!("`{}` is a key", path.display());
         return Err(usage(message, "name another file for the output"));
     }

@@ -41,12 +41,13 @@ pub(super) fn run(
     let environment = &Environment {
         cache_dir: scratch
             .as_ref()
-            .map(|it| it.path().join("cache"))
+            .map(|scratch| scratch.path().join("cache"))
             .or_else(|| environment.cache_dir.clone()),
         ..environment.clone()
     };
     let mut request = request(&args.run, mode, environment, output)?;
-    request.state_dir = scratch.as_ref().map_or(request.state_dir, |it| it.path().join("state"));
+    request.state_dir =
+        scratch.as_ref().map_or(request.state_dir, |scratch| scratch.path().join("state"));
     (request.health_only, request.checks_other_manifests) = (args.health_only, args.after_reboot);
     request.builds_image = args.build_image;
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;

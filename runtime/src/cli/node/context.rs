@@ -77,11 +77,11 @@ pub fn node_request(
         state_dir: state_dir(&node.state, environment)?,
         // The policy of this machine also applies to another root. Files below that root must not
         // decide what may be done to it.
-        policy: node
-            .policy
-            .clone()
-            .or_else(|| environment.policy.clone())
-            .filter(|_| !node.is_without_policy()),
+        policy: if node.is_without_policy() {
+            None
+        } else {
+            node.policy.clone().or_else(|| environment.policy.clone())
+        },
         without_policy: node.is_without_policy(),
         rebuilt_modules: Vec::new(),
         released_builtins: Default::default(),

@@ -95,7 +95,8 @@ pub(in crate::cli) fn run(
     runtime_policy::Reach::of_requests(&description.capabilities).map_err(|problem| {
         CommandError::Refused(format!("no policy can grant all requests of the module: {problem}"))
     })?;
-    let image = args.image.as_ref().map(|it| image::directory(it, environment)).transpose()?;
+    let image =
+        args.image.as_ref().map(|image| image::directory(image, environment)).transpose()?;
     let request = CopyRequest {
         image,
         state_dir: STATE_DIRECTORY.into(),
@@ -149,9 +150,12 @@ fn verdict(fault: Option<String>) -> Verdict {
 }
 
 fn is_claimed(catalog: &Catalog, path: &Path) -> bool {
-    let claims =
-        catalog.resources.iter().flat_map(Resource::all_claims).filter(|it| it.domain == PATH);
-    claims.map(|it| it.key.display()).any(|key| {
+    let claims = catalog
+        .resources
+        .iter()
+        .flat_map(Resource::all_claims)
+        .filter(|claim| claim.domain == PATH);
+    claims.map(|claim| claim.key.display()).any(|key| {
         key.strip_suffix("/**").map_or(path == Path::new(&key), |tree| path.starts_with(tree))
     })
 }
@@ -394,7 +398,7 @@ impl Trial<'_> {
         let undo_logs = Path::new(STATE_DIRECTORY).join("undo");
         let is_named = |path: &Path| {
             path.starts_with(&undo_logs)
-                || self.file.secret_paths.iter().any(|it| path.starts_with(it))
+                || self.file.secret_paths.iter().any(|secret| path.starts_with(secret))
                 || self.compiled.values().any(|step| is_claimed(&step.catalog, path))
         };
         let files = written::list(&self.copy.machine);
@@ -402,14 +406,14 @@ impl Trial<'_> {
         let names = String::from_iter(existing.map(|(path, _)| format!("{}\0", path.display())));
         let found = self.copy.script(SEARCH_SCRIPT, &[&self.secret], &names)?.stdout;
         self.leaks.extend(
-            found.lines().filter(|it| !is_named(Path::new(it))).map(|it| format!("`{it}`")),
+            found.lines().filter(|line| !is_named(Path::new(line))).map(|line| format!("`{line}`")),
         );
         Ok(())
     }
 
     fn secret_verdict(&self, is_complete: bool) -> Verdict {
         let leaks = imitate::list(self.leaks.iter().cloned());
-        match self.description.attributes.iter().find(|it| it.sensitive) {
+        match self.description.attributes.iter().find(|attribute| attribute.sensitive) {
             Some(attribute) if !self.has_secret() => {
                 Verdict::NotTried(format!("no step sets `{}` to `var.secret`", attribute.name))
             }

@@ -88,7 +88,7 @@ fn find_program(name: &str) -> Result<String, CommandError> {
     let found = if name.starts_with('/') {
         Some(PathBuf::from(name))
     } else {
-        paths.find(|it| it.is_file())
+        paths.find(|path| path.is_file())
     };
     found.map(|path| path.to_string_lossy().into_owned()).ok_or_else(|| {
         usage(

@@ -249,7 +249,9 @@ fn status() -> io::Result<HostStatus> {
     };
     let open_steps = markers
         .iter()
-        .filter_map(|it| it.file_name().to_str().filter(|it| !it.starts_with('.'))?.parse().ok())
+        .filter_map(|entry| {
+            entry.file_name().to_str().filter(|name| !name.starts_with('.'))?.parse().ok()
+        })
         .collect();
     Ok(HostStatus {
         boot_id: host_functions::reboot::boot_id(),
@@ -262,8 +264,11 @@ fn status() -> io::Result<HostStatus> {
 }
 
 fn ssh_ports() -> std::collections::BTreeSet<u16> {
-    let settings =
-        Command::new("/usr/sbin/sshd").arg("-T").output().map(|it| it.stdout).unwrap_or_default();
+    let settings = Command::new("/usr/sbin/sshd")
+        .arg("-T")
+        .output()
+        .map(|output| output.stdout)
+        .unwrap_or_default();
     let port = |line: &str| {
         line.strip_prefix("listenaddress ")?.split(' ').next()?.rsplit(':').next()?.parse().ok()
     };

@@ -41,7 +41,7 @@ fn row(record: &RunRecord) -> Vec<String> {
         record
             .author
             .iter()
-            .find_map(|it| it.commit.as_ref())
+            .find_map(|author| author.commit.as_ref())
             .map_or_else(|| "-".to_owned(), ToString::to_string),
         record.summary.as_ref().map_or_else(|| "-".to_owned(), summary),
     ]

@@ -62,7 +62,9 @@ fn times(run: &RunOnRecord) -> String {
     parts.extend(run_duration(&run.record).map(|time| format!("took {}", duration(time))));
     parts.extend(run.record.author.as_ref().map(|author| format!("by {author}")));
     let selection = run.report.iter().map(|report| &report.selection);
-    for (option, list) in selection.flat_map(|it| [("--only", &it.only), ("--skip", &it.skip)]) {
+    for (option, list) in
+        selection.flat_map(|selection| [("--only", &selection.only), ("--skip", &selection.skip)])
+    {
         parts.extend((!list.is_empty()).then(|| line(&format!("{option} {}", list.join(",")))));
     }
     parts.join(", ")

@@ -38,14 +38,15 @@ fn process_status(pid: u32, name: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let value = status
         .lines()
-        .find_map(|it| it.strip_prefix(name)?.split_whitespace().next()?.parse().ok());
+        .find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok());
     value.unwrap_or_default()
 }
 
 pub(super) fn agents(context: &BenchContext) -> BenchResults {
     let mut fleet = start(context);
     fleet.add_nodes(AGENTS, |_| Vec::new());
-    let host = |it| format!("host \"{}\" {{ variables = {{ id = {it} }} }}\n", Fleet::name(it));
+    let host =
+        |index| format!("host \"{}\" {{ variables = {{ id = {index} }} }}\n", Fleet::name(index));
     fleet.write("hosts.hcl", &String::from_iter((0..AGENTS).map(host)));
     let own = "variable \"id\" {}\nresource \"file\" \"id\" {\n  path = \"/etc/id\"\n  content = \"${var.id}\\n\"\n}\n";
     let mut compiled = 0.0;
@@ -72,10 +73,11 @@ pub(super) fn agents(context: &BenchContext) -> BenchResults {
         .run("fleet status status=failed")
         .expect(3, "")
         .lines()
-        .filter(|it| it.starts_with('n'))
+        .filter(|line| line.starts_with('n'))
         .count();
-    let listener =
-        fleet.listeners[0].as_ref().map_or(0, |it| process_status(it.0.id(), "RssAnon:"));
+    let listener = fleet.listeners[0]
+        .as_ref()
+        .map_or(0, |listener| process_status(listener.0.id(), "RssAnon:"));
     let note = format!(
         "fleet: {AGENTS} bundles are compiled and pushed in {compiled:.1} s. With that, {AGENTS} agents take their first release in {first:.0} s and the next in {second:.0} s, in four waves with a \
          soak of 1 s. A bad one halts after {bad:.1} s, on {touched} nodes. A listener has {listener} KiB of its own."
@@ -84,7 +86,8 @@ pub(super) fn agents(context: &BenchContext) -> BenchResults {
 }
 
 pub(super) fn connections(context: &BenchContext) -> runtime_fleet::Result<BenchResults> {
-    let maximum = getrlimit(Resource::Nofile).maximum.map(|it| it.max(2 * CONNECTIONS as u64));
+    let maximum =
+        getrlimit(Resource::Nofile).maximum.map(|limit| limit.max(2 * CONNECTIONS as u64));
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
         .expect("root may raise the limit");
     let mut fleet = start(context);
@@ -111,7 +114,7 @@ pub(super) fn connections(context: &BenchContext) -> runtime_fleet::Result<Bench
     };
     // Each node signs and verifies on a processor of its own, so that is not measured.
     let reports = Vec::from_iter(
-        members.iter().enumerate().map(|(index, it)| it.sign_report(1, state(index))),
+        members.iter().enumerate().map(|(index, member)| member.sign_report(1, state(index))),
     );
     let [connected, reached, stored] = block_on(async {
         let (operator, started) = (fleet.directory().connect().await?, Instant::now());
@@ -133,10 +136,12 @@ pub(super) fn connections(context: &BenchContext) -> runtime_fleet::Result<Bench
         )
         .await?;
         let stored = started.elapsed();
-        assert!(gates.iter().all(|it| {
-            it.as_ref().is_some_and(|it| Gate::verified(&it.payload).as_ref() == Ok(&gate))
+        assert!(gates.iter().all(|other| {
+            other
+                .as_ref()
+                .is_some_and(|message| Gate::verified(&message.payload).as_ref() == Ok(&gate))
         }));
-        Ok([connected, reached, stored].map(|it| it.as_secs_f64()))
+        Ok([connected, reached, stored].map(|duration| duration.as_secs_f64()))
     })?;
     let memory = process_status(fleet.server_pid(0), "VmHWM:") / 1024;
     let (_, status) =
@@ -155,7 +160,7 @@ pub(super) fn connections(context: &BenchContext) -> runtime_fleet::Result<Bench
         .cycle()
         .take(400)
         .map(answer);
-    let mut answers = Vec::from_iter(answers.map(|it| it * 1000.0));
+    let mut answers = Vec::from_iter(answers.map(|seconds| seconds * 1000.0));
     answers.sort_by(f64::total_cmp);
     let note = format!(
         "fleet-10k: {CONNECTIONS} clients connect with TLS in {connected:.1} s. A gate reaches all in {reached:.2} s, and all \

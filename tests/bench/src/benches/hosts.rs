@@ -34,11 +34,8 @@ fn seconds(command: &[String]) -> Result<[f64; 3], Failure> {
     let output = output.map_err(|error| error.to_string())?;
     let times = String::from_utf8_lossy(&output.stderr).into_owned();
     let times = Vec::from_iter(times.split_whitespace().filter_map(|time| time.parse().ok()));
-    times
-        .try_into()
-        .ok()
-        .filter(|_| output.status.success())
-        .ok_or(format!("{command:?} has failed"))
+    let times = if output.status.success() { times.try_into().ok() } else { None };
+    times.ok_or(format!("{command:?} has failed"))
 }
 
 pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {

@@ -102,7 +102,13 @@ impl module::content::Guest for AllTypes {
             .and_then(|rest| rest.strip_suffix("].page")?.parse::<usize>().ok());
         let found = match place {
             Some(place) => desired.vhosts.get_mut(place).and_then(|vhost| vhost.page.as_mut()),
-            None => desired.content.as_mut().filter(|_| slot == "content"),
+            None => {
+                if slot == "content" {
+                    desired.content.as_mut()
+                } else {
+                    None
+                }
+            }
         };
         let found = found
             .ok_or_else(|| DefinitionError::Other("no asset was asked for in this slot".into()))?;

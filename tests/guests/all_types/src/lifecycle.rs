@@ -153,8 +153,11 @@ fn changes(
     differing: &[(Target<'_>, ObservedDigest)],
 ) -> NodeResult<Vec<Change>> {
     let change = |(target, found): &(Target<'_>, ObservedDigest)| {
-        let asset_name =
-            target.content.and_then(Asset::name).filter(|_| desired.ensure == Ensure::Present);
+        let asset_name = if desired.ensure == Ensure::Present {
+            target.content.and_then(Asset::name)
+        } else {
+            None
+        };
         let reason = if found.is_some() { "what is there differs" } else { "nothing is there" };
         let change = Change::new(
             &target.attribute,

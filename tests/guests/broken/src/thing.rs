@@ -196,7 +196,9 @@ impl Definition for Thing {
         } else {
             None
         };
-        if let Some(mode) = mode.filter(|_| has(Flaw::ViewAlias)) {
+        if let Some(mode) = mode
+            && has(Flaw::ViewAlias)
+        {
             attributes.insert("perm", mode);
         }
         if has(Flaw::ViewNull) {

@@ -219,7 +219,10 @@ impl StateType for Bucket {
     }
 
     fn validation(desired: &Desired, _state: &Option<StoredBucket>) -> Option<Validation> {
-        let program = desired.validate.clone().filter(|_| desired.ensure == Presence::Present)?;
+        let program = desired.validate.clone()?;
+        if desired.ensure != Presence::Present {
+            return None;
+        }
         Some(Validation { attribute: "validate".into(), command: vec![program] })
     }
 

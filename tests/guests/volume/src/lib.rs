@@ -180,7 +180,10 @@ impl StateType for Volume {
                 "it must change",
             )?]);
         }
-        let Some(stored) = state.as_ref().filter(|_| should_exist) else { return Ok(Vec::new()) };
+        let Some(stored) = state.as_ref() else { return Ok(Vec::new()) };
+        if !should_exist {
+            return Ok(Vec::new());
+        }
         let mut changes = Vec::new();
         let mut compare = |name: &str, before: Value, after: Option<Value>| {
             if let Some(after) = after.filter(|after| *after != before) {

@@ -218,7 +218,8 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
     let devices = DEVICES.map(|name| clone_mount(open_path(Path::new("/dev").join(name))?));
     let (node, mut trees) = (Root::open(root).map_err(io::Error::other)?, Vec::new());
     for (path, layer) in layers(root, view, table) {
-        match open_in(&node, path.as_os_str().as_bytes()).and_then(|it| Ok((fstat(&it)?, it))) {
+        match open_in(&node, path.as_os_str().as_bytes()).and_then(|file| Ok((fstat(&file)?, file)))
+        {
             Err(errno) if is_absent(errno) && layer != Layer::Direct(HARMLESS) => {}
             opened => {
                 let (stat, object) = opened?;

@@ -132,7 +132,8 @@ impl PrivateNetwork {
         move_into_link_name_space(self.of_node.as_fd(), None)?;
         let connect = |address| TcpStream::connect_timeout(address, CONNECT_TIMEOUT);
         let (first, others) = addresses.split_first().ok_or(Errno::HOSTUNREACH)?;
-        connect(first).or_else(|error| others.iter().find_map(|it| connect(it).ok()).ok_or(error))
+        connect(first)
+            .or_else(|error| others.iter().find_map(|other| connect(other).ok()).ok_or(error))
     }
 
     /// Waits until the servers have all that the ended program has sent.

@@ -87,7 +87,7 @@ impl DeclaredAttributes {
 
     /// Returns the first attribute that is known only on the node. `None` if a read failed.
     pub(super) fn deferred(&self) -> Option<(DeclarationPart, String)> {
-        self.reads.deferred.borrow().clone().filter(|_| !self.has_failed())
+        if self.has_failed() { None } else { self.reads.deferred.borrow().clone() }
     }
 
     /// Returns true if a read failed. Its error is already reported.
@@ -432,17 +432,16 @@ impl Parameters for DeclaredAttributes {
 
     fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         let module = self.scope.0.modules.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
-        let described = module
-            .description()
-            .block(block)
-            .filter(|_| self.part == DeclarationPart::Own)
-            .ok_or(ParameterError::Unknown)?;
+        if self.part != DeclarationPart::Own {
+            return Err(ParameterError::Unknown);
+        }
+        let described = module.description().block(block).ok_or(ParameterError::Unknown)?;
         let children = self.declaration().blocks_named(block).map(|(part, child)| ChildBlock {
-            label: child
-                .labels
-                .first()
-                .map(|(label, _)| label.clone())
-                .filter(|_| described.kind == BlockKind::Labelled),
+            label: if described.kind == BlockKind::Labelled {
+                child.labels.first().map(|(label, _)| label.clone())
+            } else {
+                None
+            },
             parameters: self.for_part(part),
         });
         Ok(children.collect())

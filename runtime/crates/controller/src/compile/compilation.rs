@@ -112,10 +112,16 @@ impl<'c> Compilation<'c> {
     ) -> Result<CompiledState<D::Semantics>, NotCompiled> {
         let compiled = compile(definition, &self.declaration.id, self)?;
         if compiled.validated.footprint != *footprint {
-            let [left, right] = [&compiled.validated.footprint, footprint].map(|it| {
-                let claims = it.claims.iter().map(|it| (it.domain.clone(), it.key.clone()));
+            let [left, right] = [&compiled.validated.footprint, footprint].map(|footprint| {
+                let claims =
+                    footprint.claims.iter().map(|claim| (claim.domain.clone(), claim.key.clone()));
                 claims
-                    .chain(it.effects.iter().map(|it| (it.domain.clone(), it.key.clone())))
+                    .chain(
+                        footprint
+                            .effects
+                            .iter()
+                            .map(|effect| (effect.domain.clone(), effect.key.clone())),
+                    )
                     .collect::<BTreeSet<_>>()
             });
             let first = left.symmetric_difference(&right).next();

@@ -89,15 +89,16 @@ fn shown(value: &Value) -> Json {
 
 fn origins(expression: &Expression, manifest: &Manifest, inputs: &VariableInputs) -> Vec<String> {
     let (mut pending, mut seen, mut origins) = (vec![expression], BTreeSet::new(), Vec::new());
-    let place = |it: &Expression| format!("{}:{}", it.span.file, it.span.line);
+    let place =
+        |expression: &Expression| format!("{}:{}", expression.span.file, expression.span.line);
     while let Some(expression) = pending.pop() {
         expression.walk(&mut |part| {
             let (origin, definition) = match &part.kind {
                 ExpressionKind::Variable(name) if manifest.variables.contains_key(name) => {
                     let default = manifest.locals.get(&parameter(name));
                     let mut places = inputs.origins(name);
-                    let definition = default.filter(|_| places.is_empty());
-                    places.extend(default.map(|it| format!("the default at {}", place(it))));
+                    let definition = if places.is_empty() { default } else { None };
+                    places.extend(default.map(|span| format!("the default at {}", place(span))));
                     (
                         format!("var.{name} is from {}", places.join(", which overrides ")),
                         definition,

@@ -237,8 +237,11 @@ impl DeclarationChecker<'_> {
 
     fn unknown_attribute(&self, namespace: &AttributeNamespace<'_>, spelling: &str) -> Diagnostic {
         let span = &namespace.attributes[spelling].name_span;
-        let block =
-            self.description.block(spelling).filter(|_| namespace.part == DeclarationPart::Own);
+        let block = if namespace.part == DeclarationPart::Own {
+            self.description.block(spelling)
+        } else {
+            None
+        };
         let hint = match block {
             Some(block) => Some(format!("`{spelling}` is a block: write `{}`", block.written())),
             None => (namespace.part == DeclarationPart::Own)

@@ -25,11 +25,11 @@ impl Compilation<'_> {
         for (index, block) in self.declaration.blocks.iter().enumerate() {
             // All other blocks are options of a provider.
             let Some(known) = module.description().block(&block.name) else { continue };
-            let label = block
-                .labels
-                .first()
-                .map(|(label, _)| label.clone())
-                .filter(|_| known.kind == BlockKind::Labelled);
+            let label = if known.kind == BlockKind::Labelled {
+                block.labels.first().map(|(label, _)| label.clone())
+            } else {
+                None
+            };
             let attributes = self.deferred_attributes(DeclarationPart::Block(index))?;
             blocks.push(DeferredBlock { name: block.name.clone(), label, attributes });
         }

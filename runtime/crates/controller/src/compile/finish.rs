@@ -29,7 +29,10 @@ pub(super) fn canonical(desired: &Json) -> CanonicalJson {
 
 impl DraftState {
     pub(super) fn new(unassigned: Option<&Json>, pending: Vec<PendingAsset>) -> Self {
-        Self { unassigned: unassigned.filter(|_| !pending.is_empty()).map(canonical), pending }
+        Self {
+            unassigned: if pending.is_empty() { None } else { unassigned.map(canonical) },
+            pending,
+        }
     }
 
     /// Returns true if the state has placeholders for assets.
@@ -67,7 +70,9 @@ impl Compiler {
             }
             CatalogState::Compiled { desired, semantics } => {
                 let names = self.acquire(pending, semantics.sensitive, assets)?;
-                if let Some(unassigned) = unassigned.take().filter(|_| has_placeholders) {
+                if let Some(unassigned) = unassigned.take()
+                    && has_placeholders
+                {
                     let (declaration, module) =
                         (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
                     let key = final_state_key(module, &resource.id, &unassigned, &names);

@@ -66,7 +66,8 @@ pub(super) fn relax(edges: &mut Vec<Edge>, is_between_roles: impl Fn(&Edge) -> b
     let is_in_cycle = |edge: &Edge| component[&edge.prerequisite] == component[&edge.dependent];
     let specific: Vec<&Edge> =
         edges.iter().filter(|edge| is_in_cycle(edge) && !is_between_roles(edge)).collect();
-    let seeds = specific.iter().filter(|it| it.reason.is_subscription() || it.reason.is_derived());
+    let seeds =
+        specific.iter().filter(|edge| edge.reason.is_subscription() || edge.reason.is_derived());
     let following: DiGraphMap<&ResourceId, ()> =
         specific.iter().map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
     let mut search = Dfs::empty(&following);

@@ -92,7 +92,8 @@ pub fn compile(
     runtime_engine::on_large_stack(|| {
         let compiler = Compiler::new(manifest, sources)?;
         let scope = exports::ExportScope(Arc::clone(&compiler));
-        let steps = sources.rollouts.iter().flat_map(|it| compiler.evaluation.steps(it, &scope));
+        let steps =
+            sources.rollouts.iter().flat_map(|rollout| compiler.evaluation.steps(rollout, &scope));
         let steps = steps.collect();
         let compiled = compiler.run();
         let diagnostics = compiler.evaluation.diagnostics();

@@ -77,7 +77,9 @@ impl Compilation<'_> {
         options: &OptionsDefinition<'_>,
     ) -> Result<(ProviderOptions, DraftState), NotCompiled> {
         let part = self.provider.as_ref().and_then(|block| block.part);
-        if let Some(missing) = missing_option(options.provider).filter(|_| part.is_none()) {
+        if let Some(missing) = missing_option(options.provider)
+            && part.is_none()
+        {
             return Err(
                 self.failed(DefinitionError::Invalid { first: missing, others: Vec::new() })
             );

@@ -69,7 +69,9 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
 fn members<'g>(groups: &'g BTreeMap<String, Group>, name: &'g str) -> BTreeSet<&'g str> {
     let (mut visited, mut hosts, mut pending) = (BTreeSet::new(), BTreeSet::new(), vec![name]);
     while let Some(name) = pending.pop() {
-        if let Some(group) = groups.get(name).filter(|_| visited.insert(name)) {
+        if let Some(group) = groups.get(name)
+            && visited.insert(name)
+        {
             hosts.extend(group.hosts.iter().map(String::as_str));
             pending.extend(group.children.iter().map(String::as_str));
         }
@@ -103,11 +105,12 @@ fn foreign_route(variables: &Map<String, Json>) -> Option<String> {
     let is_foreign = |(name, value): &(&String, &Json)| {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_lowercase);
         let is_template = ["{{", "{%", "__ansible_vault"].iter().any(|mark| text.contains(mark));
-        let words = || text.split([' ', '"', '\'', '=']).map(|it| it.trim_start_matches("-o"));
+        let words = || text.split([' ', '"', '\'', '=']).map(|word| word.trim_start_matches("-o"));
         let is_routing = |word: &str| {
-            word != "userknownhostsfile" && ROUTING_OPTIONS.iter().any(|it| word.starts_with(it))
+            word != "userknownhostsfile"
+                && ROUTING_OPTIONS.iter().any(|option| word.starts_with(option))
         };
-        match name.strip_prefix("ansible_").map(|it| it.trim_start_matches("ssh_")) {
+        match name.strip_prefix("ansible_").map(|name| name.trim_start_matches("ssh_")) {
             Some("connection") => !matches!(
                 text.trim_start_matches("ansible.builtin."),
                 "ssh" | "smart" | "paramiko" | "paramiko_ssh"

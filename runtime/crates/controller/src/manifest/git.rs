@@ -77,7 +77,8 @@ impl Repository {
             name.starts_with(char::is_alphanumeric)
                 && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c))
         };
-        let [own, other] = [self, other].map(|it| it.url.trim_end_matches('/').rsplit_once('/'));
+        let [own, other] =
+            [self, other].map(|source| source.url.trim_end_matches('/').rsplit_once('/'));
         own.zip(other)
             .is_some_and(|((owner, name), (other_owner, _))| owner == other_owner && is_name(name))
     }

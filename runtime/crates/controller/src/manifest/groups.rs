@@ -61,9 +61,9 @@ impl VariableLayers {
     ) -> Option<Diagnostic> {
         let is_unreadable = is_yaml
             && !value.marks().is_sensitive()
-            && value
-                .json()
-                .is_some_and(|json| ["{{", "{%"].iter().any(|it| json.to_string().contains(it)));
+            && value.json().is_some_and(|json| {
+                ["{{", "{%"].iter().any(|opening| json.to_string().contains(opening))
+            });
         let value = LayerValue { value: value.clone(), file: file.to_owned(), is_unreadable };
         let first = self.values.entry(layer.clone()).or_default().insert(name.to_owned(), value)?;
         let first = VariableOrigin { layer: layer.clone(), file: first.file };
@@ -111,7 +111,7 @@ fn is_inside(groups: &HostGroups, inner: &str, outer: &str) -> bool {
     (outer == ALL_HOSTS && inner != ALL_HOSTS)
         || groups
             .get(inner)
-            .is_some_and(|it| expand(groups, &it.labels).iter().any(|label| label == outer))
+            .is_some_and(|group| expand(groups, &group.labels).iter().any(|label| label == outer))
 }
 
 /// Adds the labels and variables of their groups to the hosts, and returns the errors. A host overrides
@@ -168,7 +168,8 @@ pub(super) fn inherit_variables(
     let (mut errors, mut aliases) = (Vec::new(), Vec::new());
     for (name, mut setters) in setters {
         let all = Vec::from_iter(setters.iter().map(|(layer, _)| *layer));
-        let depth = |outer: &VariableLayer| all.iter().filter(|it| overrides(it, outer)).count();
+        let depth =
+            |outer: &VariableLayer| all.iter().filter(|layer| overrides(layer, outer)).count();
         setters.sort_by_key(|(layer, _)| depth(layer));
         let (chosen_layer, chosen) = setters[0];
         let mut innermost = setters.iter().filter(|(layer, _)| depth(layer) == 0);
@@ -217,7 +218,7 @@ pub(super) fn inherit_variables(
 /// Returns the name in `{{ NAME }}`. Users of Ansible write that for each value of a vault.
 fn aliased_name(value: &Value) -> Option<String> {
     let name = value.json()?.as_str()?.strip_prefix("{{")?.strip_suffix("}}")?.trim().to_owned();
-    name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_').then_some(name)
+    name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_').then_some(name)
 }
 
 #[cfg(test)]

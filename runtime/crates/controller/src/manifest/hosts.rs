@@ -209,7 +209,8 @@ pub fn read_inventory(
         let is_duplicate = if is_group {
             groups.insert(name.to_owned(), HostGroup { labels, span: span.clone() }).is_some()
         } else {
-            let address = reader.text(&found, "address").map_or(name.to_owned(), |(it, _)| it);
+            let address =
+                reader.text(&found, "address").map_or(name.to_owned(), |(address, _)| address);
             if address.contains(' ') || (name.contains('[') && address == name) {
                 reader.error(&span, format!("`{address}` is not an address")).hint = Some(
                     "write one `host` block for each server, with `address = \"USER@HOST:PORT\"`; put other options into `~/.ssh/config`".to_owned(),
@@ -225,7 +226,7 @@ pub fn read_inventory(
     reader.errors.extend(files.iter().flat_map(|(layer, file)| layers.add_file(layer, file)));
     reader.errors.extend(groups::apply(&groups, &layers, &mut hosts));
     for (file, error) in
-        files.iter().filter_map(|it| Some((it, unused_file_error(it, &groups, &hosts)?)))
+        files.iter().filter_map(|file| Some((file, unused_file_error(file, &groups, &hosts)?)))
     {
         match file {
             // Old repositories are full of the files of retired hosts.
@@ -236,7 +237,7 @@ pub fn read_inventory(
     let mut unlisted = Host::new("");
     groups::inherit_variables(&groups, &layers, &mut unlisted);
     let entries =
-        hosts.iter().map(|it| (it.name.clone(), visible_host_entry(it, &BTreeMap::new())));
+        hosts.iter().map(|host| (host.name.clone(), visible_host_entry(host, &BTreeMap::new())));
     let names = DeclaredNames { hosts: entries.collect(), ..DeclaredNames::default() };
     let rollouts = body.get_blocks(ROLLOUT_BLOCK).filter_map(|block| reader.rollout(block, &names));
     let (rollouts, mut sources) = (rollouts.collect(), SourceTexts::default());
@@ -271,13 +272,15 @@ fn unused_file_error(
 ) -> Option<Diagnostic> {
     let (kind, name, known): (_, _, BTreeSet<&String>) = match layer {
         VariableLayer::Group(name) if name == ALL_HOSTS => return None,
-        VariableLayer::Group(name) => {
-            ("group", name, hosts.iter().flat_map(|it| &it.labels).chain(groups.keys()).collect())
-        }
-        VariableLayer::Host(name) => ("host", name, hosts.iter().map(|it| &it.name).collect()),
+        VariableLayer::Group(name) => (
+            "group",
+            name,
+            hosts.iter().flat_map(|host| &host.labels).chain(groups.keys()).collect(),
+        ),
+        VariableLayer::Host(name) => ("host", name, hosts.iter().map(|host| &host.name).collect()),
     };
     (!known.contains(name)).then(|| {
-        let hint = suggest::did_you_mean(name, known.iter().map(|it| it.as_str()));
+        let hint = suggest::did_you_mean(name, known.iter().map(|name| name.as_str()));
         Diagnostic::general(format!("`{}` is for the unknown {kind} `{name}`", file.name)).hint(
             hint.unwrap_or_else(|| format!("remove the file, or write `{kind} \"{name}\" {{}}`")),
         )
@@ -293,7 +296,7 @@ pub struct SelectorError {
 
 /// Returns the known hosts with this name, or else those with this label. `*` matches any text in both.
 fn find<'h>(hosts: &'h [Host], selector: &str) -> Vec<&'h Host> {
-    let pattern = selector.parse::<NamePattern>().ok().filter(|_| selector.contains('*'));
+    let pattern = if selector.contains('*') { selector.parse::<NamePattern>().ok() } else { None };
     let matches = |name: &String| pattern.as_ref().is_some_and(|pattern| pattern.matches(name));
     let is_selected = |host: &&Host| {
         host.has_label(selector) || matches(&host.name) || host.labels.iter().any(matches)

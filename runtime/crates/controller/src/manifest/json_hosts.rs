@@ -105,10 +105,10 @@ mod tests {
             (r#"{"all": {"hosts": {"a": {}}}}"#, "Ansible"),
         ] {
             let found = match super::hosts_of_json(text) {
-                Ok(Some(hosts)) => {
-                    Vec::from_iter(hosts.iter().map(|it| format!("{}={}", it.name, it.address)))
-                        .join(" ")
-                }
+                Ok(Some(hosts)) => Vec::from_iter(
+                    hosts.iter().map(|host| format!("{}={}", host.name, host.address)),
+                )
+                .join(" "),
                 Ok(None) => "Ansible".to_owned(),
                 Err(reason) => reason,
             };

@@ -333,7 +333,9 @@ impl<'s> ManifestReader<'s> {
                             TOP_LEVEL_NAMES.blocks.iter().chain(TOP_LEVEL_NAMES.later).copied(),
                         )
                         .is_none();
-                    if let Some(error) = self.errors.last_mut().filter(|_| is_resource) {
+                    if let Some(error) = self.errors.last_mut()
+                        && is_resource
+                    {
                         error.hint = Some(format!(
                             "a resource is written as `resource \"{name}\" \"NAME\" {{ … }}`"
                         ));
@@ -453,10 +455,11 @@ impl<'s> ManifestReader<'s> {
             Some((source.map_err(|hint| self.errors.push(invalid(hint))).ok()?, span))
         });
         let signer =
-            self.constant_as(&found, "signer", "a public key, which starts with `RW`", |it| {
-                it.as_str()?.parse().ok()
+            self.constant_as(&found, "signer", "a public key, which starts with `RW`", |value| {
+                value.as_str()?.parse().ok()
             });
-        let source = source.filter(|_| signer.is_some() == found.attributes.contains_key("signer"));
+        let source =
+            if signer.is_some() == found.attributes.contains_key("signer") { source } else { None };
         Some(ModuleBlock { name, span, source, signer: signer.map(|(key, _)| key) })
     }
 

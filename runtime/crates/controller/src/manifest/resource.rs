@@ -116,8 +116,9 @@ impl ManifestReader<'_> {
                 Structure::Block(inner) => blocks.push(self.child_block(inner, &id, names)),
             }
         }
-        if let Some(on) =
-            attributes.get(super::roles::ON_ATTRIBUTE).filter(|_| id.is_role() && names.is_from_git)
+        if let Some(on) = attributes.get(super::roles::ON_ATTRIBUTE)
+            && id.is_role()
+            && names.is_from_git
         {
             self.error(&on.name_span, "a role from git cannot choose hosts with `on`");
         }
@@ -152,7 +153,9 @@ impl ManifestReader<'_> {
             }
         }
         let labels: Vec<_> = block.labels.iter().map(|label| self.label(label)).collect();
-        if let Some((_, span)) = labels.first().filter(|_| for_each.is_some()) {
+        if let Some((_, span)) = labels.first()
+            && for_each.is_some()
+        {
             let error = self.error(span, "a block with `for_each` cannot have a label");
             error.hint = Some("remove the label: each block gets its key as label".to_owned());
         }

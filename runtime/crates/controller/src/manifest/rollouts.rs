@@ -117,8 +117,9 @@ impl ManifestReader<'_> {
             timeout_ms: self.duration(&found, "timeout").unwrap_or(DEFAULT_TIMEOUT_MS),
         };
         let mut lowering = Lowering::new(self.source, names);
-        let [command, stdin, on] = ["command", "stdin", "on"]
-            .map(|name| found.attributes.get(name).map(|it| lowering.root(&it.value)));
+        let [command, stdin, on] = ["command", "stdin", "on"].map(|name| {
+            found.attributes.get(name).map(|attribute| lowering.root(&attribute.value))
+        });
         self.errors.extend(lowering.into_errors());
         if command.is_none() {
             let span = self.header(block);

@@ -120,13 +120,12 @@ impl VariableType {
             ("object", Some(Expression::Object(members)), None) => Self::members(source, members),
             _ => {
                 let error = Diagnostic::error(span, "invalid type");
-                Err(Box::new(
-                    error.hint(
-                        suggest::did_you_mean(name, COMPOSITE_TYPES)
-                            .filter(|_| first.is_some())
-                            .or_else(|| Some(example())),
-                    ),
-                ))
+                let similar = if first.is_some() {
+                    suggest::did_you_mean(name, COMPOSITE_TYPES)
+                } else {
+                    None
+                };
+                Err(Box::new(error.hint(similar.or_else(|| Some(example())))))
             }
         }
     }

@@ -220,7 +220,7 @@ impl ManifestReader<'_> {
             }
             (system, object) => system.or(object.map(Json::Object)),
         };
-        let machine = Some(machine).filter(|it| *it != MachineTest::default());
+        let machine = Some(machine).filter(|test| *test != MachineTest::default());
         let conflict = match &machine {
             Some(machine) if machine.image.is_empty() => {
                 "a test with commands needs an `image` to run them in"

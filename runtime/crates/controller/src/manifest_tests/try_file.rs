@@ -188,9 +188,9 @@ impl ManifestReader<'_> {
                 other => self.unknown_part(other, &STEP),
             }
         }
-        let ranges = Vec::from_iter(step.resources.iter().filter_map(|it| it.span()));
+        let ranges = Vec::from_iter(step.resources.iter().filter_map(|resource| resource.span()));
         let blanked = |(at, c): (usize, char)| {
-            if c == '\n' || ranges.iter().any(|it| it.contains(&at)) { c } else { ' ' }
+            if c == '\n' || ranges.iter().any(|range| range.contains(&at)) { c } else { ' ' }
         };
         step.manifest = String::from_iter(text.char_indices().map(blanked));
         Some(step)

@@ -152,8 +152,11 @@ impl Channel {
 
     /// Returns the reason why the connection has ended.
     fn closed(&mut self) -> RemoteError {
-        if let Some(error) =
-            self.write_error.try_recv().ok().filter(|it| it.kind() != io::ErrorKind::BrokenPipe)
+        if let Some(error) = self
+            .write_error
+            .try_recv()
+            .ok()
+            .filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
         {
             return RemoteError::Failed(format!("cannot send the bundle: {error}"));
         }

@@ -88,8 +88,8 @@ impl HostProgram {
         cell: &OnceLock<Result<T, io::ErrorKind>>,
         read: impl FnOnce(File) -> io::Result<T>,
     ) -> Result<T, RemoteError> {
-        let result =
-            cell.get_or_init(|| File::open(&self.path).and_then(read).map_err(|it| it.kind()));
+        let result = cell
+            .get_or_init(|| File::open(&self.path).and_then(read).map_err(|error| error.kind()));
         result
             .clone()
             .map_err(|kind| RemoteError::Read { path: self.path.clone(), source: kind.into() })
@@ -151,7 +151,8 @@ mod tests {
         };
         let (own, _, unknown) =
             (write("runtime", 0x3e), write("runtime-arm64", 0xb7), write("a", 3));
-        let systems = Vec::from_iter(find(&[], Some(&own)).unwrap().iter().map(|it| it.system));
+        let systems =
+            Vec::from_iter(find(&[], Some(&own)).unwrap().iter().map(|program| program.system));
         assert_eq!(systems, ["Linux x86_64", "Linux aarch64"]);
         assert!(matches!(find(&[unknown], Some(&own)), Err(RemoteError::NotForLinux(_))));
     }

@@ -100,20 +100,26 @@ impl HttpClient {
             _ if url.scheme() == "http" => &self.plain,
             Some(agent) => agent,
             None => {
-                let roots =
-                    trusted_roots(self.settings.ca_file.as_deref()).map_err(|it| failed(&it))?;
+                let roots = trusted_roots(self.settings.ca_file.as_deref())
+                    .map_err(|error| failed(&error))?;
                 self.secure.get_or_init(|| agent(&roots))
             }
         };
         let proxy = self.settings.proxy.proxy_for(url.host_str().unwrap_or_default());
-        let proxy = proxy.filter(|_| url.scheme() == "https").map(ureq::Proxy::new).transpose();
+        let proxy = if url.scheme() == "https" {
+            proxy.map(ureq::Proxy::new).transpose()
+        } else {
+            Ok(None)
+        };
         let proxy = proxy.map_err(|_| failed(&"the address of the proxy is invalid"))?;
-        let is_http =
-            |it: &ureq::Proxy| matches!(it.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
+        let is_http = |proxy: &ureq::Proxy| {
+            matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
+        };
         if !proxy.iter().all(is_http) {
             return Err(failed(&"the proxy must be one for HTTP, not SOCKS"));
         }
-        let request: Request<_> = request.uri(url.as_str()).body(body).map_err(|it| failed(&it))?;
+        let request: Request<_> =
+            request.uri(url.as_str()).body(body).map_err(|error| failed(&error))?;
         let timeout =
             deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         let request = agent.configure_request(request).proxy(proxy).timeout_global(Some(timeout));
@@ -153,7 +159,7 @@ impl Answer {
     /// Resolves an address that the server has named. It cannot lead from `https` to `http`.
     pub(crate) fn resolve(&self, text: &str) -> Result<Url, DistributionError> {
         let url = self.url.join(text).ok();
-        let url = url.filter(|it| it.scheme() == "https" || it.scheme() == self.url.scheme());
+        let url = url.filter(|url| url.scheme() == "https" || url.scheme() == self.url.scheme());
         url.ok_or_else(|| {
             let origin = self.url.origin().ascii_serialization();
             DistributionError::transfer(format!(
@@ -181,8 +187,8 @@ impl Answer {
         let body = self.response.into_body().into_reader().take(4096);
         let body: serde_json::Value = serde_json::from_reader(body).unwrap_or_default();
         // Any other text could repeat the login.
-        let is_code = |it: &&str| {
-            it.len() <= 40 && it.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')
+        let is_code = |text: &&str| {
+            text.len() <= 40 && text.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')
         };
         message.extend(
             body["errors"][0]["code"].as_str().filter(is_code).map(|code| format!(" ({code})")),

@@ -90,7 +90,8 @@ impl DefinitionState {
     ) -> wasmtime::Result<Result<T, WitParameterError>> {
         let declaration = self.declaration()?;
         let (block, name) = split_path(&path);
-        let is_readable = |readable: &AttributeFilter| readable(block.map(|(it, _)| it), name);
+        let is_readable =
+            |readable: &AttributeFilter| readable(block.map(|(block_name, _)| block_name), name);
         if !declaration.readable.as_ref().is_none_or(is_readable) {
             return Err(wasmtime::Error::new(Fault::NotIdentity { attribute: name.to_owned() }));
         }

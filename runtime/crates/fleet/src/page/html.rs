@@ -161,7 +161,7 @@ fn rollout(view: &FleetView, gate: &Gate) -> Markup {
 
 pub(super) fn nodes(view: &FleetView, query: &str, cause: &str, page: usize) -> Markup {
     let mut found = view.search(query);
-    found.retain(|node| cause.is_empty() || node.causes.iter().any(|it| it == cause));
+    found.retain(|node| cause.is_empty() || node.causes.iter().any(|own| own == cause));
     let pages = found.len().div_ceil(NODES_PER_PAGE).max(1);
     let page = page.clamp(1, pages);
     let page_link =
@@ -177,7 +177,7 @@ pub(super) fn nodes(view: &FleetView, query: &str, cause: &str, page: usize) -> 
                         td { (node_link(node.name())) }
                         td { (badge(node.status)) }
                         td { (node.release_text()) }
-                        td { (node.report.as_ref().map_or("never".to_owned(), |it| age(it.time))) }
+                        td { (node.report.as_ref().map_or("never".to_owned(), |report| age(report.time))) }
                         td { (labels(node)) }
                         td.message { @if let Some(cause) = node.causes.first() { (cause) } }
                     }
@@ -222,7 +222,9 @@ pub(super) fn node(view: &FleetView, node: &NodeView, timeline: Result<Vec<NodeR
 }
 
 fn timeline_entry(NodeReport { time, state, .. }: &NodeReport) -> Markup {
-    let exact = jiff::Timestamp::from_second(*time).map(|it| it.to_string()).unwrap_or_default();
+    let exact = jiff::Timestamp::from_second(*time)
+        .map(|timestamp| timestamp.to_string())
+        .unwrap_or_default();
     html! {
         li.(state.status().as_str()) {
             p {

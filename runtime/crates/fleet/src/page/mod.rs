@@ -97,7 +97,7 @@ fn refusal(status: StatusCode, text: &str) -> Response<String> {
 /// Returns the value of a field in a query or a form.
 fn field(fields: &[u8], name: &str) -> String {
     url::form_urlencoded::parse(fields)
-        .find(|(it, _)| it == name)
+        .find(|(field, _)| field == name)
         .map(|(_, value)| value.into_owned())
         .unwrap_or_default()
 }
@@ -119,11 +119,11 @@ impl Page {
         let host = request
             .headers()
             .get(header::HOST)
-            .and_then(|it| it.to_str().ok()?.parse::<hyper::http::uri::Authority>().ok());
-        host.as_ref().map(|it| it.host()).is_some_and(|host| {
+            .and_then(|value| value.to_str().ok()?.parse::<hyper::http::uri::Authority>().ok());
+        host.as_ref().map(|host| host.host()).is_some_and(|host| {
             host == "localhost"
                 || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-                || self.names.iter().any(|it| it.eq_ignore_ascii_case(host))
+                || self.names.iter().any(|name| name.eq_ignore_ascii_case(host))
         })
     }
 
@@ -159,7 +159,7 @@ impl Page {
         let form = Limited::new(request.into_body(), MAX_FORM_BYTES)
             .collect()
             .await
-            .map(|it| it.to_bytes())
+            .map(|body| body.to_bytes())
             .unwrap_or_default();
         // Digests, so that the time of the comparison tells nothing.
         let digest = |text: &str| runtime_model::digest::BundleDigest::of(text.as_bytes());

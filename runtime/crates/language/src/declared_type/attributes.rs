@@ -64,7 +64,8 @@ impl TypeReader<'_> {
         let (name, header) = (block.labels.first()?.as_str(), self.blocks.header(block));
         let content =
             self.content(block, &["as", "beneath", "default", "identity", "type"], &["validation"]);
-        let default = content.attributes.get("default").and_then(|it| self.blocks.constant(it));
+        let default =
+            content.attributes.get("default").and_then(|attribute| self.blocks.constant(attribute));
         let default = default.map(|(value, _)| value);
         let (kind, is_set) = match content.attributes.get("type") {
             None => (type_of_default(default.as_ref()), false),
@@ -102,7 +103,8 @@ impl TypeReader<'_> {
             self.blocks
                 .error(&header, format!("`{name}` needs a comment, above it or on its line"));
         }
-        let validations: Vec<Json> = block.body.blocks().map(|it| self.validation(it)).collect();
+        let validations: Vec<Json> =
+            block.body.blocks().map(|block| self.validation(block)).collect();
         Some(json!({
             "name": name,
             "doc": doc,
@@ -133,8 +135,9 @@ impl TypeReader<'_> {
         let mut above: Vec<String> = above.rev().map_while(comment).collect();
         above.reverse();
         let after = text.get(range.end..).and_then(|rest| comment(rest.lines().next()?));
-        let first_line =
-            text.get(range.clone()).and_then(|it| comment(it.lines().next()?.split_once('{')?.1));
+        let first_line = text
+            .get(range.clone())
+            .and_then(|text| comment(text.lines().next()?.split_once('{')?.1));
         after.or(first_line).unwrap_or_else(|| above.join(" "))
     }
 }

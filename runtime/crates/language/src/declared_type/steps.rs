@@ -59,7 +59,11 @@ fn path_pattern(path: &Expression) -> String {
         Some((constant, _)) => {
             format!("{}/**", constant.rsplit_once('/').map_or("", |(directory, _)| directory))
         }
-        None => pattern.strip_suffix('/').filter(|it| !it.is_empty()).unwrap_or(pattern).to_owned(),
+        None => pattern
+            .strip_suffix('/')
+            .filter(|directory| !directory.is_empty())
+            .unwrap_or(pattern)
+            .to_owned(),
     }
 }
 
@@ -67,7 +71,7 @@ impl TypeReader<'_> {
     pub(super) fn steps(&mut self, parent: &Block) -> Option<Vec<Json>> {
         let header = self.blocks.header(parent);
         let named = |names: &'static [&str]| {
-            parent.body.blocks().filter(|it| names.contains(&it.ident.as_str()))
+            parent.body.blocks().filter(|block| names.contains(&block.ident.as_str()))
         };
         let [client] = named(&["program", "http"]).collect::<Vec<_>>()[..] else {
             self.blocks.error(&header, "the type needs one block `program` or `http`");
@@ -125,7 +129,7 @@ impl TypeReader<'_> {
             let codes = |list: &Json| {
                 list.as_array()?
                     .iter()
-                    .map(|it| u16::try_from(it.as_u64()?).ok())
+                    .map(|item| u16::try_from(item.as_u64()?).ok())
                     .collect::<Option<Vec<_>>>()
             };
             let accept = self.blocks.constant_as(&content, "accept", "a list of numbers", codes);
@@ -135,7 +139,9 @@ impl TypeReader<'_> {
                 }
                 false => json!({ "program": self.program(&client_content, &content, bound) }),
             };
-            if is_get && !is_http && self.expressions[start..].iter().any(|it| self.has_secret(it))
+            if is_get
+                && !is_http
+                && self.expressions[start..].iter().any(|expression| self.has_secret(expression))
             {
                 let summary = "`get` cannot pass a secret to its program, whose output the host would withhold";
                 self.blocks.error(&self.blocks.header(block), summary).hint =
@@ -167,7 +173,9 @@ impl TypeReader<'_> {
     ) -> Vec<(String, String, usize)> {
         let mut texts: Vec<(String, String, usize)> = Vec::new();
         for (content, bound) in blocks {
-            let Some(object) = content.attributes.get(name).map(|it| self.lower(it, bound)) else {
+            let Some(object) =
+                content.attributes.get(name).map(|attribute| self.lower(attribute, bound))
+            else {
                 continue;
             };
             let Some(members) = members(&object) else {
@@ -254,15 +262,17 @@ impl TypeReader<'_> {
             let error = self.blocks.error(&words.first().unwrap_or(&command).span, summary);
             error.hint = Some("the policy of a node grants it by its path".to_owned());
         }
-        let arguments = step.attributes.get("arguments").map(|it| self.lower(it, bound));
+        let arguments =
+            step.attributes.get("arguments").map(|attribute| self.lower(attribute, bound));
         let own = arguments.iter().flat_map(|list| {
-            items(list).map_or(vec!["**".to_owned()], |it| {
-                it.iter().map(|it| self.input_pattern(it)).collect()
+            items(list).map_or(vec!["**".to_owned()], |items| {
+                items.iter().map(|item| self.input_pattern(item)).collect()
             })
         });
-        let line: Vec<String> = words.iter().map(|it| self.input_pattern(it)).chain(own).collect();
+        let line: Vec<String> =
+            words.iter().map(|word| self.input_pattern(word)).chain(own).collect();
         let lists: Vec<usize> =
-            [command].into_iter().chain(arguments).map(|it| self.add(it)).collect();
+            [command].into_iter().chain(arguments).map(|expression| self.add(expression)).collect();
         let paths = |list: &Json| serde_json::from_value::<Vec<String>>(list.clone()).ok();
         let reads = self
             .blocks
@@ -291,7 +301,8 @@ impl TypeReader<'_> {
         bound: &[&str],
     ) -> Option<Json> {
         let origin = |value: &Json| {
-            host_access::objects::http::parse_origin(value.as_str()?).filter(|it| !it.contains('*'))
+            host_access::objects::http::parse_origin(value.as_str()?)
+                .filter(|origin| !origin.contains('*'))
         };
         let expected = "`http://HOST:PORT`, `https://HOST` or `unix:/SOCKET`, without a path";
         let (origin, _) = self.blocks.constant_as(http, "origin", expected, origin)?;

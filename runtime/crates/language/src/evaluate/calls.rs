@@ -224,10 +224,12 @@ impl Evaluator<'_> {
                     let (rest, is_tracked) =
                         (&arguments[index + 1..], self.scope.taint(&[]) != Taint::None);
                     // The host decides whether this argument fails.
-                    for fallback in rest.iter().filter(|_| is_tracked) {
-                        self.value(fallback).map_or(Ok(()), |fallback| {
-                            check_part(&fallback, self.scope.taint(&[]), span)
-                        })?;
+                    if is_tracked {
+                        for fallback in rest.iter() {
+                            self.value(fallback).map_or(Ok(()), |fallback| {
+                                check_part(&fallback, self.scope.taint(&[]), span)
+                            })?;
+                        }
                     }
                     return check_selection(
                         self.deferred_try(value, argument, rest, span)?,

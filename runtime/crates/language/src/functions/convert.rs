@@ -53,8 +53,8 @@ fn to_number(a: &FunctionArguments<'_>) -> FunctionResult {
         ValueData::Text(text) => {
             let decimal =
                 text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
-            let number =
-                text.parse().ok().filter(|_| decimal).ok_or("the string is not a number")?;
+            let number = if decimal { text.parse().ok() } else { None };
+            let number = number.ok_or("the string is not a number")?;
             Ok(Value::number(number)?)
         }
         _ => Err(a.type_error(0, "a string or a number", value)),

@@ -81,7 +81,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
                 UnicodeEncoding::Utf16(_, unit) => {
                     let (pairs, rest) = bytes.as_chunks();
                     let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-                    let decoded = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
+                    let decoded = if rest.is_empty() {String::from_utf16(&units).ok()} else { None };
                     Ok(Value::text(decoded.ok_or("the decoded bytes are not UTF-16 text")?)?)
                 }
             }

@@ -69,7 +69,7 @@ fn parse_integer(a: &FunctionArguments<'_>) -> FunctionResult {
     let add = |number: i64, c: char| {
         number.checked_mul(base)?.checked_add(value(c).filter(|digit| *digit < base)?)
     };
-    let number = digits.chars().try_fold(0_i64, add).filter(|_| !digits.is_empty());
+    let number = if digits.is_empty() { None } else { digits.chars().try_fold(0_i64, add) };
     let number = number.ok_or("the string is not a whole number in this base")?;
     Ok(Value::from_json(&if is_negative { -number } else { number }.into())?)
 }

@@ -149,7 +149,7 @@ impl JsonStyle {
             _ if value.float()?.is_finite() => return value.repr(),
             _ => return Err("JSON has only finite numbers".to_owned()),
         };
-        let indent = self.indent.filter(|_| !items.is_empty());
+        let indent = if items.is_empty() { None } else { self.indent };
         let line = |depth: usize| {
             indent.map(|width| format!("\n{}", " ".repeat(width * depth))).unwrap_or_default()
         };

@@ -184,10 +184,8 @@ fn split(text: &str, is_from_end: bool, arguments: &JinjaArguments) -> JinjaResu
         (None, _) => {
             let (mut words, mut rest) = (Vec::new(), text.trim_start_matches(is_space));
             while !rest.is_empty() {
-                let (word, after) = rest
-                    .split_once(is_space)
-                    .filter(|_| words.len() + 1 < parts)
-                    .unwrap_or((rest, ""));
+                let split = if words.len() + 1 < parts { rest.split_once(is_space) } else { None };
+                let (word, after) = split.unwrap_or((rest, ""));
                 words.push(word);
                 rest = after.trim_start_matches(is_space);
             }

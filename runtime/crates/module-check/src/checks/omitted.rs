@@ -19,11 +19,11 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 fn check_defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description();
     let of_ensure = |name: &str| {
-        description
-            .ensure
-            .as_ref()
-            .filter(|_| name == "ensure")
-            .and_then(|ensure| ensure.default.clone())
+        if name == "ensure" {
+            description.ensure.as_ref().and_then(|ensure| ensure.default.clone())
+        } else {
+            None
+        }
     };
     let default = |attribute: &Attribute| {
         attribute.default.clone().or_else(|| of_ensure(&attribute.name).map(Json::String))

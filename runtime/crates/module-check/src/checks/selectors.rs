@@ -73,7 +73,7 @@ fn check_selected_attributes(
         .chain(&selectors.replace)
         .chain(&selectors.replace_when)
         .find(is_missing)
-        .filter(|_| desired["ensure"] != ABSENT)
+        && desired["ensure"] != ABSENT
     {
         probe.fail(
             ContractRule::SelectorsTotal,

@@ -128,11 +128,11 @@ pub fn admit(
     let modules = modules::load(&bundle, &catalog, granted, engine)?;
     let providers = providers::load(&bundle, &catalog, of_providers.granted, engine)?;
     signed.retain(|digest| {
-        modules.values().any(|it| it.module.digest() == digest)
+        modules.values().any(|module| module.module.digest() == digest)
             || providers
                 .values()
                 .flat_map(BTreeMap::values)
-                .any(|it| it.provider.digest() == digest)
+                .any(|admitted| admitted.provider.digest() == digest)
     });
     let is_compiled_here = bundle.compiled_catalog().is_some();
     let cache = if is_compiled_here { None } else { cache(&catalog.owner) };

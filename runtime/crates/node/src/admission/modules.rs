@@ -158,7 +158,7 @@ pub fn stored_module(
         name,
         digest,
         builtin: policy.builtin_version(name, digest),
-        signer: metadata.as_ref().map(|it| &it.signer),
+        signer: metadata.as_ref().map(|metadata| &metadata.signer),
         required: &BTreeSet::new(),
     };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };

@@ -30,7 +30,7 @@ fn highest_versions(request: &NodeRequest) -> Result<BTreeMap<String, Version>, 
     match std::fs::read(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(BTreeMap::new()),
         bytes => Ok(bytes
-            .and_then(|it| Ok(serde_json::from_slice(&it)?))
+            .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
             .map_err(failed("read", &path))?),
     }
 }
@@ -42,7 +42,7 @@ impl SignedModules {
     /// If a signature does not hold.
     pub(crate) fn of(bundle: &Bundle, builtins: Builtins) -> Result<Self, AdmissionError> {
         let mut signed = BTreeMap::new();
-        for digest in bundle.components().filter(|it| builtins.with_digest(it).is_none()) {
+        for digest in bundle.components().filter(|digest| builtins.with_digest(digest).is_none()) {
             let metadata =
                 ModuleMetadata::verified(&bundle.component(digest)?).map_err(|error| {
                     AdmissionError::Policy(vec![Refusal {
@@ -50,7 +50,7 @@ impl SignedModules {
                         rule: None,
                     }])
                 })?;
-            signed.extend(metadata.map(|it| (digest, it)));
+            signed.extend(metadata.map(|metadata| (digest, metadata)));
         }
         Ok(Self(signed))
     }
@@ -60,7 +60,7 @@ impl SignedModules {
     }
 
     pub(crate) fn signer(&self, digest: ComponentDigest) -> Option<&PublicKey> {
-        self.0.get(&digest).map(|it| &it.signer)
+        self.0.get(&digest).map(|metadata| &metadata.signer)
     }
 
     /// Forgets the modules that will not run. Nobody has checked their metadata.
@@ -74,18 +74,22 @@ impl SignedModules {
         request: &NodeRequest,
         policy: &Policy,
     ) -> Result<(), NodeError> {
-        let by_signer =
-            self.0.iter().filter(|(digest, it)| !policy.has_digest_rule(&it.name, **digest));
-        for (_, module) in by_signer.filter(|_| !request.allow_older) {
-            if let Some(highest) = highest_versions(request)?
-                .remove(&identity(module))
-                .filter(|it| *it > module.version)
-            {
-                return Err(NodeError::OlderModule {
-                    name: module.name.clone(),
-                    version: module.version.to_string(),
-                    highest: highest.to_string(),
-                });
+        let by_signer = self
+            .0
+            .iter()
+            .filter(|(digest, metadata)| !policy.has_digest_rule(&metadata.name, **digest));
+        if !request.allow_older {
+            for (_, module) in by_signer {
+                if let Some(highest) = highest_versions(request)?
+                    .remove(&identity(module))
+                    .filter(|version| *version > module.version)
+                {
+                    return Err(NodeError::OlderModule {
+                        name: module.name.clone(),
+                        version: module.version.to_string(),
+                        highest: highest.to_string(),
+                    });
+                }
             }
         }
         Ok(())
@@ -96,10 +100,14 @@ impl SignedModules {
             return Ok(());
         }
         let mut versions = highest_versions(request)?;
-        let is_higher = |it: &&ModuleMetadata| versions.get(&identity(it)) < Some(&it.version);
+        let is_higher = |metadata: &&ModuleMetadata| {
+            versions.get(&identity(metadata)) < Some(&metadata.version)
+        };
         let higher = Vec::from_iter(self.0.values().filter(is_higher));
         if !higher.is_empty() {
-            versions.extend(higher.into_iter().map(|it| (identity(it), it.version.clone())));
+            versions.extend(
+                higher.into_iter().map(|metadata| (identity(metadata), metadata.version.clone())),
+            );
             write_json(&request.state_dir.join(VERSIONS_FILE), &versions)?;
         }
         Ok(())

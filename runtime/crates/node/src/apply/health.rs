@@ -30,7 +30,7 @@ pub(crate) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> 
         let messages: Vec<String> = checks
             .iter()
             .zip(&results)
-            .filter(|(_, it)| it.status != HealthStatus::Ok)
+            .filter(|(_, result)| result.status != HealthStatus::Ok)
             .map(named)
             .collect();
         worst.message = (!messages.is_empty()).then(|| messages.join("; "));

@@ -62,12 +62,14 @@ impl PlannedFiles {
             resources.insert(resource.id.clone(), known);
         }
         let is_maker = |resource: &&Resource| {
-            resources.get(&resource.id).is_none_or(|it| it.as_ref().is_none_or(Vec::is_empty))
+            resources
+                .get(&resource.id)
+                .is_none_or(|checks| checks.as_ref().is_none_or(Vec::is_empty))
                 && !resource.effects.iter().any(|effect| effect.domain == Domain::Unit.as_str())
         };
         let makers: Vec<&Resource> = catalog.resources.iter().filter(is_maker).collect();
         let needs = needed_makers(catalog, &makers, &resources);
-        let makers = Mutex::new(makers.iter().map(|it| it.id.clone()).collect());
+        let makers = Mutex::new(makers.iter().map(|maker| maker.id.clone()).collect());
         Self { objects: Mutex::new(resources), makers, needs }
     }
 
@@ -85,7 +87,12 @@ impl PlannedFiles {
     /// Returns the resources that have yet to make something that this one may need.
     pub(super) fn awaited_by(&self, id: &ResourceId) -> Vec<ResourceId> {
         let makers = self.makers.lock().unwrap_or_else(PoisonError::into_inner);
-        self.needs.get(id).into_iter().flat_map(|it| it.intersection(&makers)).cloned().collect()
+        self.needs
+            .get(id)
+            .into_iter()
+            .flat_map(|needs| needs.intersection(&makers))
+            .cloned()
+            .collect()
     }
 
     /// Returns the planned objects of the selected resources, and those among them whose objects
@@ -117,7 +124,8 @@ fn needed_makers(
         prerequisites.entry(&edge.dependent).or_default().push(&edge.prerequisite);
     }
     let ids = BTreeSet::from_iter(makers.iter().map(|maker| &maker.id));
-    let effects = makers.iter().flat_map(|it| it.effects.iter().map(|effect| (&it.id, effect)));
+    let effects =
+        makers.iter().flat_map(|maker| maker.effects.iter().map(|effect| (&maker.id, effect)));
     let paths: BTreeMap<&[u8], &ResourceId> = effects
         .filter(|(_, effect)| writes_files(std::slice::from_ref(effect)))
         .map(|(id, effect)| (effect.key.0.as_slice(), id))
@@ -126,13 +134,18 @@ fn needed_makers(
         let (mut earlier, mut next) = (BTreeSet::new(), vec![id]);
         while let Some(id) = next.pop() {
             next.extend(
-                prerequisites.get(id).into_iter().flatten().filter(|it| earlier.insert(**it)),
+                prerequisites
+                    .get(id)
+                    .into_iter()
+                    .flatten()
+                    .filter(|prerequisite| earlier.insert(**prerequisite)),
             );
         }
         let contents = objects.iter().filter_map(PlannedObject::content);
-        let words = contents.flat_map(|it| it.bytes.split(|byte| b" \t\r\n\"'=;,".contains(byte)));
+        let words = contents
+            .flat_map(|content| content.bytes.split(|byte| b" \t\r\n\"'=;,".contains(byte)));
         let named = words.filter_map(|word| paths.get(word));
-        earlier.intersection(&ids).chain(named).map(|it| (*it).clone()).collect()
+        earlier.intersection(&ids).chain(named).map(|id| (*id).clone()).collect()
     };
     let known = planned.iter().filter_map(|(id, objects)| Some((id, objects.as_ref()?)));
     known

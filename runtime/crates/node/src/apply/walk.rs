@@ -275,7 +275,7 @@ fn runs_foreign_program(resource: &Resource, planned: &NodeResource) -> bool {
         NodeResource::Ended(_) => false,
         NodeResource::Deferred(deferred) => deferred.has_foreign_component(),
         NodeResource::Resolved(resolved) => {
-            resolved.provider.as_ref().is_some_and(|it| !it.permissions().grant.builtin)
+            resolved.provider.as_ref().is_some_and(|provider| !provider.permissions().grant.builtin)
                 || (!resolved.admitted().grant.builtin && has_program())
         }
     }
@@ -286,7 +286,7 @@ fn is_foreign(planned: &NodeResource) -> bool {
         NodeResource::Ended(_) => false,
         NodeResource::Deferred(deferred) => deferred.has_foreign_component(),
         NodeResource::Resolved(resolved) => {
-            resolved.provider.as_ref().is_some_and(|it| !it.permissions().grant.builtin)
+            resolved.provider.as_ref().is_some_and(|provider| !provider.permissions().grant.builtin)
                 || !resolved.admitted().grant.builtin
         }
     }
@@ -387,25 +387,24 @@ impl Walk<'_> {
         let mut earlier = BTreeMap::new();
         let has_converged = self.run.mode == RunMode::Apply
             && matches!(outcome, Outcome::Changed | Outcome::Unchanged);
-        for file in files_with_parts(&self.catalog.resources[job.index])
-            .into_iter()
-            .filter(|_| has_converged)
-        {
-            let Some(editors) = self.editors.get_mut(file) else { continue };
-            editors.pending_count -= 1;
-            if outcome == Outcome::Changed {
-                editors.outdated_count = editors.converged.len();
-            }
-            if let JobInput::Resolved(resolved) = &job.input {
-                editors.converged.push(Arc::clone(resolved));
-            }
-            if editors.pending_count == 0 {
-                earlier.extend(
-                    editors
-                        .converged
-                        .drain(..editors.outdated_count)
-                        .map(|resolved| (resolved.id().clone(), resolved)),
-                );
+        if has_converged {
+            for file in files_with_parts(&self.catalog.resources[job.index]).into_iter() {
+                let Some(editors) = self.editors.get_mut(file) else { continue };
+                editors.pending_count -= 1;
+                if outcome == Outcome::Changed {
+                    editors.outdated_count = editors.converged.len();
+                }
+                if let JobInput::Resolved(resolved) = &job.input {
+                    editors.converged.push(Arc::clone(resolved));
+                }
+                if editors.pending_count == 0 {
+                    earlier.extend(
+                        editors
+                            .converged
+                            .drain(..editors.outdated_count)
+                            .map(|resolved| (resolved.id().clone(), resolved)),
+                    );
+                }
             }
         }
         earlier.into_values().collect()
@@ -546,7 +545,7 @@ impl Walk<'_> {
             return;
         }
         let covers = |tree: &[u8], path: &[u8]| {
-            tree == path || tree.strip_suffix(b"**").is_some_and(|it| path.starts_with(it))
+            tree == path || tree.strip_suffix(b"**").is_some_and(|prefix| path.starts_with(prefix))
         };
         let is_input = |claim: &Claim| {
             claim.domain == PATH
@@ -556,7 +555,9 @@ impl Walk<'_> {
         };
         let mut writers = self.schedule.transitive_prerequisites(index).into_iter();
         let writer = writers.find(|other| {
-            self.reports[*other].as_ref().is_some_and(|it| it.outcome == Outcome::WouldChange)
+            self.reports[*other]
+                .as_ref()
+                .is_some_and(|report| report.outcome == Outcome::WouldChange)
                 && self.catalog.resources[*other].claims.iter().any(is_input)
         });
         if let Some(writer) = writer {

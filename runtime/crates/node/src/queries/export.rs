@@ -113,7 +113,8 @@ pub fn export(request: &ExportRequest) -> Result<String, NodeError> {
     let mut managed = BTreeSet::new();
     if request.manual_packages || request.enabled_services {
         let snapshot = super::on_record::StateRequest { root, state_dir, scratch }.snapshot()?;
-        let claims = snapshot.view().holdings(None, None)?.into_iter().map(|it| it.held.claim);
+        let claims =
+            snapshot.view().holdings(None, None)?.into_iter().map(|holding| holding.held.claim);
         managed.extend(claims.map(|claim| format!("{}:{}", claim.domain, claim.key)));
     }
     manifest_text(&RunContext::open(&request.node)?, request, &managed).map_err(NodeError::from)

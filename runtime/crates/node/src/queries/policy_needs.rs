@@ -80,7 +80,7 @@ impl<'c> PolicyNeeds<'c> {
                         suggested.program.as_mut().zip(requested.program.as_ref())
                         && requested.users == ["*"]
                     {
-                        suggested.users.retain(|it| it != "*" && it != user);
+                        suggested.users.retain(|name| name != "*" && name != user);
                         suggested.users.push(user.to_owned());
                     }
                 }

@@ -39,7 +39,7 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
         Policy::with_unrestricted_builtins(&needs.policy(), request.builtins),
     )?;
     let admitted = context.admit(bundle)?;
-    for module in admitted.modules.values().map(|it| &it.module) {
+    for module in admitted.modules.values().map(|module| &module.module) {
         needs.add_description(module.description(), admitted.signed.signer(module.digest()));
     }
     let unread = SecretValue::of(&json!("unread"));

@@ -44,11 +44,16 @@ pub(super) fn revoker<'r>(deleted: &[Undeclared<'r>], line: &AccessLine) -> Opti
         let Some(access) = &object.recorded.removal.access else { return false };
         let has_file = |claim: &Claim| {
             claim.key.0 == line.path
-                || claim.key.0.strip_suffix(b"**").is_some_and(|it| line.path.starts_with(it))
+                || claim
+                    .key
+                    .0
+                    .strip_suffix(b"**")
+                    .is_some_and(|prefix| line.path.starts_with(prefix))
         };
         let has_file = object.claims.iter().any(has_file);
         has_file
-            && (access.entries.is_empty() || access.entries.iter().any(|it| line.text.contains(it)))
+            && (access.entries.is_empty()
+                || access.entries.iter().any(|entry| line.text.contains(entry)))
     };
     deleted.iter().find(removes).map(|object| object.id)
 }
@@ -76,7 +81,7 @@ pub(super) fn keep_way_in(
             .removal
             .access
             .as_ref()
-            .is_some_and(|it| it.account.as_ref() == Some(&login))
+            .is_some_and(|access| access.account.as_ref() == Some(&login))
         {
             let files = object.claims.iter().filter(|claim| claim.domain == PATH);
             keys.extend(files.flat_map(|file| node.access_lines(&file.key.0)));
@@ -93,7 +98,7 @@ pub(super) fn keep_way_in(
                 .is_none_or(|last| resource.state.desired() != Some(&last.inputs));
             is_new
                 && access_of(resource).is_some_and(|new| {
-                    new.kind == kind && new.account.as_ref().is_none_or(|it| *it == login)
+                    new.kind == kind && new.account.as_ref().is_none_or(|account| *account == login)
                 })
         };
         let revokers: Option<Vec<_>> = lines.iter().map(|line| revoker(deleted, line)).collect();
@@ -129,7 +134,9 @@ impl GatedAccess {
         let resources = &admitted.catalog.resources;
         let declared = LazyCell::new(|| {
             Vec::from_iter(
-                resources.iter().map(|it| (&it.id, with_real_paths(node, it.all_claims()))),
+                resources
+                    .iter()
+                    .map(|resource| (&resource.id, with_real_paths(node, resource.all_claims()))),
             )
         });
         let of_resource = |(id, is_always_skipped): (&ResourceId, bool)| {
@@ -155,9 +162,10 @@ impl GatedAccess {
                 report: ResourceReport::stuck(address, why, &admitted.catalog.owner, Some(claim)),
             })
         };
-        let gated = resources.iter().filter_map(|it| {
-            let is_always_skipped = it.state == CatalogState::Skipped;
-            (is_always_skipped || it.control.is_some()).then_some((&it.id, is_always_skipped))
+        let gated = resources.iter().filter_map(|resource| {
+            let is_always_skipped = resource.state == CatalogState::Skipped;
+            (is_always_skipped || resource.control.is_some())
+                .then_some((&resource.id, is_always_skipped))
         });
         let in_roles = recorded.keys().filter(|id| admitted.catalog.is_in_skipped_role(id));
         gated.chain(in_roles.map(|id| (id, true))).filter_map(of_resource).collect()
@@ -170,12 +178,12 @@ impl GatedAccess {
 
     /// Returns a report for each access that no resource of the run has managed.
     pub(crate) fn unmanaged(all: &[Self], run: &[ResourceReport]) -> Vec<ResourceReport> {
-        let skipped = run.iter().filter(|it| it.outcome == Outcome::Skipped);
-        let skipped = BTreeSet::from_iter(skipped.map(|it| &it.id));
-        let is_unmanaged = |it: &&Self| {
-            (it.is_always_skipped || skipped.contains(&it.id))
-                && it.heirs.iter().all(|heir| skipped.contains(heir))
+        let skipped = run.iter().filter(|report| report.outcome == Outcome::Skipped);
+        let skipped = BTreeSet::from_iter(skipped.map(|report| &report.id));
+        let is_unmanaged = |gated: &&Self| {
+            (gated.is_always_skipped || skipped.contains(&gated.id))
+                && gated.heirs.iter().all(|heir| skipped.contains(heir))
         };
-        all.iter().filter(is_unmanaged).map(|it| it.report.clone()).collect()
+        all.iter().filter(is_unmanaged).map(|gated| gated.report.clone()).collect()
     }
 }

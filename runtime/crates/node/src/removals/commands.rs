@@ -64,7 +64,7 @@ pub(super) fn may_be_wanted(
             || resource
                 .affected_paths
                 .iter()
-                .any(|path| undo_paths.iter().any(|it| it.as_bytes() == path.0))
+                .any(|path| undo_paths.iter().any(|undone| undone.as_bytes() == path.0))
     };
     let undone = undo_paths.iter().flat_map(|path| [path.clone(), format!("{path}/**")]);
     let mut undone = undone.map(|key| Claim {
@@ -74,5 +74,9 @@ pub(super) fn may_be_wanted(
     });
     undone.any(|undone| {
         catalog.resources.iter().flat_map(Resource::all_claims).any(|claim| undone.overlaps(claim))
-    }) || catalog.resources.iter().filter(|it| it.id.type_name == id.type_name).any(may_inherit)
+    }) || catalog
+        .resources
+        .iter()
+        .filter(|resource| resource.id.type_name == id.type_name)
+        .any(may_inherit)
 }

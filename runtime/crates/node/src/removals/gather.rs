@@ -64,10 +64,14 @@ impl<'r> Survey<'r> {
         last_apply: &'r LastApply,
     ) -> Self {
         let resources = &admitted.catalog.resources;
-        let declared =
-            resources.iter().flat_map(|it| with_real_paths(node, it.all_claims())).collect();
-        let contents =
-            with_real_paths(node, resources.iter().flat_map(|it| content_claims(admitted, it)));
+        let declared = resources
+            .iter()
+            .flat_map(|resource| with_real_paths(node, resource.all_claims()))
+            .collect();
+        let contents = with_real_paths(
+            node,
+            resources.iter().flat_map(|resource| content_claims(admitted, resource)),
+        );
         let renamed = heirs(admitted, own, |id| recorded.contains_key(id));
         Self {
             admitted,
@@ -279,8 +283,9 @@ let is_operator = matches!(self.node.user(user), Ok(Some(user)) if self.node.is_
         let Undeclared { id, recorded, claims } = object;
         let mut inputs = recorded.inputs.json();
         let configuration = inputs.as_object_mut()?.remove(CONFIGURATION_BLOCK);
-        let has_only_credentials =
-            configuration.is_some_and(|it| has_slot(&it)) && !has_slot(&inputs);
+        let has_only_credentials = configuration
+            .is_some_and(|configuration| has_slot(&configuration))
+            && !has_slot(&inputs);
         if recorded.secrets.is_none() || has_only_credentials {
             return None;
         }
@@ -288,7 +293,7 @@ let is_operator = matches!(self.node.user(user), Ok(Some(user)) if self.node.is_
         let directory = &own_claim(id, claims)?.key;
         let listed = properties.files.iter().flatten().map(|name| format!("{directory}/{name}"));
         let claimed =
-            claims.iter().filter(|claim| claim.domain == PATH).map(|it| it.key.to_string());
+            claims.iter().filter(|claim| claim.domain == PATH).map(|claim| claim.key.to_string());
         listed
             .chain(claimed)
             .find(|path| is_changed(path.as_bytes()))

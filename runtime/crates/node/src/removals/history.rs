@@ -38,7 +38,11 @@ pub(crate) fn last_apply(view: &StateView, owner: &OwnerName) -> Result<LastAppl
             if !report.selection.is_everything() {
                 continue;
             }
-            let reports = report.resources.into_iter().map(|it| (it.id.clone(), it)).collect();
+            let reports = report
+                .resources
+                .into_iter()
+                .map(|resource| (resource.id.clone(), resource))
+                .collect();
             return Ok(LastApply { reports });
         }
     }

@@ -233,7 +233,8 @@ impl Planner<'_> {
         );
         for object in objects {
             let (id, claim) = (object.id, own_claim(object.id, object.claims));
-            let mut departure = survey.departure(object, self.modules(id).ok().map(|it| it.module));
+            let mut departure =
+                survey.departure(object, self.modules(id).ok().map(|modules| modules.module));
             if let (None, Some(name)) = (&departure.account, object.account())
                 && node.person_can_log_in(&name, |key| access::revoker(&deleted, key).is_none())
             {
@@ -301,8 +302,9 @@ impl Planner<'_> {
         kept.noted.extend(services.map(|(id, _)| id.clone()));
         // A service that leaves together with its files would otherwise go on serving them.
         let declared = undeclared::declared_ids(admitted);
-        let subscribers =
-            BTreeSet::from_iter(deleted.iter().flat_map(|it| &it.recorded.removal.subscribers));
+        let subscribers = BTreeSet::from_iter(
+            deleted.iter().flat_map(|object| &object.recorded.removal.subscribers),
+        );
         let keeps_unit = |id: &ResourceId| {
             inventory.own.get(id).is_none_or(|claims| !claims.iter().any(loses_unit))
         };
@@ -333,8 +335,8 @@ impl Planner<'_> {
             // The other manifest can delete the object later, if it is the same one.
             Some(Heir::Manifest(owner, resource)) => {
                 let module = self.admitted.modules.get(&object.id.type_name);
-                let stable_id =
-                    module.and_then(|it| it.module.description().selectors.stable_id.as_ref());
+                let stable_id = module
+                    .and_then(|module| module.module.description().selectors.stable_id.as_ref());
                 let id_of = |recorded: &ResourceRecord| {
                     Some(recorded.outputs.as_ref()?[stable_id?].clone())
                 };
@@ -361,14 +363,15 @@ impl Planner<'_> {
         let declared = undeclared::declared_ids(self.admitted);
         // The parts of a resource count as one object.
         let whole: BTreeMap<_, _> = parts.iter().map(|part| (&part.id, &part.of)).collect();
-        let is_replaced = |it: &Undeclared<'_>| {
-            it.recorded.removal.successor.as_ref().is_some_and(|new| declared.contains(new))
+        let is_replaced = |object: &Undeclared<'_>| {
+            object.recorded.removal.successor.as_ref().is_some_and(|new| declared.contains(new))
         };
         let count = |ids: &mut dyn Iterator<Item = &ResourceId>| {
             BTreeSet::from_iter(ids.map(|id| whole.get(id).copied().unwrap_or(id))).len()
         };
-        let gone =
-            BTreeSet::from_iter(deleted.iter().filter(|it| !is_replaced(it)).map(|it| it.id));
+        let gone = BTreeSet::from_iter(
+            deleted.iter().filter(|object| !is_replaced(object)).map(|object| object.id),
+        );
         let has_other_parts = |of: &ResourceId| {
             inventory.own.get(of).is_some_and(|claims| claims.iter().any(Claim::is_on_part_of_file))
         };
@@ -490,7 +493,7 @@ impl Planner<'_> {
         let follows_home = resource
             .effects
             .iter()
-            .any(|it| it.domain == Domain::User.as_str() && it.qualifier.is_some());
+            .any(|effect| effect.domain == Domain::User.as_str() && effect.qualifier.is_some());
         // A key or a sudo rule must not outlive its declaration only because a link is on its path.
         let gives_access = recorded.removal.access.is_some();
         let revokes_entry = gives_access && resource.claims.iter().any(Claim::is_on_part_of_file);

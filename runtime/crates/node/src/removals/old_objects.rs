@@ -87,10 +87,11 @@ pub(crate) fn heirs(
     is_recorded: impl Fn(&ResourceId) -> bool,
 ) -> BTreeMap<ResourceId, ResourceId> {
     let keeps_object = |resource: &&Resource| {
-        let held = own
-            .get(&resource.id)
-            .filter(|_| is_recorded(&resource.id))
-            .map_or(&[][..], Vec::as_slice);
+        let held = if is_recorded(&resource.id) {
+            own.get(&resource.id).map_or(&[][..], Vec::as_slice)
+        } else {
+            &[]
+        };
         let domain = own_claim(&resource.id, held).map(|claim| &claim.domain);
         held.iter()
             .filter(|held| Some(&held.domain) == domain)
@@ -101,7 +102,12 @@ pub(crate) fn heirs(
     let keeping: BTreeSet<&ResourceId> = keeping.into_iter().map(|resource| &resource.id).collect();
     let new = others.into_iter().filter(|resource| !resource.is_removal);
     let mut new: BTreeMap<_, _> = new
-        .filter_map(|it| Some(((&it.id.type_name, own_claim(&it.id, it.all_claims())?), it)))
+        .filter_map(|resource| {
+            Some((
+                (&resource.id.type_name, own_claim(&resource.id, resource.all_claims())?),
+                resource,
+            ))
+        })
         .collect();
     let left = own.iter().filter(|(id, _)| is_recorded(id) && !keeping.contains(id));
     left.filter_map(|(id, claims)| {
@@ -145,11 +151,13 @@ pub(crate) fn renames_left_to_rules(
             .state
             .desired()
             .map_or_else(|| with_literals(last.clone(), &resource.state), CanonicalJson::json);
-        let is_respelled =
-            module.description().naming_attributes().any(|it| last[&it.name] != desired[&it.name])
-                && comparison.has_same_name(&last, &desired);
+        let is_respelled = module
+            .description()
+            .naming_attributes()
+            .any(|attribute| last[&attribute.name] != desired[&attribute.name])
+            && comparison.has_same_name(&last, &desired);
         let is_as_recorded = on_large_stack(|| module.validate(&last))
-            .is_ok_and(|it| it.footprint.claims == resource.claims);
+            .is_ok_and(|validated| validated.footprint.claims == resource.claims);
         if is_respelled
             || is_as_recorded
             || (!recorded.converged && interrupted.contains_key(&resource.id))
@@ -176,8 +184,8 @@ fn with_literals(mut last: Json, state: &CatalogState) -> Json {
             Some(block) => last.get_mut(&block.name),
             None => Some(&mut last),
         };
-        let literals = attributes.iter().filter_map(|(name, it)| {
-            if let ExpressionKind::Literal(value) = &it.kind {
+        let literals = attributes.iter().filter_map(|(name, expression)| {
+            if let ExpressionKind::Literal(value) = &expression.kind {
                 Some((name.clone(), value.clone()))
             } else {
                 None
@@ -238,7 +246,7 @@ pub(crate) fn dropped_parts(
     let listed = LazyCell::new(|| {
         BTreeSet::from_iter(with_real_paths(
             node,
-            resources.iter().flat_map(|it| content_claims(admitted, it)),
+            resources.iter().flat_map(|resource| content_claims(admitted, resource)),
         ))
     });
     let is_listed = |claim: &Claim| {
@@ -286,10 +294,8 @@ pub(crate) fn dropped_parts(
             let is_held = with_real.iter().all(|claim| held.contains(claim));
             let is_dropped = (is_held || access.is_some())
                 && claims.iter().all(|claim| is_among(claim, &created) && !is_used(claim));
-            let Some(address) = own_claim(id, &claims)
-                .filter(|_| is_dropped)
-                .and_then(|claim| old_object_address(id, claim))
-            else {
+            let claim = if is_dropped { own_claim(id, &claims) } else { None };
+            let Some(address) = claim.and_then(|claim| old_object_address(id, claim)) else {
                 continue;
             };
             leaving.extend(with_real);

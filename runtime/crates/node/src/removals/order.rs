@@ -34,8 +34,12 @@ pub(super) fn edges(
     leaving: &BTreeSet<ResourceId>,
 ) -> Vec<Edge> {
     let resources = admitted.catalog.resources.iter().map(|resource| (&resource.id, resource));
-    let (deletions, declared): (BTreeMap<_, _>, _) = resources.partition(|(_, it)| it.is_removal);
-    let deleted_paths = deletions.values().filter_map(|it| Some((path_of(it)?, &it.id))).collect();
+    let (deletions, declared): (BTreeMap<_, _>, _) =
+        resources.partition(|(_, resource)| resource.is_removal);
+    let deleted_paths = deletions
+        .values()
+        .filter_map(|deletion| Some((path_of(deletion)?, &deletion.id)))
+        .collect();
     let orders = Orders { admitted, recorded, declared, deletions, deleted_paths, leaving };
     let mut edges = admitted.catalog.edges.clone();
     for deletion in orders.deletions.values() {
@@ -138,7 +142,9 @@ impl<'r> Orders<'r> {
         while let Some(id) = open.pop() {
             let is_kept = self.declared.contains_key(id) && !self.leaving.contains(id);
             if !is_kept && found.insert(id) && !self.deletions.contains_key(id) {
-                open.extend(self.recorded.get(id).into_iter().flat_map(|it| &it.removal.requires));
+                open.extend(
+                    self.recorded.get(id).into_iter().flat_map(|record| &record.removal.requires),
+                );
             }
         }
         found.into_iter().filter(|id| self.leaving.contains(*id) && **id != deletion.id)

@@ -129,14 +129,16 @@ pub(crate) fn notes(
         .flat_map(|(id, held)| held.iter().map(|claim| (id.clone(), claim.clone())));
     for (resource, claim) in held {
         // A resource that `control` skips on every node has no claims, but is still declared.
-        let is_skipped = by_id.get(&resource).is_some_and(|it| it.state == CatalogState::Skipped)
-            || admitted.catalog.is_in_skipped_role(&resource);
+        let is_skipped =
+            by_id.get(&resource).is_some_and(|declared| declared.state == CatalogState::Skipped)
+                || admitted.catalog.is_in_skipped_role(&resource);
         if is_skipped || unresolved.contains_key(&resource) || noted.contains(&resource) {
             continue;
         }
         if !claims.contains(&claim)
-            && let Some(current) =
-                by_id.get(&resource).filter(|it| !it.is_removal && it.control.is_none())
+            && let Some(current) = by_id
+                .get(&resource)
+                .filter(|declared| !declared.is_removal && declared.control.is_none())
             && is_dropped_file(view, admitted, current, &claim)?
         {
             files.push((resource.clone(), claim.clone()));
@@ -195,11 +197,9 @@ pub(crate) fn notes(
         .into_iter()
         .filter(|(id, _)| !declared.contains(id) && !noted.contains(id));
     let is_declared = |inputs: &str| {
-        admitted
-            .catalog
-            .resources
-            .iter()
-            .any(|it| it.state.desired().is_some_and(|desired| desired.text() == inputs))
+        admitted.catalog.resources.iter().any(|resource| {
+            resource.state.desired().is_some_and(|desired| desired.text() == inputs)
+        })
     };
     let commands = unclaimed
         .filter(|(_, inputs)| !is_declared(inputs))

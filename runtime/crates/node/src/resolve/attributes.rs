@@ -233,8 +233,8 @@ impl DeferredAttributes {
         };
         let path: AttributePath = path.parse().map_err(|_| unknown())?;
         if self.options.is_some() {
-            return self
-                .read(path.name.as_deref().filter(|_| path.block.is_none()).ok_or_else(unknown)?);
+            let name = if path.block.is_none() { path.name.as_deref() } else { None };
+            return self.read(name.ok_or_else(unknown)?);
         }
         let block = match &path.block {
             None => None,

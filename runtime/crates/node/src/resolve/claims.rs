@@ -65,7 +65,10 @@ fn split_claim_path<'c>(claim: &'c Claim, claims: &[Claim]) -> Option<(&'c [u8],
     let is_claimed =
         |top: &&[u8]| claims.iter().any(|other| other.domain == "path" && other.key.0 == *top);
     let object = path.strip_suffix(TREE_SUFFIX).filter(is_claimed).unwrap_or(path);
-    let slash = object.iter().rposition(|byte| *byte == b'/').filter(|_| claim.domain == "path")?;
+    let slash = object.iter().rposition(|byte| *byte == b'/')?;
+    if claim.domain != "path" {
+        return None;
+    }
     Some(path.split_at(slash))
 }
 
@@ -98,7 +101,8 @@ impl CatalogClaims {
         };
         let (takes_claims, properties) =
             resources.iter().map(|resource| (takes(resource), OnceLock::new())).unzip();
-        let modules = admitted.modules.iter().map(|(name, it)| (name.clone(), it.module.clone()));
+        let modules =
+            admitted.modules.iter().map(|(name, admitted)| (name.clone(), admitted.module.clone()));
         Self {
             catalog: Arc::clone(&admitted.catalog),
             takes_claims,
@@ -134,11 +138,12 @@ impl CatalogClaims {
                         .entry(key.0.clone())
                         .or_default()
                         .push(ClaimEntry { index, qualifier: qualifier.clone() });
-                    let Some(directory) =
-                        key.0.strip_suffix(b"**").filter(|_| qualifier == REST_QUALIFIER)
-                    else {
+                    let Some(directory) = key.0.strip_suffix(b"**") else {
                         continue;
                     };
+                    if qualifier != REST_QUALIFIER {
+                        continue;
+                    }
                     for name in self.properties(index).files.iter().flatten() {
                         let entry = ClaimEntry { index, qualifier: String::new() };
                         by_path

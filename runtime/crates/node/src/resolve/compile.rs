@@ -108,13 +108,13 @@ impl NodeCompileContext<'_> {
                 check_sum(
                     request,
                     digest,
-                    |it| !matches!(it, Checksum::Sha256(other) if *other != digest),
+                    |checksum| !matches!(checksum, Checksum::Sha256(other) if *other != digest),
                 )?;
                 return Ok(AssetRef::Plain(digest));
             }
         };
         let digest = AssetDigest::of(text.as_bytes());
-        check_sum(request, digest, |it| it.matches(text.as_bytes()))?;
+        check_sum(request, digest, |checksum| checksum.matches(text.as_bytes()))?;
         self.node_assets.insert(digest, text.into_bytes().into());
         Ok(AssetRef::Plain(digest))
     }

@@ -44,7 +44,8 @@ impl DeferredResource {
     pub fn has_foreign_component(&self) -> bool {
         let (sources, type_name) = (&self.resolver.sources, &self.id.type_name);
         let mut providers = sources.providers.get(type_name).into_iter().flatten();
-        !sources.modules[type_name].grant.builtin || providers.any(|(_, it)| !it.grant.builtin)
+        !sources.modules[type_name].grant.builtin
+            || providers.any(|(_, provider)| !provider.grant.builtin)
     }
 
     /// Resolves the resource with the outputs that are known now. Blocks, because it runs

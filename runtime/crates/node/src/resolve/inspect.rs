@@ -226,7 +226,12 @@ impl InspectionFailure {
             }
         };
         let host = attempt.host();
-        match host.denied_change().or_else(|| host.denials().0.last()).filter(|_| may_be_denied) {
+        let denial = if may_be_denied {
+            host.denied_change().or_else(|| host.denials().0.last())
+        } else {
+            None
+        };
+        match denial {
             Some(denial) => Self {
                 outcome: Outcome::Refused,
                 message: denial.to_string(),

@@ -296,11 +296,15 @@ pub(super) fn refresh_credentials(
     resources: &mut [Result<Box<ResolvedResource>, ResolveFailure>],
     secrets: &RunSecrets,
 ) {
-    let has_configuration = |it: &&mut Box<ResolvedResource>| {
-        it.provider.is_none() && it.module().description().block(CONFIGURATION_BLOCK).is_some()
+    let has_configuration = |resource: &&mut Box<ResolvedResource>| {
+        resource.provider.is_none()
+            && resource.module().description().block(CONFIGURATION_BLOCK).is_some()
     };
-    let (deletions, declared): (Vec<_>, Vec<_>) =
-        resources.iter_mut().flatten().filter(has_configuration).partition(|it| it.is_removal());
+    let (deletions, declared): (Vec<_>, Vec<_>) = resources
+        .iter_mut()
+        .flatten()
+        .filter(has_configuration)
+        .partition(|resource| resource.is_removal());
     for deletion in deletions {
         let mut siblings =
             declared.iter().filter(|sibling| sibling.id().type_name == deletion.id().type_name);

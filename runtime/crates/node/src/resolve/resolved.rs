@@ -118,7 +118,7 @@ impl ResolvedResource {
     /// Returns the access that the object gives. Such an object is deleted although no run has made it,
     /// so the word of a foreign module does not count.
     pub fn access(&self) -> Option<&runtime_model::catalog::Access> {
-        self.semantics().access.as_deref().filter(|_| self.admitted.grant.builtin)
+        if self.admitted.grant.builtin { self.semantics().access.as_deref() } else { None }
     }
 
     pub fn id(&self) -> &ResourceId {

@@ -274,7 +274,8 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     let logs = UndoLogs::of(&request.state_dir)?;
     let (pending, expired) = (logs.file(PENDING_FILE), logs.file(EXPIRED_FILE));
     if let Some(PendingConfirmation { within, process, .. }) =
-        read_json::<PendingConfirmation>(&pending).filter(|_| Path::new(SAME_BOOT_MARKER).exists())
+        read_json::<PendingConfirmation>(&pending)
+        && Path::new(SAME_BOOT_MARKER).exists()
     {
         let is_running = || {
             rustix::process::Pid::from_raw(process)

@@ -354,7 +354,7 @@ pub(crate) fn end_log(
         None => false,
     };
     let mut changed =
-        report.resources.iter().filter(|it| it.outcome == Outcome::Changed).peekable();
+        report.resources.iter().filter(|resource| resource.outcome == Outcome::Changed).peekable();
     let is_repair = changed.peek().is_some() && changed.all(|resource| resource.drift);
     match own {
         // A command that has failed may have changed something. An undo must say so, and not take the run before instead.
@@ -518,8 +518,9 @@ impl<'l> Selection<'l> {
         for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
             let is_used_by_others =
                 step.claim.as_ref().is_some_and(|(domain, _)| *domain != host_access::PATH);
-            if let Some(later) =
-                self.later.filter(|_| step.effect == StepEffect::Delete && is_used_by_others)
+            if let Some(later) = self.later
+                && step.effect == StepEffect::Delete
+                && is_used_by_others
             {
                 step.effect = StepEffect::Keep(format!(
                     "the later run {} may need it; undo that run first",
@@ -624,8 +625,8 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
             } else {
                 step.subject.clone()
             },
-            before: step.present.clone().filter(|_| !is_same).map(Into::into),
-            after: after.filter(|_| !is_same).map(Into::into),
+            before: if is_same { None } else { step.present.clone().map(Into::into) },
+            after: if is_same { None } else { after.map(Into::into) },
             reason: "it gets its earlier state".to_owned(),
             diff: step.diff.clone(),
         }

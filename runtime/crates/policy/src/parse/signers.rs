@@ -71,7 +71,7 @@ impl PolicyParser<'_> {
 /// Returns an error for each `module` rule whose signer may sign no module.
 pub(super) fn problems(policy: &Policy) -> impl Iterator<Item = PolicyProblem> {
     let problem = |rule: &ModuleRule| {
-        let signer = rule.signer.as_ref().filter(|it| policy.module_key(it).is_none())?;
+        let signer = rule.signer.as_ref().filter(|signer| policy.module_key(signer).is_none())?;
         let message = format!("no rule `signer \"{}\"` has `modules` in `may`", escape(signer));
         Some(PolicyProblem { line: rule.line, column: 1, message, hint: None })
     };

@@ -392,7 +392,7 @@ proptest! {
                 }
                 RandomRequest::End(at, ending) => {
                     let Some(known) = expected.get_mut(at) else { continue };
-                    let after = next(Some(known.status), IntentEvent::Ended(ending)).ok().filter(|_| known.run == run);
+                    let after = if known.run == run {next(Some(known.status), IntentEvent::Ended(ending)).ok()} else { None };
                     let mut batch = store.batch().unwrap();
                     let answer = batch.settle(&run, known.intent, &ended(ending));
                     batch.commit().unwrap();
@@ -401,7 +401,7 @@ proptest! {
                 }
                 RandomRequest::Resolve(at, resolution) => {
                     let Some(known) = expected.get_mut(at) else { continue };
-                    let after = next(Some(known.status), IntentEvent::Resolved(resolution)).ok().filter(|_| known.run != run);
+                    let after = if known.run != run {next(Some(known.status), IntentEvent::Resolved(resolution)).ok()} else { None };
                     prop_assert_eq!(store.resolve(&run, known.intent, resolution, None).is_ok(), after.is_some());
                     known.status = after.unwrap_or(known.status);
                 }

@@ -51,7 +51,7 @@ impl ReleaseCompiler<'_> {
                     .assigned
                     .hosts
                     .iter()
-                    .find(|it| !owners.insert(((*it).clone(), owner.clone())))
+                    .find(|host| !owners.insert(((*host).clone(), owner.clone())))
                 {
                     return Err(usage(
                         format!("`{host}` would get two manifests with the name `{owner}`"),
@@ -62,7 +62,9 @@ impl ReleaseCompiler<'_> {
             }
         }
         let served = BTreeSet::from_iter(owners.iter().map(|(host, _)| host.as_str()));
-        match host_list(view.nodes.iter().map(|it| it.name()).filter(|it| !served.contains(it))) {
+        match host_list(
+            view.nodes.iter().map(|node| node.name()).filter(|name| !served.contains(name)),
+        ) {
             list if list.is_empty() => Ok(uploads),
             list => Err(usage(
                 format!("these members would get no manifest: {list}"),
@@ -86,7 +88,7 @@ impl ReleaseCompiler<'_> {
         }
         output.remark(&warning(
             "these hosts are not members of the fleet, and are left out",
-            strangers.iter().map(|it| it.name.as_str()),
+            strangers.iter().map(|stranger| stranger.name.as_str()),
         ));
         if !std::mem::take(&mut inventory.rollouts).is_empty() {
             output
@@ -105,10 +107,10 @@ impl ReleaseCompiler<'_> {
             let bundle = Arc::new(HostBundle::open(&bundle)?);
             hosts.iter().map(|_| Arc::clone(&bundle)).collect()
         };
-        refuse_secrets(path, hosts.iter().zip(bundles.iter().map(|it| &it.catalog)))?;
+        refuse_secrets(path, hosts.iter().zip(bundles.iter().map(|bundle| &bundle.catalog)))?;
         let is_for_other = |(host, bundle): &(&Host, &Arc<HostBundle>)| {
             !host.is_in_audience(&bundle.catalog.audience)
-                || bundle.catalog.host.as_ref().is_some_and(|it| *it != host.name)
+                || bundle.catalog.host.as_ref().is_some_and(|name| *name != host.name)
         };
         if let Some((host, _)) = hosts.iter().zip(&bundles).find(is_for_other) {
             return Err(usage(
@@ -122,7 +124,7 @@ impl ReleaseCompiler<'_> {
             upload.assigned.hosts = group.iter().map(|(host, _)| host.name.clone()).collect();
             Ok(upload)
         };
-        group_by(hosts.iter().zip(&bundles).map(|it| (it.1.parts.digest(), it)))
+        group_by(hosts.iter().zip(&bundles).map(|pair| (pair.1.parts.digest(), pair)))
             .into_iter()
             .map(upload)
             .collect()
@@ -140,9 +142,10 @@ impl ReleaseCompiler<'_> {
             KnownFacts::new(self.file, &inventory.hosts, self.environment.cache().as_deref());
         for host in &inventory.hosts {
             let reported =
-                view.node(&host.name).and_then(|it| it.report.as_ref()?.state.facts.as_ref());
-            if let Some(reported) =
-                reported.and_then(|it| serde_json::from_str(it.get()).ok()).filter(Json::is_object)
+                view.node(&host.name).and_then(|node| node.report.as_ref()?.state.facts.as_ref());
+            if let Some(reported) = reported
+                .and_then(|reported| serde_json::from_str(reported.get()).ok())
+                .filter(Json::is_object)
             {
                 facts.note(host, Ok(reported));
             }
@@ -153,7 +156,7 @@ impl ReleaseCompiler<'_> {
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for host in hosts {
             let compile = |facts| preparation.compile_for(host, facts, output.download_bar());
-            let known = facts.facts(&host.name).ok().map(|it| it.facts);
+            let known = facts.facts(&host.name).ok().map(|cached| cached.facts);
             without_facts.extend(
                 (known.is_none() && preparation.reads_facts()).then_some(host.name.as_str()),
             );
@@ -162,7 +165,7 @@ impl ReleaseCompiler<'_> {
                     notes.extend(
                         runtime_rollout::warnings(&bundle)
                             .into_iter()
-                            .map(|it| (it.message.clone(), (host, it.message))),
+                            .map(|warning| (warning.message.clone(), (host, warning.message))),
                     );
                     // A node refuses a bundle once a fact in it has changed. So the node evaluates facts, where it can.
                     let lasting = (!bundle.catalog.target_facts.is_empty())

@@ -64,7 +64,8 @@ pub(super) fn run(
         Err(_) if !needs_hosts => Inventory::from(Vec::new()),
         inventory => inventory?,
     };
-    let labels = |labels: &[String]| labels.iter().filter(|it| *it != "all").cloned().collect();
+    let labels =
+        |labels: &[String]| labels.iter().filter(|label| *label != "all").cloned().collect();
     fleet.labels =
         inventory.hosts.iter().map(|host| (host.name.clone(), labels(&host.labels))).collect();
     match &args.command {
@@ -154,7 +155,7 @@ fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, Command
         read_operator(&args.operator)?,
         registry_ca.as_deref(),
     )?;
-    let lines = String::from_iter(servers.iter().map(|it| format!("  {}\n", it.display())));
+    let lines = String::from_iter(servers.iter().map(|server| format!("  {}\n", server.display())));
     let remark = format!(
         "wrote `{}`. Commit it; git ignores its keys. `login.creds` is your own login. Move `root.key` offline once the nodes are enrolled.\n\
          Copy each of these to its server, and run `nats-server -c nats.conf` in it:\n{lines}",
@@ -197,7 +198,7 @@ fn read_secret() -> Result<Zeroizing<Vec<u8>>, CommandError> {
         read.map_err(|source| CommandError::Read { path: "-".into(), source })?;
     }
     let is_valid = value.len() <= MAX_SECRET_BYTES
-        && str::from_utf8(&value).is_ok_and(|it| !it.trim().is_empty());
+        && str::from_utf8(&value).is_ok_and(|text| !text.trim().is_empty());
     is_valid.then_some(value).ok_or_else(|| {
         usage("the secret is empty, is no text, or exceeds 64 KiB", "pass it on standard input")
     })
@@ -218,14 +219,14 @@ fn set_secret(
     fleet.operator(&key.public_key())?;
     let all = fleet.nodes()?;
     let is_ambiguous = |word: &&str| {
-        all.iter().any(|it| it.name == *word)
-            && all.iter().any(|it| it.name != *word && it.labels.contains(*word))
+        all.iter().any(|host| host.name == *word)
+            && all.iter().any(|host| host.name != *word && host.labels.contains(*word))
     };
     if let Some(word) = args
         .to
         .iter()
-        .flat_map(|it| it.split(','))
-        .map(|it| it.trim().trim_start_matches('!'))
+        .flat_map(|list| list.split(','))
+        .map(|word| word.trim().trim_start_matches('!'))
         .find(is_ambiguous)
     {
         return Err(usage(
@@ -235,7 +236,7 @@ fn set_secret(
     }
     let is_selected = |node: &&Enrolment| selected.iter().any(|host| host.name == node.name);
     let nodes = Vec::from_iter(all.iter().filter(is_selected).cloned());
-    let names = std::collections::BTreeSet::from_iter(nodes.iter().map(|it| it.name.clone()));
+    let names = std::collections::BTreeSet::from_iter(nodes.iter().map(|node| node.name.clone()));
     if nodes.is_empty() {
         return Err(usage(
             format!("`{}` selects no member of the fleet", args.to.join(",")),
@@ -245,7 +246,7 @@ fn set_secret(
     let signers = Vec::from_iter(fleet.keys.keys().cloned());
     let update = SecretUpdate {
         name: &args.name,
-        value: value.as_ref().map(|it| it.as_slice()),
+        value: value.as_ref().map(|value| value.as_slice()),
         key: &key,
         signers: &signers,
     };
@@ -265,7 +266,7 @@ fn set_secret(
         Ok(holders)
     })?;
     let (selected_holders, others): (Vec<_>, Vec<_>) =
-        holders.into_iter().partition(|it| names.contains(*it));
+        holders.into_iter().partition(|holder| names.contains(*holder));
     let (action, changed) = match has_value {
         true => ("is sealed to", Vec::from_iter(names.iter().map(String::as_str))),
         false => ("is taken from", selected_holders),
@@ -282,7 +283,8 @@ fn set_secret(
         ),
     };
     let mut remark = warning(&format!("these keep the `{name}` that they have"), others);
-    let strangers = selected.iter().map(|it| it.name.as_str()).filter(|it| !names.contains(*it));
+    let strangers =
+        selected.iter().map(|host| host.name.as_str()).filter(|name| !names.contains(*name));
     remark += &warning("these hosts are not members of the fleet, and are left out", strangers);
     let exit = if changed.is_empty() { Exit::NotConverged } else { Exit::Done };
     Ok(CommandResult { exit, remark, ..CommandResult::data(text, json!({ "nodes": changed })) })
@@ -293,7 +295,8 @@ fn page(
     mut fleet: FleetDirectory,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let bound = TcpListener::bind(args.listen).and_then(|it| Ok((it.local_addr()?, it)));
+    let bound =
+        TcpListener::bind(args.listen).and_then(|listener| Ok((listener.local_addr()?, listener)));
     let (address, listener) =
         bound.map_err(DistributionError::io(format!("listen on {}", args.listen)))?;
     if !address.ip().is_loopback() {

@@ -159,7 +159,7 @@ pub(super) fn publish(
         return Err(usage("the waves must rise from at least 1", "write `--waves 1,10,50`"));
     }
     let settings = RolloutSettings {
-        waves: args.waves.iter().copied().filter(|it| *it < 100).chain([100]).collect(),
+        waves: args.waves.iter().copied().filter(|wave| *wave < 100).chain([100]).collect(),
         soak: args.soak.as_secs(),
         timeout: args.timeout.as_secs(),
         max_failed: args.max_failed,
@@ -184,8 +184,9 @@ pub(super) fn publish(
         count(view.nodes.len(), "node")
     ));
     let checkout = context::checkout(split_subject(&args.subjects[0]).1);
-    let commit = checkout
-        .and_then(|it| Some(format!(", commit {} ({})", it.head()?, it.head_summary()?.trim())));
+    let commit = checkout.and_then(|checkout| {
+        Some(format!(", commit {} ({})", checkout.head()?, checkout.head_summary()?.trim()))
+    });
     let description = host_access::text::truncate(
         format!("by {}{}", publisher.name, commit.unwrap_or_default()),
         200,
@@ -198,10 +199,11 @@ pub(super) fn publish(
             &bundles,
             description,
             &publisher.push_options(),
-            |it| {
-                (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
-                it.trusted.extend(foreign);
-                it.keys = Some(view.fleet.signed_keys.clone());
+            |options| {
+                (options.allow_older, options.allow_removals) =
+                    (args.allow_older, args.allow_removals);
+                options.trusted.extend(foreign);
+                options.keys = Some(view.fleet.signed_keys.clone());
             },
         )?;
         output.text(&format!(
@@ -317,8 +319,8 @@ pub(super) fn lift(
         fleet.operator(&key.public_key())?;
         broker.lift_hold(&fleet.keys, &key).await
     })?;
-    let text = hold.as_ref().map_or("the fleet is not on hold\n".to_owned(), |it| {
-        format!("lifted this hold: {}\n", it.message())
+    let text = hold.as_ref().map_or("the fleet is not on hold\n".to_owned(), |hold| {
+        format!("lifted this hold: {}\n", hold.message())
     });
     Ok(CommandResult::data(text, json!({ "hold": hold })))
 }

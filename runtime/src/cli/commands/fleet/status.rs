@@ -17,7 +17,7 @@ const MAX_CAUSES: usize = 20;
 const NAMES_PER_CAUSE: usize = 8;
 
 fn text(lines: Vec<String>) -> String {
-    lines.into_iter().map(|it| it + "\n").collect()
+    lines.into_iter().map(|line| line + "\n").collect()
 }
 
 fn labels(node: &Enrolment) -> String {
@@ -28,8 +28,9 @@ pub(super) fn status(
     words: &[String],
     fleet: FleetDirectory,
 ) -> Result<CommandResult, CommandError> {
-    let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|it| it.as_str() != *status);
-    if let Some(status) = words.iter().filter_map(|it| it.strip_prefix("status=")).find(is_unknown)
+    let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|known| known.as_str() != *status);
+    if let Some(status) =
+        words.iter().filter_map(|word| word.strip_prefix("status=")).find(is_unknown)
     {
         return Err(super::usage(
             format!("no node can have the status `{status}`"),
@@ -39,15 +40,15 @@ pub(super) fn status(
     let view = super::load_view(fleet)?;
     let problems = view.problems();
     let nodes = view.search(&words.join(" "));
-    let row = |it: &&NodeView| {
-        let reported = it.report.as_ref().map_or("never".to_owned(), |it| age(it.time));
-        let cause = it.causes.first().cloned().unwrap_or_default();
+    let row = |view: &&NodeView| {
+        let reported = view.report.as_ref().map_or("never".to_owned(), |report| age(report.time));
+        let cause = view.causes.first().cloned().unwrap_or_default();
         vec![
-            it.name().to_owned(),
-            it.status.as_str().to_owned(),
-            it.release_text(),
+            view.name().to_owned(),
+            view.status.as_str().to_owned(),
+            view.release_text(),
             reported,
-            labels(&it.enrolment),
+            labels(&view.enrolment),
             cause,
         ]
     };
@@ -56,8 +57,8 @@ pub(super) fn status(
         _ => [table(&Vec::from_iter(nodes.iter().map(row)), ""), vec![count(nodes.len(), "node")]]
             .concat(),
     };
-    let is_ok = problems.is_empty() && nodes.iter().all(|it| it.status == NodeStatus::Ok);
-    let node = |it: &&NodeView| json!({ "name": it.name(), "labels": it.enrolment.labels, "status": it.status, "causes": it.causes, "report": it.report });
+    let is_ok = problems.is_empty() && nodes.iter().all(|node| node.status == NodeStatus::Ok);
+    let node = |view: &&NodeView| json!({ "name": view.name(), "labels": view.enrolment.labels, "status": view.status, "causes": view.causes, "report": view.report });
     let data = json!({
         "nodes": Vec::from_iter(nodes.iter().map(node)), "gate": view.gate.as_ref().map(|(gate, _)| gate), "hold": view.hold,
         "problems": problems, "history": view.history(),
@@ -88,7 +89,9 @@ fn overview(view: &FleetView) -> Vec<String> {
             .first()
             .map(|(number, description)| format!("release {number}: {description}")),
     );
-    if let Some((gate, _)) = view.gate.as_ref().filter(|_| view.is_rolling_out()) {
+    if let Some((gate, _)) = view.gate.as_ref()
+        && view.is_rolling_out()
+    {
         let (release, wave, progress) =
             (gate.release.number, gate.wave_title(), WaveProgress::of(gate, view));
         lines.push(format!(
@@ -97,15 +100,17 @@ fn overview(view: &FleetView) -> Vec<String> {
             progress.summary()
         ));
     }
-    lines.extend(Some(view.releases()).filter(|it| it.contains(',')));
+    lines.extend(Some(view.releases()).filter(|releases| releases.contains(',')));
     lines.extend(
         super::warning("these hosts are not enrolled", view.unenrolled_hosts())
             .lines()
             .map(str::to_owned),
     );
+    let counts = NodeStatus::ALL
+        .into_iter()
+        .filter(|status| view.count(*status) > 0 || *status == NodeStatus::Ok);
     let counts =
-        NodeStatus::ALL.into_iter().filter(|it| view.count(*it) > 0 || *it == NodeStatus::Ok);
-    let counts = Vec::from_iter(counts.map(|it| format!("{} {}", view.count(it), it.as_str())));
+        Vec::from_iter(counts.map(|status| format!("{} {}", view.count(status), status.as_str())));
     lines.push(format!("{}: {}", count(view.nodes.len(), "node"), counts.join(", ")));
     lines
 }
@@ -117,13 +122,13 @@ pub(super) fn show(name: &str, mut fleet: FleetDirectory) -> Result<CommandResul
         Ok((broker.timeline(&enrolment).await?, FleetView::load(fleet, &broker).await?))
     })?;
     let node = view.node(name).ok_or_else(|| super::unknown_node(name))?;
-    let about = node.report.as_ref().map(|it| {
+    let about = node.report.as_ref().map(|report| {
         format!(
             ", {}, {}, runtime {}, reported {}",
             node.release_text(),
-            it.state.system,
-            it.state.version,
-            age(it.time)
+            report.state.system,
+            report.state.version,
+            age(report.time)
         )
     });
     let mut lines = vec![format!(
@@ -132,16 +137,19 @@ pub(super) fn show(name: &str, mut fleet: FleetDirectory) -> Result<CommandResul
         node.status.as_str(),
         about.unwrap_or_default()
     )];
-    lines.extend(node.causes.iter().map(|it| format!("  ! {it}")));
+    lines.extend(node.causes.iter().map(|cause| format!("  ! {cause}")));
     for report in &reports {
         let state = &report.state;
-        let release =
-            state.release.map_or("no release".to_owned(), |it| format!("release {}", it.number));
+        let release = state
+            .release
+            .map_or("no release".to_owned(), |release| format!("release {}", release.number));
         let parts = [age(report.time), state.status().as_str().to_owned(), release]
             .into_iter()
             .chain(state.summaries.clone());
         lines.push(Vec::from_iter(parts).join("; "));
-        lines.extend(state.failures.iter().chain(&state.notes).map(|it| format!("  ! {it}")));
+        lines.extend(
+            state.failures.iter().chain(&state.notes).map(|message| format!("  ! {message}")),
+        );
         lines.extend(
             (!state.changes.is_empty()).then(|| format!("  ~ {}", state.changes.join(", "))),
         );

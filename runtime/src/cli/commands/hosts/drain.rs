@@ -64,7 +64,7 @@ impl<'e> Drain<'e> {
         timeout: Duration,
     ) -> Result<(CommandEnd, String), RemoteError> {
         let safeguards = session.status()?.safeguards;
-        if !safeguards.values().any(|it| it.has_steps) {
+        if !safeguards.values().any(|safeguard| safeguard.has_steps) {
             return session.output(call, timeout);
         }
         let refusal = |reason: &str| {

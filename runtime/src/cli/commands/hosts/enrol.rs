@@ -32,7 +32,7 @@ pub(in crate::cli::commands) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let hosts = inventory.select_known(&args.selectors.join(","))?;
-    if args.interval.is_some_and(|it| 2 * it.as_secs() > fleet.settings.silent_after) {
+    if args.interval.is_some_and(|interval| 2 * interval.as_secs() > fleet.settings.silent_after) {
         return Err(usage(
             "with this `--interval`, the nodes would count as silent",
             "raise `silent_after` in `fleet.json` to more than twice as many seconds",
@@ -49,7 +49,8 @@ pub(in crate::cli::commands) fn run(
     }
     // The first report of a node needs the streams.
     runtime_fleet::block_on(fleet.connect())?;
-    let members = Mutex::new(fleet.nodes()?.into_iter().map(|it| (it.keys.id, it.name)).collect());
+    let members =
+        Mutex::new(fleet.nodes()?.into_iter().map(|node| (node.keys.id, node.name)).collect());
     let enrolling = Enrolling { args, fleet: &fleet, policy, members };
     let estate = Estate::open(inventory, &args.connection.login(environment), environment, output)?;
     let enrol = |host: &Host| {
@@ -63,9 +64,9 @@ pub(in crate::cli::commands) fn run(
     let results = estate
         .progress
         .show(("enrol", hosts.len()), output, || map_parallel(&hosts, PARALLEL_HOSTS, enrol));
-    let named = || hosts.iter().map(|it| it.name.as_str()).zip(&results);
+    let named = || hosts.iter().map(|host| host.name.as_str()).zip(&results);
     let line = |group: Vec<(&str, &String)>| {
-        format!("{}: {}", host_list(group.iter().map(|it| it.0)), safe_text(group[0].1))
+        format!("{}: {}", host_list(group.iter().map(|member| member.0)), safe_text(group[0].1))
     };
     let text = group_by(named().map(|(name, (_, text))| (text, (name, text))))
         .into_iter()
@@ -93,7 +94,8 @@ impl Enrolling<'_> {
     fn enrol(&self, host: &Host, session: &mut Session) -> Result<String, CommandError> {
         let keys = serde_json::from_str::<NodeKeys>(&ask(session, "keys", String::new())?.0);
         let keys = keys.map_err(|_| RemoteError::Invalid)?;
-        let earlier = self.fleet.node(&host.name)?.filter(|it| !self.fleet.is_removed(it.id()));
+        let earlier =
+            self.fleet.node(&host.name)?.filter(|enrolment| !self.fleet.is_removed(enrolment.id()));
         self.check(&host.name, &keys, earlier.as_ref())?;
         let node = earlier.map_or_else(|| self.fleet.new_enrolment(&host.name, keys), Ok)?;
         let settings = &self.fleet.settings;
@@ -110,7 +112,7 @@ impl Enrolling<'_> {
         };
         let (_, stderr) = ask(session, "join", json!(request).to_string())?;
         self.fleet.add(&node)?;
-        let warnings = stderr.lines().filter(|it| it.starts_with("warning: "));
+        let warnings = stderr.lines().filter(|line| line.starts_with("warning: "));
         Ok(Vec::from_iter(["enrolled"].into_iter().chain(warnings)).join("\n"))
     }
 
@@ -126,7 +128,7 @@ impl Enrolling<'_> {
             format!(
                 "it has the keys of `{twin}`; on a copy of that machine, delete `/var/lib/runtime/agent` first"
             )
-        } else if earlier.is_some_and(|it| it.keys != *keys) {
+        } else if earlier.is_some_and(|earlier| earlier.keys != *keys) {
             format!(
                 "`{name}` is enrolled with other keys; if this machine replaces it, run `runtime fleet remove {name}` first"
             )

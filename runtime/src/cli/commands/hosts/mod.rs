@@ -65,7 +65,8 @@ pub(super) fn run(
     }
     let approved = purpose.approved();
     let file = HostsFile::find(args.inputs.hosts.as_deref(), Some(&args.subject));
-    let selectors = match approved.filter(|_| args.hosts.on.is_empty()) {
+    let limiting_plans = if args.hosts.on.is_empty() { approved } else { None };
+    let selectors = match limiting_plans {
         Some(plans) => plans.hosts.iter().map(|host| host.name.clone()).collect(),
         None => args.hosts.on.clone(),
     };
@@ -75,7 +76,7 @@ pub(super) fn run(
         false => file
             .read()
             .map_err(CommandError::from)
-            .and_then(|it| Ok((it.clone(), it.select(&selectors)?)))?,
+            .and_then(|inventory| Ok((inventory.clone(), inventory.select(&selectors)?)))?,
     };
     let request =
         is_manifest.then(|| context::run_inputs_request(args, environment)).transpose()?;

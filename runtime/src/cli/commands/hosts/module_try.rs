@@ -25,7 +25,7 @@ pub(in crate::cli::commands) fn run(
         return Err(usage(message, "name one"));
     };
     let estate = Estate::open(inventory, &args.connection.login(environment), environment, output)?;
-    let image = args.image.iter().map(|it| format!("--image={}", it.display()));
+    let image = args.image.iter().map(|image| format!("--image={}", image.display()));
     let words = ["module", "try", "--received"].map(str::to_owned).into_iter().chain(image);
     let stdin = CommandInput::Text(json!(input).to_string());
     let invocation = Invocation { stdin, ..invocation(words.chain(args.options.arguments())) };

@@ -78,7 +78,12 @@ pub(in crate::cli::commands) fn run(
         let json = output.options().json.then(|| "--json".to_owned());
         let stdin = input.clone().map(CommandInput::Text).unwrap_or_default();
         let call = Invocation { stdin, ..invocation(json.iter().chain(arguments)) };
-        match drain.as_ref().filter(|_| !arguments.iter().any(|it| it == "--dry-run")) {
+        let drain = if !arguments.iter().any(|argument| argument == "--dry-run") {
+            drain.as_ref()
+        } else {
+            None
+        };
+        match drain {
             Some(drain) => drain.undo(host, &mut session, call, timeout),
             None => session.output(call, timeout),
         }
@@ -126,7 +131,9 @@ pub(in crate::cli::commands) fn run(
                     output.remark(&format!("{others}: no recorded changes of run {run}\n"));
                 }
                 hosts = changed.into_iter().map(|(host, _)| host).collect();
-                arguments.extend(["--".to_owned(), run].into_iter().filter(|_| args.run.is_none()));
+                if args.run.is_none() {
+                    arguments.extend(["--".to_owned(), run].into_iter());
+                }
             }
             if asks {
                 let (text, remark) = fold(&hosts, &ask(&hosts, &plan, batch));
@@ -142,7 +149,7 @@ pub(in crate::cli::commands) fn run(
     for (host, answer) in hosts.iter().zip(&answers) {
         let records = || {
             Vec::from_iter(
-                answer.stdout.lines().filter_map(|it| serde_json::from_str::<Json>(it).ok()),
+                answer.stdout.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()),
             )
         };
         if arguments == ["facts"]
@@ -164,7 +171,7 @@ pub(in crate::cli::commands) fn run(
     let exits = hosts
         .iter()
         .zip(&answers)
-        .map(|(host, it)| (host.name.as_str(), Some(Exit::of_code(Some(it.code.into())))));
+        .map(|(host, answer)| (host.name.as_str(), Some(Exit::of_code(Some(answer.code.into())))));
     let ((exit, data), (text, remark)) = (conclusion(exits), fold(&hosts, &answers));
     Ok(CommandResult {
         exit: if estate.is_interrupted() { Exit::Interrupted } else { exit },
@@ -198,7 +205,7 @@ fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, Comman
     }
     let line = |group: &Vec<(&Host, String, String)>| {
         let (hosts, (_, id, time)) =
-            (host_list(group.iter().map(|it| it.0.name.as_str())), &group[0]);
+            (host_list(group.iter().map(|member| member.0.name.as_str())), &group[0]);
         format!("\n{} of {time} on {hosts}", &id[..8])
     };
     Err(usage(
@@ -230,7 +237,8 @@ fn fold(hosts: &[Host], answers: &[Answer]) -> (String, String) {
         };
         group_by(texts.map(|pair| (pair.1, pair))).into_iter().map(section).collect()
     };
-    let is_silent = |(_, it): &(&Host, &Answer)| it.stdout.is_empty() && it.stderr.is_empty();
+    let is_silent =
+        |(_, answer): &(&Host, &Answer)| answer.stdout.is_empty() && answer.stderr.is_empty();
     let silent =
         host_list(hosts.iter().zip(answers).filter(is_silent).map(|(host, _)| host.name.as_str()));
     let silent = if silent.is_empty() || hosts.len() == 1 {

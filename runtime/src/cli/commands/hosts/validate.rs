@@ -63,8 +63,9 @@ pub(in crate::cli::commands) fn run(
     let earlier = tree.as_ref().map(|tree| {
         let request = request_in(tree, &request);
         let known = request.hosts_file().read()?.hosts;
-        let names = current.hosts.iter().map(|it| it.name.clone());
-        let names = Vec::from_iter(names.filter(|name| known.iter().any(|it| it.name == *name)));
+        let names = current.hosts.iter().map(|host| host.name.clone());
+        let names =
+            Vec::from_iter(names.filter(|name| known.iter().any(|host| host.name == *name)));
         Version::open(&request, &names, &facts)
     });
     let compile = |version: &Version, host: &Host| {
@@ -76,7 +77,7 @@ pub(in crate::cli::commands) fn run(
         let bundle = compile(&current, host);
         let changes = bundle.as_ref().ok().zip(earlier.as_ref()).map(|(bundle, earlier)| {
             let earlier = earlier.as_ref().ok().and_then(|version| {
-                compile(version, version.hosts.iter().find(|it| it.name == host.name)?).ok()
+                compile(version, version.hosts.iter().find(|listed| listed.name == host.name)?).ok()
             });
             differences(bundle, earlier.as_ref())
         });
@@ -101,7 +102,8 @@ pub(in crate::cli::commands) fn run(
 }
 
 fn verdict(bundle: &HostBundle, changes: Option<&[String]>) -> String {
-    let managed = bundle.catalog.resources.iter().filter(|it| it.state != CatalogState::Skipped);
+    let managed =
+        bundle.catalog.resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
     let verdict = match changes {
         None => format!("valid, {}", count(managed.count(), "resource")),
         Some([]) => "valid, and not reached".to_owned(),
@@ -115,7 +117,7 @@ fn differences(bundle: &HostBundle, earlier: Option<&HostBundle>) -> Vec<String>
         return vec!["everything, since the revision does not compile for it".to_owned()];
     };
     let [steps, earlier_steps] =
-        [bundle, earlier].map(|it| Vec::from_iter(it.steps.iter().map(steps::describe)));
+        [bundle, earlier].map(|bundle| Vec::from_iter(bundle.steps.iter().map(steps::describe)));
     let resources = bundle.differences(earlier).into_iter().map(|id| id.to_string());
     resources.chain((steps != earlier_steps).then(|| "its steps".to_owned())).collect()
 }
@@ -131,7 +133,7 @@ fn export(request: &CompileRequest, revision: &str) -> Result<ExportedTree, Comm
         .ok_or_else(|| failed("there is no repository".to_owned()))?;
     let tree = checkout.export(revision, &request.scratch).map_err(failed)?;
     let copies = [COPIES_DIRECTORY, runtime_controller::MODULES_DIRECTORY]
-        .map(|it| manifest_directory(&request.manifest).join(it));
+        .map(|name| manifest_directory(&request.manifest).join(name));
     let modules = request.modules.iter().map(|(_, path)| path);
     for path in copies.iter().chain(&request.variable_files).chain(modules) {
         tree.add_untracked(path).map_err(|error| failed(error.to_string()))?;

@@ -18,7 +18,7 @@ pub(in crate::cli) fn run(
     args: &ModuleInspectArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
-    let bytes = match args.subject.to_str().filter(|it| it.contains("://")) {
+    let bytes = match args.subject.to_str().filter(|subject| subject.contains("://")) {
         Some(address) => {
             let reference = address.parse().map_err(|hint| CommandError::Usage {
                 message: "invalid address".to_owned(),
@@ -53,7 +53,7 @@ pub(in crate::cli) fn run(
         text = format!("version  {version}\nsigner   {signer}\n{text}");
         text.extend(
             runtime_policy::signer_advice(&signer, &as_type.capabilities)
-                .map(|it| format!("\n{it}")),
+                .map(|advice| format!("\n{advice}")),
         );
         (data["version"], data["signer"]) = (json!(version), json!(signer));
     }

@@ -86,10 +86,11 @@ pub(in crate::cli) fn push(
             ));
         }
     }
-    let interfaces = component_build::interfaces(&module.bytes).map(|it| ModuleInterfaces {
-        exports: it.exports.into_iter().collect(),
-        imports: it.imports.into_iter().collect(),
-    });
+    let interfaces =
+        component_build::interfaces(&module.bytes).map(|interfaces| ModuleInterfaces {
+            exports: interfaces.exports.into_iter().collect(),
+            imports: interfaces.imports.into_iter().collect(),
+        });
     let registry = args.registry.open(Address::Registry(args.address.clone()), environment);
     let metadata = module.metadata.clone();
     let (digest, tags) = registry.push_module(module, &interfaces.unwrap_or_default())?;

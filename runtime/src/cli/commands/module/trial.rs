@@ -84,7 +84,7 @@ impl TrialReport {
         lines.extend(
             self.unused
                 .iter()
-                .map(|it| format!("warning: no step has needed the request `{}`", line(it))),
+                .map(|need| format!("warning: no step has needed the request `{}`", line(need))),
         );
         lines.extend(block(&format!(
             "the module has run under this rule:\n{}",
@@ -155,7 +155,7 @@ pub(in crate::cli) fn run(
 #[expect(clippy::disallowed_methods, reason = "lists the directory of the module")]
 fn declared_type(directory: &Path) -> Option<PathBuf> {
     let paths = directory.read_dir().ok()?.flatten().map(|entry| entry.path());
-    let types = Vec::from_iter(paths.filter(|it| it.to_string_lossy().ends_with(".type.hcl")));
+    let types = Vec::from_iter(paths.filter(|path| path.to_string_lossy().ends_with(".type.hcl")));
     let [path] = types.try_into().ok()?;
     (!directory.join("Cargo.toml").exists()).then_some(path)
 }

@@ -195,7 +195,7 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
 fn install_program() -> Result<&'static str, CommandError> {
     let own = fs::read("/proc/self/exe")
         .map_err(|source| CommandError::Read { path: "/proc/self/exe".into(), source })?;
-    let is_same = |path| fs::read(path).is_ok_and(|it| it == own);
+    let is_same = |path| fs::read(path).is_ok_and(|bytes| bytes == own);
     if Path::new(PACKAGED_PROGRAM).exists() {
         let other = || {
             usage(
@@ -236,7 +236,8 @@ fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CommandError> {
     }
     let (earlier, new) =
         (AgentSettings::read(Path::new(SETTINGS_PATH))?.0.values(), args.settings.values());
-    let has_interval = timer_interval(RUN_UNIT).is_some_and(|it| it != DEFAULT_INTERVAL);
+    let has_interval =
+        timer_interval(RUN_UNIT).is_some_and(|interval| interval != DEFAULT_INTERVAL);
     let of_timers = [
         ("interval", has_interval && args.interval.is_none()),
         ("health", timer_interval(HEALTH_UNIT).is_some() && args.health.is_none()),
@@ -263,16 +264,17 @@ fn timer_interval(name: &str) -> Option<Duration> {
 fn installed_program(environment: &Environment) -> Result<String, CommandError> {
     let path = environment.program.clone().unwrap_or_default();
     let is_safe = private_directory::check_ancestors(&path).is_ok()
-        && fs::metadata(&path).is_ok_and(|it| {
+        && fs::metadata(&path).is_ok_and(|metadata| {
             use std::os::unix::fs::MetadataExt as _;
-            it.uid() == 0 && it.mode() & 0o022 == 0
+            metadata.uid() == 0 && metadata.mode() & 0o022 == 0
         });
     let is_temporary =
-        ["/tmp", "/var/tmp", "/var/cache", "/dev"].iter().any(|it| path.starts_with(it));
+        ["/tmp", "/var/tmp", "/var/cache", "/dev"].iter().any(|prefix| path.starts_with(prefix));
     let text = path
         .to_str()
-        .filter(|it| it.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+".contains(c)));
-    text.filter(|_| is_safe && !is_temporary).map(str::to_owned).ok_or_else(|| {
+        .filter(|text| text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+".contains(c)));
+    let text = if is_safe && !is_temporary { text } else { None };
+    text.map(str::to_owned).ok_or_else(|| {
         let message = format!(
             "`{}` is in a temporary place, or others than root can change it",
             path.display()
@@ -302,9 +304,9 @@ fn new_policy(
             return Err(usage("nothing in git is signed", "remove `--signer`"));
         }
         Source::Git(_) => {
-            let refused = |it: runtime_policy::Refusal| DistributionError::Refused {
-                hint: it.hint(),
-                message: it.reason,
+            let refused = |refusal: runtime_policy::Refusal| DistributionError::Refused {
+                hint: refusal.hint(),
+                message: refusal.reason,
             };
             policy.check_unsigned_source(&args.settings.from).map_err(refused)?;
             return Ok((None, GIT_NOTICE.to_owned()));
@@ -330,7 +332,7 @@ fn new_policy(
         .map(
             |number| if number == 1 { "releases".to_owned() } else { format!("releases_{number}") },
         )
-        .filter(|it| !policy.has_signer_named(it));
+        .filter(|name| !policy.has_signer_named(name));
     let (mut rules, mut remark) = (String::new(), String::new());
     for (name, _) in
         policy.operator_keys().filter(|(_, key)| args.signs_secrets && !args.signers.contains(key))
@@ -413,7 +415,7 @@ fn remove_units(name: &str) -> Result<(), CommandError> {
     let remove = |path: std::path::PathBuf| {
         fs::remove_file(&path).map_err(|source| CommandError::Write { path, source })
     };
-    [timer, service].into_iter().filter(|it| it.exists()).try_for_each(remove)
+    [timer, service].into_iter().filter(|path| path.exists()).try_for_each(remove)
 }
 
 fn systemctl(arguments: &[&str]) -> Result<(), CommandError> {

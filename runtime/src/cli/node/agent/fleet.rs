@@ -42,8 +42,11 @@ pub(super) fn listen(
                 .args(["agent", "run", "--config"])
                 .arg(&args.config)
                 .args(args.node.arguments());
-            command
-                .args(args.secrets_dir.iter().map(|it| format!("--secrets-dir={}", it.display())));
+            command.args(
+                args.secrets_dir
+                    .iter()
+                    .map(|directory| format!("--secrets-dir={}", directory.display())),
+            );
         }
         output.remark("the agent starts\n");
         move || {

@@ -127,7 +127,7 @@ impl ReceivedBundle {
         for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
             if !PartDigest::from_hex(&entry.file_name().to_string_lossy())
-                .is_ok_and(|it| is_wanted(&it))
+                .is_ok_and(|digest| is_wanted(&digest))
             {
                 fs::remove_file(entry.path())?;
             }
@@ -144,8 +144,9 @@ impl ReceivedBundle {
         {
             return Ok(());
         }
-        let parts =
-            Bundle::from_file(self.file()?).and_then(|it| it.parts()).map_err(io::Error::other)?;
+        let parts = Bundle::from_file(self.file()?)
+            .and_then(|bundle| bundle.parts())
+            .map_err(io::Error::other)?;
         new.into_iter().try_for_each(|(part, _)| {
             parts.copy(part, &mut File::create(self.directory.join(part.hex()))?)
         })

@@ -244,16 +244,16 @@ impl Evaluation {
                     ));
                 }
                 let member = self.member(member, &expression.span);
-                let attribute = |it: &ManifestAttribute| {
+                let attribute = |attribute: &ManifestAttribute| {
                     Box::new(ManifestAttribute {
-                        name_span: it.name_span.clone(),
-                        value: with_member(&it.value, Some(&member)),
+                        name_span: attribute.name_span.clone(),
+                        value: with_member(&attribute.value, Some(&member)),
                     })
                 };
                 let attributes = block
                     .attributes
                     .iter()
-                    .map(|(name, it)| (name.clone(), attribute(it)))
+                    .map(|(name, value)| (name.clone(), attribute(value)))
                     .collect();
                 blocks.push(ManifestBlock {
                     labels: vec![(member.name, expression.span.clone())],

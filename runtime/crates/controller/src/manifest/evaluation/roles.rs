@@ -204,7 +204,7 @@ impl Evaluation {
     /// Returns false if the role has `on`, and that names neither this host nor one of its labels.
     fn is_on_this_host(&self, role: &Declaration) -> Result<bool, EvaluationError> {
         let Some(ManifestAttribute { value: on, .. }) =
-            role.attributes.get(ON_ATTRIBUTE).map(|it| &**it)
+            role.attributes.get(ON_ATTRIBUTE).map(|attribute| &**attribute)
         else {
             return Ok(true);
         };
@@ -241,7 +241,7 @@ impl Evaluation {
         let (Some(name), Some(labels)) = (of_host("name")?, of_host("labels")?) else {
             return Ok(true);
         };
-        Ok(name.iter().chain(&labels).any(|it| wanted.contains(it)))
+        Ok(name.iter().chain(&labels).any(|label| wanted.contains(label)))
     }
 
     /// Reports variables that the role does not have or that are missing, and unsupported content.
@@ -257,10 +257,13 @@ impl Evaluation {
                     &attribute.name_span,
                     format!("`{id}` has no variable `{name}`"),
                 );
-                let hint = crate::other_tools::advice_for_attribute("", name)
-                    .filter(|_| {
-                        ["hosts", "when", "tags", "become", "depends_on"].contains(&name.as_str())
-                    })
+                let advice =
+                    if ["hosts", "when", "tags", "become", "depends_on"].contains(&name.as_str()) {
+                        crate::other_tools::advice_for_attribute("", name)
+                    } else {
+                        None
+                    };
+                let hint = advice
                     .or_else(|| suggest::one_of(name, body.variables.keys().map(String::as_str)));
                 self.add(error.hint(hint));
             }
@@ -499,13 +502,13 @@ fn resource_in_role(
     member: Option<&ForEachMember>,
 ) -> Option<Declaration> {
     let attributes = |attributes: &AttributeMap| {
-        let attribute = |it: &ManifestAttribute| {
+        let attribute = |attribute: &ManifestAttribute| {
             Box::new(ManifestAttribute {
-                name_span: it.name_span.clone(),
-                value: qualify_role_names(&it.value, id),
+                name_span: attribute.name_span.clone(),
+                value: qualify_role_names(&attribute.value, id),
             })
         };
-        attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect()
+        attributes.iter().map(|(name, value)| (name.clone(), attribute(value))).collect()
     };
     let block = |block: &ManifestBlock| ManifestBlock {
         for_each: block.for_each.as_ref().map(|expression| qualify_role_names(expression, id)),

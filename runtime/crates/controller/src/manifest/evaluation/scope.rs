@@ -382,15 +382,12 @@ fn unknown_local_error(evaluation: &Evaluation, name: &str, span: &SourceSpan) -
     let Some((role, own)) = split_local(name) else {
         return EvaluationError::catchable(span, format!("unknown local `{name}`"));
     };
-    if evaluation
-        .state()
-        .skipped_roles
-        .iter()
-        .any(|it| role == *it || role.split_key().is_some_and(|(group, _)| group == *it))
-    {
+    if evaluation.state().skipped_roles.iter().any(|skipped| {
+        role == *skipped || role.split_key().is_some_and(|(group, _)| group == *skipped)
+    }) {
         let summary = format!("`{role}` is skipped on this host, so it has no outputs");
         let hint = "give what reads the output the same condition, or use `try(…, DEFAULT)`";
-        return EvaluationError::catchable(span, summary).map(|it| it.hint(hint.to_owned()));
+        return EvaluationError::catchable(span, summary).map(|error| error.hint(hint.to_owned()));
     }
     if !manifest.errors.is_empty() {
         // The role may have no outputs because of another error.

@@ -62,7 +62,8 @@ impl Evaluation {
     ) -> Option<(T, bool)> {
         let value = self.value(expression, exports).ok()?;
         // A host would otherwise write commands for the controller and for other hosts.
-        let Some(json) = value.json().filter(|_| value.marks().taint() == Taint::None) else {
+        let json = if value.marks().taint() == Taint::None { value.json() } else { None };
+        let Some(json) = json else {
             let error =
                 Diagnostic::error(&expression.span, "a step cannot use what a host reports");
             self.add(error.hint("use `host.name`, `host.address` or a variable".to_owned()));

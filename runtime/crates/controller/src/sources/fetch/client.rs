@@ -129,7 +129,10 @@ impl DownloadSource<'_> {
 /// Returns the target of a redirect.
 fn redirect_target(response: &Response<Body>) -> Option<String> {
     let is_redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
-    let location = header_text(response.headers(), header::LOCATION).filter(|_| is_redirect)?;
+    let location = header_text(response.headers(), header::LOCATION)?;
+    if !is_redirect {
+        return None;
+    }
     Some(location.to_owned())
 }
 

@@ -141,7 +141,10 @@ fn store_failed(source: io::Error) -> DownloadFailure {
 impl PartialDownload<'_> {
     /// Returns the missing range. `None` to request the whole body.
     fn remaining_range(&self) -> Option<RemainingRange> {
-        let validator = self.validator.clone().filter(|_| self.size > 0)?;
+        if self.size == 0 {
+            return None;
+        }
+        let validator = self.validator.clone()?;
         Some(RemainingRange { offset: self.size, validator })
     }
 

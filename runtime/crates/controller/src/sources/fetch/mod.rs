@@ -66,7 +66,8 @@ impl Fetcher {
         let address = self.parse_allowed_address(text)?;
         let session = self.session()?;
         let known = session.cache.digest_of(expected);
-        let cached = known.map(|it| session.cache.size(it, self.settings.max_size)).transpose()?;
+        let cached =
+            known.map(|digest| session.cache.size(digest, self.settings.max_size)).transpose()?;
         let (checksum, size) = match known.zip(cached.flatten()) {
             Some(cached) => cached,
             None => self.download(&session, &address, Some(expected))?,

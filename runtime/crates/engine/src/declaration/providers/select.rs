@@ -241,7 +241,10 @@ fn unmet_condition(candidate: &ProviderDescription, node: &NodeIdentity) -> Opti
 /// Returns an exclusion if the provider lists versions and the node has another one. A node
 /// without a version matches any list.
 fn version_exclusion(supported: &[String], node: &NodeIdentity) -> Option<ExclusionReason> {
-    let found = node.version_id.as_ref().filter(|_| !supported.is_empty())?;
+    let found = node.version_id.as_ref()?;
+    if supported.is_empty() {
+        return None;
+    }
     (!supported.contains(found))
         .then(|| ExclusionReason::Version { found: found.clone(), supported: supported.to_vec() })
 }

@@ -34,11 +34,10 @@ impl ResourceTurn<'_> {
     /// Returns the verdict on a change that the saved plan of the run does not have. The plan has a
     /// replacement as one change.
     pub(super) fn approval_refusal(&self) -> Option<FailureVerdict> {
-        let approval = self
-            .run
-            .approval
-            .as_ref()
-            .filter(|_| !self.is_replacement && self.replaced.is_none())?;
+        if self.is_replacement || self.replaced.is_some() {
+            return None;
+        }
+        let approval = self.run.approval.as_ref()?;
         let mut masked_report = self.report.clone();
         masked_report.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));
         let reason = approval.refusal_reason(

@@ -52,7 +52,10 @@ impl ResourceTurn<'_> {
         &self,
         attempt: &mut Attempt,
     ) -> Result<RecordedObject, FailureVerdict> {
-        let Some(prior) = self.prior().filter(|_| self.recorded_id().is_some()) else {
+        if self.recorded_id().is_none() {
+            return Ok(RecordedObject::Unknown);
+        }
+        let Some(prior) = self.prior() else {
             return Ok(RecordedObject::Unknown);
         };
         if self.would_misdirect_credentials() {
@@ -163,11 +166,10 @@ impl ResourceTurn<'_> {
         let is_open = self.has_object_rules()
             && !self.is_replacement
             && !self.recorded().is_some_and(|recorded| recorded.converged);
-        let intended = self
-            .run
-            .interrupted_creations
-            .get(self.resolved.id())
-            .filter(|it| is_open && it.is_lost && it.schema_version == version);
+        let intended =
+            self.run.interrupted_creations.get(self.resolved.id()).filter(|creation| {
+                is_open && creation.is_lost && creation.schema_version == version
+            });
         let Some(intended) = intended else { return Ok(()) };
         self.record_if_intended(intended.desired.clone(), false).await
     }
@@ -184,7 +186,7 @@ impl ResourceTurn<'_> {
             Some(InSyncReading { outputs, observed, .. })
                 if outputs
                     .as_ref()
-                    .and_then(|it| self.stable_id_in(it))
+                    .and_then(|outputs| self.stable_id_in(outputs))
                     .is_none_or(|id| Some(id) != self.recorded_id()) =>
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
@@ -207,11 +209,11 @@ impl ResourceTurn<'_> {
 
     /// Returns the object that matches the state of `intended`, if there is one.
     async fn check_intended(&self, intended: &ResourceRecord) -> Option<InSyncReading> {
-        let removal = self
-            .resolved
-            .removal(intended)
-            .ok()
-            .filter(|_| intended.inputs != self.resolved.desired_with_provider);
+        let removal = if intended.inputs != self.resolved.desired_with_provider {
+            self.resolved.removal(intended).ok()
+        } else {
+            None
+        };
         let mut attempt =
             ResourceTurn::new(self.run, removal.as_ref().unwrap_or(self.resolved), self.started)
                 .attempt()
@@ -227,11 +229,12 @@ impl ResourceTurn<'_> {
     /// Returns true if the recorded object is on another server, which has never seen the current
     /// credentials.
     pub(super) fn would_misdirect_credentials(&self) -> bool {
-        let Some(recorded) =
-            self.recorded().filter(|_| self.resolved.secrets.iter().any(is_configuration_slot))
-        else {
+        let Some(recorded) = self.recorded() else {
             return false;
         };
+        if !self.resolved.secrets.iter().any(is_configuration_slot) {
+            return false;
+        }
         let (last, desired, description) = (
             self.recorded_desired_state(recorded).json(),
             self.resolved.desired.json(),
@@ -240,7 +243,7 @@ impl ResourceTurn<'_> {
         let mut locating = description
             .attributes_of(Some(CONFIGURATION_BLOCK))
             .iter()
-            .map(|it| &it.name)
+            .map(|attribute| &attribute.name)
             .filter(|name| description.is_location_attribute(name));
         locating.any(|name| last[CONFIGURATION_BLOCK][name] != desired[CONFIGURATION_BLOCK][name])
             && recorded.secrets != self.run.fingerprints.of(self.resolved)
@@ -305,9 +308,12 @@ impl ResourceTurn<'_> {
 
     /// Fails if an update has changed the stable id of the object.
     pub(super) fn check_id(&self, outputs: Option<&Json>) -> Result<(), GuestCallError> {
-        let recorded = self.recorded_id().filter(|_| self.own_record().is_some());
-        let before =
-            self.found_id.as_deref().or(recorded).filter(|_| self.report.action == Action::Update);
+        let recorded = if self.own_record().is_some() { self.recorded_id() } else { None };
+        let before = if self.report.action == Action::Update {
+            self.found_id.as_deref().or(recorded)
+        } else {
+            None
+        };
         if before.is_none() || before == outputs.and_then(|outputs| self.stable_id_in(outputs)) {
             return Ok(());
         }
@@ -324,9 +330,12 @@ impl ResourceTurn<'_> {
 
     /// Returns the outputs that stay the same although the resource would change.
     pub(super) fn lasting_outputs(&self) -> Option<Json> {
-        let id =
-            self.found_id.as_deref().or(self.recorded_id().filter(|_| self.own_record().is_some()));
-        let id = id.filter(|_| matches!(self.report.action, Action::Update | Action::Unchanged))?;
+        let recorded_id = if self.own_record().is_some() { self.recorded_id() } else { None };
+        let id = self.found_id.as_deref().or(recorded_id);
+        let id = id?;
+        if !matches!(self.report.action, Action::Update | Action::Unchanged) {
+            return None;
+        }
         Some(serde_json::json!({ self.selectors().stable_id.as_ref()?: id }))
     }
 }

@@ -564,7 +564,7 @@ impl<'a> ResourceTurn<'a> {
         }
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
         self.report.irreversible =
-            self.irreversibility_reason(needed).filter(|_| self.run.mode == RunMode::Noop);
+            if self.run.mode == RunMode::Noop { self.irreversibility_reason(needed) } else { None };
         let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
         let last_state = self.recorded().map_or("", |last| last.inputs.text());
         self.report.changes = needed
@@ -686,11 +686,11 @@ fn to_report_change(
     last_state: &str,
     attempt: &mut Attempt,
 ) -> Change {
-    let diff = change
-        .content
-        .as_ref()
-        .filter(|_| with_diff)
-        .and_then(|content| denials::text_diff(attempt, content, last_state));
+    let diff = if with_diff {
+        change.content.as_ref().and_then(|content| denials::text_diff(attempt, content, last_state))
+    } else {
+        None
+    };
     // Values from a file are as private as its difference.
     let is_hidden =
         change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));

@@ -32,7 +32,8 @@ pub(super) async fn compare_known_inputs(
         && turn.compare_known_inputs().await.is_some();
     turn.save_premises();
     if is_compared {
-        ended.outputs = turn.lasting_outputs().filter(|_| ended.report.may_replace.is_empty());
+        ended.outputs =
+            if ended.report.may_replace.is_empty() { turn.lasting_outputs() } else { None };
         let ResourceReport { reason, may_replace, .. } = ended.report;
         let action =
             if turn.report.action == Action::Unchanged { Action::Skip } else { turn.report.action };

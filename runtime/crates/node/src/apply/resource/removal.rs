@@ -70,22 +70,23 @@ impl ResourceTurn<'_> {
 
     /// Returns the user that this turn deletes.
     fn account_to_delete(&self) -> Option<String> {
-        self.user_name().filter(|_| self.is_undeclared())
+        if self.is_undeclared() { self.user_name() } else { None }
     }
 
     /// Notes the group that a new user will share its name with.
     pub(super) fn note_earlier_group(&mut self) {
-        let name = self.user_name().filter(|_| self.report.action == Action::Create);
+        let name = if self.report.action == Action::Create { self.user_name() } else { None };
         self.earlier_group = name.and_then(|name| Some(self.run.node.group(&name).ok()??.id));
     }
 
     /// Completes the record of a user. Its home is not among the paths that a deletion removes.
     pub(super) fn complete_user_record(&self, removal: &mut Removal) {
         let Some(name) = self.user_name() else { return };
-        let earlier = self
-            .recorded()
-            .map(|recorded| &recorded.removal)
-            .filter(|_| self.report.action != Action::Create);
+        let earlier = if self.report.action != Action::Create {
+            self.recorded().map(|recorded| &recorded.removal)
+        } else {
+            None
+        };
         removal.user_id = self.run.node.user(&name).ok().flatten().map(|user| user.id);
         removal.earlier_group = earlier.map_or(self.earlier_group, |earlier| earlier.earlier_group);
         removal.created_paths.clear();
@@ -161,7 +162,8 @@ impl ResourceTurn<'_> {
     /// Says that no run will roll back what a command has done, if the resource declares another
     /// one in its place.
     pub(super) fn warn_of_earlier_command(&mut self) {
-        let Some(last) = self.recorded().filter(|it| self.is_command() && it.removal.is_created)
+        let Some(last) =
+            self.recorded().filter(|record| self.is_command() && record.removal.is_created)
         else {
             return;
         };
@@ -177,7 +179,7 @@ impl ResourceTurn<'_> {
             program
                 .line
                 .iter()
-                .chain(program.environment.iter().map(|(_, it)| it))
+                .chain(program.environment.iter().map(|(_, value)| value))
                 .any(Option::is_none)
         };
         let is_passed = self.resolved.semantics().programs.iter().any(has_secret);
@@ -350,8 +352,9 @@ impl ResourceTurn<'_> {
             // An account that is declared absent must not stay open because its user is logged in.
             let has_failed =
                 self.report.outcome == Outcome::Failed && self.report.action == Action::Delete;
-            if let Some(name) =
-                self.user_name().filter(|_| has_failed && self.run.mode == RunMode::Apply)
+            if let Some(name) = self.user_name()
+                && has_failed
+                && self.run.mode == RunMode::Apply
             {
                 self.report.log.push(self.lock_account(&name));
             }
@@ -423,7 +426,10 @@ impl ResourceTurn<'_> {
     /// Describes how the object differs from what the last run recorded, if it does.
     async fn change_since_last_run(&self) -> Option<String> {
         // A command has no state to compare.
-        let recorded = self.recorded().filter(|_| !self.is_command())?;
+        let recorded = self.recorded()?;
+        if self.is_command() {
+            return None;
+        }
         // Sensitive values are not recorded, so an object with such values cannot be compared.
         // Credentials are not part of it.
         let has_only_credentials = !self.resolved.secrets.is_empty()

@@ -69,7 +69,9 @@ impl ResourceTurn<'_> {
             return Err(self.refusal(other_object_reason(self.selectors()), ADOPT_HINT));
         }
         self.is_adopted = is_other;
-        if let Some(needed) = needed.filter(|_| action == Action::Replace) {
+        if let Some(needed) = needed
+            && action == Action::Replace
+        {
             let is_foreign = self.selectors().stable_id.is_some() && !self.owns_object();
             self.check_replacement(
                 needed.changes.iter().map(|change| &change.attribute),
@@ -80,7 +82,7 @@ impl ResourceTurn<'_> {
             return Ok(Vec::new());
         }
         // The record of another object says nothing about this one.
-        let prior = self.prior().filter(|_| self.own_record().is_some());
+        let prior = if self.own_record().is_some() { self.prior() } else { None };
         let recorded = prior.as_ref().map(|prior| prior.inputs.json());
         let found = |name: &str| {
             needed?.changes.iter().find(|change| change.attribute == name)?.before.as_ref()
@@ -144,7 +146,10 @@ impl ResourceTurn<'_> {
 
     /// Returns true if the manifest has changed an input that replaces the recorded object.
     fn changes_replacing_input(&self) -> Result<bool, FailureVerdict> {
-        let Some(prior) = self.prior().filter(|_| self.follows_rules()) else { return Ok(false) };
+        let Some(prior) = self.prior() else { return Ok(false) };
+        if !self.follows_rules() {
+            return Ok(false);
+        }
         let changes = StateComparison(self.resolved.module()).replacing(
             Some(&prior.inputs.json()),
             &self.resolved.desired.json(),
@@ -175,10 +180,11 @@ impl ResourceTurn<'_> {
             .relocating(&last, &self.resolved.desired.json())
             .map_err(|error| self.rule_failure(&error))?;
         changes.retain(|change| !self.is_pending(change));
-        let removal = self
-            .recorded()
-            .filter(|_| !changes.is_empty())
-            .and_then(|recorded| self.resolved.removal(recorded).ok());
+        let removal = if changes.is_empty() {
+            None
+        } else {
+            self.recorded().and_then(|recorded| self.resolved.removal(recorded).ok())
+        };
         let left: Vec<&Claim> = removal
             .iter()
             .flat_map(ResolvedResource::claims)
@@ -188,7 +194,7 @@ impl ResourceTurn<'_> {
             self.resolved
                 .declared_by_others()
                 .chain(&self.run.claims_of_others)
-                .any(|it| it.overlaps(claim) && !it.can_coexist_with(claim))
+                .any(|other| other.overlaps(claim) && !other.can_coexist_with(claim))
         };
         if left.iter().any(is_used) {
             self.report.log.push(
@@ -313,7 +319,7 @@ impl ResourceTurn<'_> {
             self.replaced = Some(std::mem::take(&mut self.report.changes));
             return Ok(AfterCheck::CheckAgain);
         }
-        let reason = report.reason.filter(|_| report.failure.is_none());
+        let reason = if report.failure.is_none() { report.reason } else { None };
         (self.report.outcome, self.report.reason, self.report.failure) =
             (report.outcome, reason, report.failure);
         Ok(AfterCheck::Finished)

@@ -38,7 +38,7 @@ pub(in crate::apply) fn repeated_check(
 pub(super) fn is_traceable(resolved: &ResolvedResource) -> bool {
     let description = resolved.module().description();
     let has_recorded_object = description.selectors.stable_id.is_some()
-        || description.outputs.iter().any(|it| it.sensitive);
+        || description.outputs.iter().any(|output| output.sensitive);
     !has_recorded_object
         && resolved.provider.as_ref().is_none_or(|selected| selected.provider.is_repeatable())
         && !resolved.is_removal()
