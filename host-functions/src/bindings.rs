@@ -37,9 +37,9 @@ bindings! {
     // Host functions run on the attempt's thread and may block it. A refusal traps where the WIT
     // has no error type. Calls to a provider are async, because the provider is another guest.
     imports: { "runtime:host/providers": async | trappable, default: trappable },
-    trappable_error_type: { "runtime:host/types.host-error" => crate::error::HostCallError },
+    trappable_error_type: { "runtime:host/types.host-error" => host_base::error::HostCallError },
     with: {
-        "runtime:host/files.object": crate::files::object::FileHandle,
+        "runtime:host/files.object": host_base::files::object::FileHandle,
         "runtime:host/files.staged": crate::files::staged::Staged,
     },
 }

@@ -10,21 +10,24 @@ use host_access::{
     IntentGate, Operation, Permissions, PermittedEffect, Phase, SecretLimit, Sensitivity,
     authorize,
 };
+use host_base::assets::AssetSource;
+use host_base::error::{HostCallError, check_deadline};
+use host_base::files::resolved_path::CheckedDirectory;
+use host_base::native::ControlGroup;
+use host_base::rehearsal;
+use host_base::tree::staging::StagingName;
 use tracing::Span;
-use wasmtime::component::ResourceTable;
+use wasmtime::component::{ResourceTable, ResourceTableError};
 
-use crate::assets::AssetSource;
-use crate::error::{HostCallError, MAX_HANDLES};
 use crate::files::DeniedObjects;
-use crate::files::resolved_path::CheckedDirectory;
 use crate::log::LogBook;
 use crate::node::Node;
-use crate::processes::native::ControlGroup;
 use crate::providers::{AttemptState, SelectedProvider};
-use crate::rehearsal;
 use crate::secrets::SecretUsage;
 use crate::trace::Tracer;
-use crate::tree::staging::StagingName;
+
+/// Maximum number of handles that a guest may hold at once.
+pub const MAX_HANDLES: usize = 1_000;
 
 /// Maximum number of denials stored per attempt, not counting the first denied change. Further
 /// denials are only counted.
@@ -315,11 +318,6 @@ impl HostContext {
         self.has_read_secret
     }
 
-    /// Returns the table of handles that the guest holds.
-    pub fn table(&mut self) -> &mut ResourceTable {
-        &mut self.table
-    }
-
     /// Returns the messages that the guest wrote.
     pub fn log(&self) -> &LogBook {
         &self.log
@@ -343,7 +341,7 @@ impl HostContext {
         // A foreign module with many changes would otherwise cause a search for each.
         if self.permissions.grant.builtin {
             self.node
-                .private_system_paths
+                .private_system_paths()
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner)
                 .take();
@@ -511,7 +509,20 @@ impl HostContext {
     }
 }
 
-/// Fails if `deadline` has passed.
-pub(crate) fn check_deadline(deadline: Instant) -> Result<(), HostCallError> {
-    if Instant::now() < deadline { Ok(()) } else { Err(HostCallError::Deadline) }
+/// Converts an error of the table of handles.
+pub(crate) fn handle_error(error: ResourceTableError) -> HostCallError {
+    match error {
+        ResourceTableError::Full => HostCallError::TooLarge(format!(
+            "a resource can have at most {MAX_HANDLES} open handles"
+        )),
+        other => HostCallError::Trap(other.into()),
+    }
+}
+
+/// Converts an error to a trap, for functions whose WIT has no such error.
+pub(crate) fn into_trap(error: HostCallError) -> wasmtime::Error {
+    wasmtime::Error::msg(match error {
+        HostCallError::Trap(cause) => cause.to_string(),
+        error => error.to_string(),
+    })
 }

@@ -72,8 +72,8 @@ extensible! {
 
 /// Returns an argument of a host call, unless it needs a later contract.
 #[cfg(target_os = "linux")]
-pub(crate) fn supported<T: Extensible>(argument: T) -> Result<T, crate::error::HostCallError> {
-    argument.check_keys().map_err(crate::error::HostCallError::Unsupported)?;
+pub(crate) fn supported<T: Extensible>(argument: T) -> Result<T, host_base::error::HostCallError> {
+    argument.check_keys().map_err(host_base::error::HostCallError::Unsupported)?;
     Ok(argument)
 }
 

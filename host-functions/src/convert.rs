@@ -2,11 +2,11 @@
 
 use host_access::Attributes;
 use host_access::text::truncate;
+use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use host_base::files::object::ContentName;
 
 use crate::bindings::runtime::host::{files, log, types};
-use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
-use crate::files::object::ContentName;
+use crate::context::{HostContext, into_trap};
 use crate::files::{Detail, FileContent, FileKind, Observation};
 use crate::log::Level;
 
@@ -35,7 +35,7 @@ impl types::Host for HostContext {
             HostCallError::Unsupported(why) => HostError::Unsupported(text(why)),
             HostCallError::InvalidArgument(why) => HostError::InvalidArgument(text(why)),
             HostCallError::Other(why) => HostError::Other(text(why)),
-            HostCallError::Trap(error) => return Err(error),
+            trap @ HostCallError::Trap(_) => return Err(into_trap(trap)),
         })
     }
 }

@@ -1,10 +1,10 @@
-//! Host functions: everything that a component may do to the node. Only this crate changes the
-//! node.
+//! Host functions: everything that a component may do to the node. This is the top layer of the host, above
+//! `host_drivers` and `host_base`.
 //!
-//! Each host function builds an [`host_access::AccessRequest`]. [`host_access::authorize()`] checks
-//! it before the function reads anything on the node. Each interface is a directory with three
-//! files: `mod.rs` does the work, `host.rs` implements the WIT functions, and `requests.rs` lists
-//! the permissions that each function needs.
+//! Each function parses its arguments, builds an [`host_access::AccessRequest`], and calls a lower layer only after
+//! [`host_access::authorize()`] has allowed that request. Each interface is a directory: `host.rs` implements the WIT
+//! functions, and `requests.rs` lists the permissions that each function needs. An interface keeps the state of a run
+//! in `Node::state`.
 //!
 //! A new function needs its WIT, its request, its method, and a line in `access_tests/mod.rs`.
 //! Tests fail until that line exists.
@@ -16,19 +16,16 @@
 pub mod bindings;
 pub mod contract;
 pub mod log;
-pub mod subprocess;
 
 // The functions themselves. Controllers on other systems do not need them.
 #[cfg(test)]
 mod access_tests;
 #[cfg(target_os = "linux")]
-pub mod accounts;
+mod accounts;
 #[cfg(target_os = "linux")]
 mod archives;
 #[cfg(target_os = "linux")]
-pub mod assets;
-#[cfg(target_os = "linux")]
-pub mod container;
+mod assets;
 #[cfg(target_os = "linux")]
 pub mod context;
 #[cfg(target_os = "linux")]
@@ -36,19 +33,13 @@ mod convert;
 #[cfg(target_os = "linux")]
 mod engines;
 #[cfg(target_os = "linux")]
-pub mod error;
-#[cfg(target_os = "linux")]
-pub mod facts;
+mod facts;
 #[cfg(target_os = "linux")]
 pub mod files;
 #[cfg(target_os = "linux")]
 mod http;
 #[cfg(target_os = "linux")]
-mod interrupt;
-#[cfg(target_os = "linux")]
 pub mod kernel;
-#[cfg(target_os = "linux")]
-mod known_secrets;
 #[cfg(target_os = "linux")]
 pub mod linker;
 #[cfg(target_os = "linux")]
@@ -58,33 +49,23 @@ mod network;
 #[cfg(target_os = "linux")]
 pub mod node;
 #[cfg(target_os = "linux")]
-pub mod openrc;
+mod openrc;
 #[cfg(target_os = "linux")]
-pub mod packages;
+mod packages;
 #[cfg(target_os = "linux")]
 pub mod processes;
 #[cfg(target_os = "linux")]
 pub mod providers;
 #[cfg(target_os = "linux")]
-pub mod reboot;
-#[cfg(target_os = "linux")]
-pub mod rehearsal;
-#[cfg(target_os = "linux")]
 pub mod retire;
 #[cfg(target_os = "linux")]
 mod secrets;
 #[cfg(target_os = "linux")]
-mod system_tool;
-#[cfg(target_os = "linux")]
-pub mod systemd;
-#[cfg(target_os = "linux")]
-mod tcp_server;
+mod systemd;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(target_os = "linux")]
 pub mod trace;
-#[cfg(target_os = "linux")]
-pub mod tree;
 #[cfg(target_os = "linux")]
 pub mod undo;
 #[cfg(target_os = "linux")]
@@ -92,10 +73,7 @@ pub mod worker_permits;
 
 #[cfg(target_os = "linux")]
 pub use {
-    archives::unpack_layer,
     context::{HostContext, HostView},
-    interrupt::Interrupt,
-    known_secrets::KnownSecrets,
     linker::add_to_linker,
     node::Node,
 };

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use host_access::{Domain, PATH};
+use host_base::tree::resolve::{self, PathTarget};
+use host_drivers::accounts::Password;
 
-use crate::accounts::Password;
 use crate::node::Node;
-use crate::tree::resolve::{self, PathTarget};
 
 /// Maximum size of a file with keys or rules, in bytes.
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -131,7 +131,7 @@ impl Node {
             let is_too_large = |path: &String| {
                 matches!(
                     self.root().read_file(path.as_bytes(), MAX_FILE_BYTES),
-                    Err(crate::error::HostCallError::TooLarge(_))
+                    Err(host_base::error::HostCallError::TooLarge(_))
                 )
             };
             if let Some(path) = places.of(&name, id, &home).into_iter().find(is_too_large) {

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use host_access::{AccessRequest, DenialRule};
+use host_base::error::HostCallError;
+use host_base::tcp_server::TcpServer;
 
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tcp_server::TcpServer;
 
 /// Maximum number of addresses that are tried for one name.
 const MAX_ADDRESSES: usize = 8;

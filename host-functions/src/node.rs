@@ -1,31 +1,25 @@
-//! The managed node during one run: its file tree, and a service for each interface.
+//! The managed node during one run: its file tree, and what all interfaces share.
 
-use std::collections::HashSet;
+use std::any::Any;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
-use host_access::{AuditTrail, Permissions, join, split};
+use host_access::{AuditTrail, join, split};
+use host_base::container::{self, WithoutSandbox};
+use host_base::error::HostCallError;
+use host_base::interrupt::Interrupt;
+use host_base::known_secrets::KnownSecrets;
+use host_base::native::Runner;
+use host_base::tree::protected::ProtectedObjects;
+use host_base::tree::registry::{HolderRegistry, PathClaims};
+use host_base::tree::resolve::{self, PathTarget};
+use host_base::tree::root::{Root, RootError};
+use host_base::tree::secret_files::SecretFiles;
+use host_drivers::facts::{Facts, FactsError};
 use rustix::fs::{OFlags, Stat};
 
-use crate::Interrupt;
-use crate::accounts::Accounts;
-use crate::container::{self, WithoutSandbox};
-use crate::error::HostCallError;
-use crate::facts::{Facts, FactsError};
-use crate::known_secrets::KnownSecrets;
-use crate::openrc::Openrc;
-use crate::packages::cache::PackageCache;
 use crate::processes::RevealedOutput;
-use crate::processes::native::Runner;
-use crate::systemd::Systemd;
-use crate::tree::identity::FileIdentity;
-use crate::tree::protected::ProtectedObjects;
-use crate::tree::registry::{HolderRegistry, PathClaims};
-use crate::tree::resolve::{self, PathTarget, open_directory};
-use crate::tree::root::{Root, RootError};
-use crate::tree::secret_files::SecretFiles;
-use crate::undo::recorder::Recorder;
 use crate::worker_permits::WorkerPermits;
 
 /// State that all attempts of a run share. Each run creates a new one, also within a long-lived
@@ -34,30 +28,23 @@ use crate::worker_permits::WorkerPermits;
 pub struct Node {
     root: Arc<Root>,
     facts: Arc<Facts>,
-    accounts: Accounts,
-    systemd: Systemd,
-    openrc: Openrc,
     protected: ProtectedObjects,
     registry: HolderRegistry,
     path_claims: OnceLock<Arc<dyn PathClaims>>,
-    hidden: OnceLock<Vec<PathBuf>>,
-    /// Result of the last search for private files among the programs of the system.
-    pub(crate) private_system_paths: Mutex<Option<Vec<Vec<u8>>>>,
     known_secrets: Arc<KnownSecrets>,
     revealed: Option<Arc<RevealedOutput>>,
     secret_files: SecretFiles,
-    recorder: Recorder,
-    trace_key: OnceLock<[u8; 32]>,
     reads_all_files: AtomicBool,
-    packages: PackageCache,
     worker_permits: WorkerPermits,
     audit: AuditTrail,
-    files_read: Mutex<HashSet<FileIdentity>>,
     runner: Runner,
     without_sandbox: WithoutSandbox,
-    sandbox_lacks: OnceLock<String>,
-    firewall_declarations: OnceLock<Vec<String>>,
+    interfaces: InterfaceStates,
 }
+
+/// A list with one value of each type. It only grows, so a reference stays valid without a lock.
+#[derive(Debug, Default)]
+struct InterfaceStates(OnceLock<(Box<dyn Any + Send + Sync>, Box<Self>)>);
 
 /// Error of opening a node.
 #[derive(Debug, thiserror::Error)]
@@ -80,6 +67,18 @@ pub enum OpenNodeError {
 }
 
 impl Node {
+    /// Returns the state that an interface keeps for the whole run. Its first use calls `create`, which must not use another state.
+    pub(crate) fn state<T: Any + Send + Sync>(&self, create: impl Fn() -> T) -> &T {
+        let mut list = &self.interfaces;
+        loop {
+            let (state, rest) = list.0.get_or_init(|| (Box::new(create()), Box::default()));
+            match state.downcast_ref() {
+                Some(state) => return state,
+                None => list = rest,
+            }
+        }
+    }
+
     /// Returns true if the run manages the running system, and false for another root.
     pub fn is_live(&self) -> bool {
         self.root().is_system()
@@ -105,15 +104,6 @@ impl Node {
         self.without_sandbox != WithoutSandbox::Never
     }
 
-    pub(crate) fn note_weak_sandbox(&self, missing_feature: &str) {
-        self.sandbox_lacks.get_or_init(|| missing_feature.to_owned());
-    }
-
-    /// Returns the feature of the kernel without which a sandbox of this run has been made.
-    pub fn sandbox_lacks(&self) -> Option<&str> {
-        self.sandbox_lacks.get().map(String::as_str)
-    }
-
     /// Opens the node whose root is the directory `root`. Gathers the built-in facts that are
     /// cheap to read, and the operator's own facts.
     ///
@@ -137,35 +127,22 @@ impl Node {
     ) -> Result<Self, OpenNodeError> {
         let root = Arc::new(Root::open(root).map_err(OpenNodeError::Root)?);
         let facts = Arc::new(Facts::of(&root, &runner).map_err(OpenNodeError::Facts)?);
-        let accounts = Accounts::of(&root);
-        // Services run only if the root is that of the running system.
-        let running = root.is_system().then(|| Path::new("/"));
         let protected_objects = ProtectedObjects::new(&root);
         let node = Self {
             root,
             facts,
-            accounts,
-            systemd: Systemd::new(running),
-            openrc: Openrc::new(running),
             protected: protected_objects,
             registry: HolderRegistry::default(),
             path_claims: OnceLock::new(),
-            hidden: OnceLock::new(),
-            private_system_paths: Default::default(),
             known_secrets: Arc::default(),
             revealed: None,
             secret_files: SecretFiles::default(),
-            recorder: Recorder::default(),
-            trace_key: OnceLock::new(),
             reads_all_files: AtomicBool::new(false),
-            packages: PackageCache::default(),
             worker_permits: WorkerPermits::default(),
             audit: AuditTrail::default(),
-            files_read: Mutex::default(),
             runner,
             without_sandbox: WithoutSandbox::default(),
-            sandbox_lacks: OnceLock::new(),
-            firewall_declarations: OnceLock::new(),
+            interfaces: InterfaceStates::default(),
         };
         protected.iter().try_for_each(|path| node.protect(path))?;
         Ok(node)
@@ -180,16 +157,6 @@ impl Node {
         self.protected
             .add(path)
             .map_err(|source| OpenNodeError::Protect { path: path.to_owned(), source })
-    }
-
-    /// Hides these paths of the node from programs that only read. Only the first call has an
-    /// effect.
-    pub fn hide(&self, paths: Vec<PathBuf>) {
-        let _ = self.hidden.set(paths);
-    }
-
-    pub(crate) fn hidden(&self) -> &[PathBuf] {
-        self.hidden.get().map(Vec::as_slice).unwrap_or_default()
     }
 
     /// Collects the hidden output of programs in `revealed`.
@@ -212,21 +179,6 @@ impl Node {
         &self.secret_files
     }
 
-    /// Sets the key for the digests in [traces](crate::trace). Without one, no check with a secret
-    /// is traced.
-    pub fn set_trace_key(&self, key: [u8; 32]) {
-        self.trace_key.get_or_init(|| key);
-    }
-
-    pub(crate) fn trace_key(&self) -> Option<&[u8; 32]> {
-        self.trace_key.get()
-    }
-
-    /// Returns the record of how objects were before this run changed them.
-    pub fn recorder(&self) -> &Recorder {
-        &self.recorder
-    }
-
     /// Makes host functions compare content, even where the metadata of a file has not changed.
     pub fn read_all_files(&self) {
         self.reads_all_files.store(true, Ordering::Relaxed);
@@ -234,21 +186,6 @@ impl Node {
 
     pub(crate) fn reads_all_files(&self) -> bool {
         self.reads_all_files.load(Ordering::Relaxed)
-    }
-
-    /// Announces the objects that resources of the run may touch, as domain and key of their
-    /// effects. One query then reads the packages of all resources. This grants no permissions.
-    pub fn announce<'e>(&self, objects: impl IntoIterator<Item = (&'e str, &'e [u8])>) {
-        self.packages.announce(objects);
-    }
-
-    /// Sets the answer of `kernel.firewall-declarations`. Only the first call has an effect.
-    pub fn set_firewall_declarations(&self, desired_states: Vec<String>) {
-        let _ = self.firewall_declarations.set(desired_states);
-    }
-
-    pub(crate) fn firewall_declarations(&self) -> Vec<String> {
-        self.firewall_declarations.get().cloned().unwrap_or_default()
     }
 
     /// Sets the paths that resources of the run claim. Only the first call has an effect.
@@ -260,10 +197,9 @@ impl Node {
         self.path_claims.get().map(AsRef::as_ref)
     }
 
-    /// Resolves the symbolic links in the directory path `path`, which need not exist. Returns
-    /// `None` if a link may not be followed.
+    /// See [`Root::real_directory`].
     pub fn real_directory(&self, path: &[u8]) -> Option<Vec<u8>> {
-        Some(open_directory(&self.root, path).ok()?.path().to_vec())
+        self.root.real_directory(path)
     }
 
     /// Resolves the symbolic links above the last name of `path`. Returns `None` for `/`, and if a
@@ -273,10 +209,9 @@ impl Node {
         Some(join(&self.real_directory(directory)?, name))
     }
 
-    /// Returns true if an object exists at the absolute path `path`. Follows trusted symbolic
-    /// links.
+    /// See [`Root::path_exists`].
     pub fn path_exists(&self, path: &[u8]) -> Result<bool, HostCallError> {
-        Ok(matches!(resolve::open(&self.root, path, OFlags::PATH)?, PathTarget::Opened { .. }))
+        self.root.path_exists(path)
     }
 
     /// Returns the size of the regular file at `path`, and the time of its last change in Unix
@@ -318,28 +253,6 @@ impl Node {
         &self.worker_permits
     }
 
-    /// Declares what a resource may change, and which resources it requires. A package transaction
-    /// of another resource then waits for it, and may make its changes too.
-    pub fn declare(&self, permissions: Permissions, requires: impl IntoIterator<Item = String>) {
-        self.packages.declared().add(permissions, requires);
-    }
-
-    /// Returns how many resources may wait for the same package transaction.
-    pub fn package_waiters(&self) -> usize {
-        self.packages.declared().max_waiters()
-    }
-
-    /// Records that a resource has finished. `is_met` is true if resources that require it may
-    /// start.
-    pub fn end(&self, resource: &str, is_met: bool) {
-        self.packages.declared().end(resource, is_met);
-    }
-
-    /// Records that no further resource will start.
-    pub fn stop(&self) {
-        self.packages.declared().stop();
-    }
-
     /// Returns the root directory.
     pub fn root(&self) -> &Root {
         &self.root
@@ -355,18 +268,6 @@ impl Node {
         &self.audit
     }
 
-    /// Returns the number of files whose content a function of `files` has read or hashed.
-    pub fn files_read(&self) -> usize {
-        self.files_read.lock().unwrap_or_else(PoisonError::into_inner).len()
-    }
-
-    pub(crate) fn record_file_read(&self, file: &Stat) {
-        self.files_read
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(FileIdentity::of(file));
-    }
-
     /// Returns the user ID and group ID of the run. New objects belong to them.
     pub fn run_as(&self) -> (u32, u32) {
         self.root.run_as()
@@ -376,25 +277,8 @@ impl Node {
         &self.runner
     }
 
-    /// Returns the connection to systemd.
-    pub fn systemd(&self) -> &Systemd {
-        &self.systemd
-    }
-
-    pub(crate) fn openrc(&self) -> &Openrc {
-        &self.openrc
-    }
-
-    pub(crate) fn accounts(&self) -> &Accounts {
-        &self.accounts
-    }
-
     pub(crate) fn protected(&self) -> &ProtectedObjects {
         &self.protected
-    }
-
-    pub(crate) fn packages(&self) -> &PackageCache {
-        &self.packages
     }
 
     pub(crate) fn registry(&self) -> &HolderRegistry {

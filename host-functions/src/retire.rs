@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::{PathPattern, join};
+use host_base::error::HostCallError;
+use host_drivers::accounts::{NewGroup, UserChange};
 
-use crate::accounts::{NewGroup, UserChange};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::node::Node;
 pub use crate::systemd::undo::unit_at;
 use crate::undo::{Extent, ObjectState, PathKind};

@@ -14,13 +14,13 @@ use host_access::{
     AssetName, CapabilityRequest, Grant, IntentGate, ModuleLabel, PATH, Permissions,
     PermittedEffect, Phase, Sensitivity,
 };
+use host_base::assets::AssetSource;
+use host_base::error::HostCallError;
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Resource;
 
-use crate::assets::AssetSource;
 use crate::bindings::runtime::host::files::{self, HostObject as _, HostStaged as _};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::files::{FileHandle, Staged};
 use crate::node::Node;
 
@@ -383,3 +383,7 @@ macro_rules! assert_error {
     };
 }
 pub(crate) use assert_error;
+
+pub(crate) fn handle_at(path: &str) -> crate::files::FileHandle {
+    crate::files::FileHandle::new(host_access::NodePath::parse(path.into()).unwrap())
+}

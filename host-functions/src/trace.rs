@@ -10,17 +10,18 @@ use std::fmt;
 
 use host_access::digest::Digest;
 use host_access::{NodePath, Phase};
+use host_base::tree::secret_files::SecretFile;
+use host_drivers::accounts::AccountKind;
+use host_drivers::packages::{PackageManager, PackageName};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use crate::accounts::AccountKind;
 use crate::bindings::runtime::host::{facts, systemd};
 use crate::bindings::runtime::unstable::kernel;
 use crate::context::HostContext;
 use crate::files::{Detail, FileHandle, KnownContent};
-use crate::packages::{PackageManager, PackageName};
-use crate::tree::secret_files::SecretFile;
+use crate::node::Node;
 
 /// Maximum number of calls in a trace. Longer ones take too much memory.
 const MAX_CALLS: usize = 256;
@@ -275,6 +276,21 @@ fn digest(key: Option<&[u8; 32]>, answer: &impl Serialize) -> Option<[u8; 32]> {
     })
 }
 
+#[derive(Default)]
+struct TraceKey(std::sync::OnceLock<[u8; 32]>);
+
+impl Node {
+    /// Sets the key for the digests in [traces](crate::trace). Without one, no check with a secret
+    /// is traced.
+    pub fn set_trace_key(&self, key: [u8; 32]) {
+        self.state(TraceKey::default).0.get_or_init(|| key);
+    }
+
+    pub(crate) fn trace_key(&self) -> Option<&[u8; 32]> {
+        self.state(TraceKey::default).0.get()
+    }
+}
+
 #[cfg(test)]
 mod root_tests {
     use std::time::{Duration, SystemTime};
@@ -331,7 +347,7 @@ mod root_tests {
         let mut attempt = TestAttempt::new();
         attempt.write("/srv/a", b"hunter2");
         let trace = trace(&mut attempt, |attempt, _| {
-            drop(attempt.context.read_traced(&FileHandle::at("/srv/a"), 0, 9).unwrap())
+            drop(attempt.context.read_traced(&crate::testing::handle_at("/srv/a"), 0, 9).unwrap())
         });
         assert_eq!(
             memchr::memmem::find(&postcard::to_allocvec(&trace.unwrap()).unwrap(), b"hunter2"),

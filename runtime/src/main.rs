@@ -10,7 +10,7 @@ fn main() -> ExitCode {
     runtime_memory::return_free_memory_early();
     let arguments: Vec<_> = std::env::args_os().collect();
     #[cfg(target_os = "linux")]
-    if let Some(code) = host_functions::processes::native::helper(&arguments) {
+    if let Some(code) = host_base::native::helper(&arguments) {
         return code;
     }
     #[cfg(target_os = "linux")]

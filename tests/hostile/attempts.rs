@@ -9,7 +9,7 @@ use host_access::{
     CapabilityRequest, Domain, Grant, HostInterface, IntentGate, ModuleLabel as ModuleName,
     PathPattern, Permissions, PermittedEffect,
 };
-use host_functions::processes::native::Runner;
+use host_base::native::Runner;
 use host_functions::{HostContext, Node};
 use runtime_engine::{
     Attempt, AttemptError, AttemptLimits, Engine, EngineOptions, InterruptedOperation,
@@ -116,7 +116,7 @@ impl AttackFixture {
 
     /// Returns the host context for a call.
     pub fn host(&self, granted: GrantScope, deadline: Duration) -> HostContext {
-        let assets = Arc::new(host_functions::assets::NoAssets);
+        let assets = Arc::new(host_base::assets::NoAssets);
         let mut host = HostContext::new(
             self.node.clone(),
             permissions(granted),

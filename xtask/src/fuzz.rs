@@ -20,7 +20,7 @@ use crate::{Failure, setup};
 const STANDS_IN: &str = "XTASK_STANDS_IN_FOR_RUSTC";
 
 /// Prefixes of the crates that are compiled with counters: the fuzzed code and the loop.
-const COUNTED_PREFIXES: [&str; 4] = ["runtime", "host_functions", "host_access", "fuzz"];
+const COUNTED_PREFIXES: [&str; 3] = ["runtime", "host_", "fuzz"];
 
 /// Flags with which rustc adds counters.
 const FLAGS: [&str; 5] = [
@@ -34,9 +34,11 @@ const FLAGS: [&str; 5] = [
 
 /// Packages that are compiled with optimisation, because they would otherwise process too few
 /// inputs. Overflow checks stay enabled.
-const OPTIMISED: [&str; 14] = [
+const OPTIMISED: [&str; 16] = [
     "fuzz",
     "host-access",
+    "host-base",
+    "host-drivers",
     "host-functions",
     "runtime",
     "runtime-bundle",

@@ -8,16 +8,17 @@ use host_access::{
     DenialRule, Domain, Grant, NodePath, Operation, PathPattern, Permissions, PermittedEffect,
     Phase, ProgramInputs, Sensitivity, authorize,
 };
+use host_drivers::accounts::{NewUser, UserChange};
+use host_drivers::packages::{
+    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageVerb, Transaction,
+    requests as packages,
+};
 
-use crate::accounts::{NewUser, UserChange, requests as accounts};
+use crate::accounts::requests as accounts;
 use crate::assets::requests as assets;
 use crate::facts::requests as facts;
 use crate::files::{Detail, FileContent, requests as files};
 use crate::log::requests as log;
-use crate::packages::{
-    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageVerb, Transaction,
-    requests as packages,
-};
 use crate::processes::{Command, GuestText, requests as processes};
 use crate::providers::requests as providers;
 use crate::testing::{STAGING, all_permissions, digest_of, effect};

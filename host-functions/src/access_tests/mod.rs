@@ -5,32 +5,28 @@ mod authorize;
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{AccessVerdict, Permissions, Phase};
+use host_base::error::HostCallError;
+use host_drivers::accounts::PasswordAges;
 use wasmtime::component::Resource;
 
-use crate::accounts::PasswordAges;
-use crate::bindings::runtime::host::accounts::Host as _;
+use crate::bindings::runtime::host::accounts::{self, Host as _};
 use crate::bindings::runtime::host::facts::Host as _;
 use crate::bindings::runtime::host::files::{
     Content as WitContent, Detail as WitDetail, Host as _, HostObject as _, HostStaged as _,
 };
 use crate::bindings::runtime::host::log::{Host as _, Level as WitLevel};
-use crate::bindings::runtime::host::packages::{Detail as PackageDetail, Host as _};
-use crate::bindings::runtime::host::processes::Host as _;
+use crate::bindings::runtime::host::packages::{self, Detail as PackageDetail, Host as _};
+use crate::bindings::runtime::host::processes::{self, Host as _};
 use crate::bindings::runtime::host::results::{
     InterruptedOperation, LifecycleError, OperationReason,
 };
-use crate::bindings::runtime::host::systemd::Host as _;
-use crate::bindings::runtime::host::{
-    accounts, assets, http, packages, processes, providers, secrets, systemd, types,
-};
+use crate::bindings::runtime::host::systemd::{self, Host as _};
+use crate::bindings::runtime::host::{assets, http, providers, secrets, types};
+use crate::bindings::runtime::unstable::backups::Host as _;
+use crate::bindings::runtime::unstable::permissions::{self, Host as _};
 use crate::bindings::runtime::unstable::{
-    archives,
-    backups::Host as _,
-    kernel, openrc,
-    permissions::{self, Host as _},
+    archives, checks, containers, kernel, logins, openrc, tools, upgrades, user_units,
 };
-use crate::bindings::runtime::unstable::{checks, containers, logins, tools, upgrades, user_units};
-use crate::error::HostCallError;
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
 
 /// Returns the functions of the WIT, as `INTERFACE#FUNCTION`.
@@ -192,7 +188,7 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
     let digest = || digest_of(b"x").to_string();
     let none = || attributes(None, None, None);
     let context = &mut attempt.context;
-    let object = context.table.push(crate::files::FileHandle::at("/f")).unwrap().rep();
+    let object = context.table.push(crate::testing::handle_at("/f")).unwrap().rep();
     let object = || Resource::new_borrow(object);
     let inline = || WitContent::Inline(vec![]);
     let (unit, demo) = (|| "demo.service".to_owned(), || "demo".to_owned());

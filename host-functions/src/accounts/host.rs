@@ -2,15 +2,16 @@
 
 use host_access::text::truncate;
 use host_access::{AccessRequest, AssetName, DenialRule, Domain, JOIN, NodePath, Permission};
+use host_base::error::HostCallError;
+use host_drivers::accounts::change::{GroupChange, NewGroup, NewUser, UserChange};
+use host_drivers::accounts::entry::{Group, Login, PasswordAges, User};
+use host_drivers::accounts::name::check_name;
+use host_drivers::accounts::{AccountKind, MAX_ACCOUNT_NAME_BYTES, check_lookup, manage};
 use zeroize::Zeroizing;
 
-use super::change::{GroupChange, NewGroup, NewUser, UserChange};
-use super::entry::{Group, Login, PasswordAges, User};
-use super::name::check_name;
-use super::{AccountKind, MAX_ACCOUNT_NAME_BYTES, check_lookup, manage, requests};
+use super::requests;
 use crate::bindings::runtime::host::accounts;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::trace::Call;
 
 /// ID of the root user and root group. No call creates or removes an account with this ID, or
@@ -240,7 +241,7 @@ impl HostContext {
         let before = self.may_have_changed();
         self.mark_change();
         let result = change(self);
-        if result.as_ref().is_err_and(super::tools::is_refusal) {
+        if result.as_ref().is_err_and(host_drivers::accounts::tools::is_refusal) {
             self.clear_change_mark(before);
         }
         result
@@ -394,9 +395,9 @@ impl From<Login> for accounts::Login {
     fn from(login: Login) -> Self {
         let Login { password, locked, has_lock_mark, expires, ages } = login;
         let password = match password {
-            super::Password::Empty => accounts::Password::Empty,
-            super::Password::Unusable => accounts::Password::Unusable,
-            super::Password::Hash => accounts::Password::Hash,
+            host_drivers::accounts::Password::Empty => accounts::Password::Empty,
+            host_drivers::accounts::Password::Unusable => accounts::Password::Unusable,
+            host_drivers::accounts::Password::Hash => accounts::Password::Hash,
         };
         Self { password, locked, has_lock_mark, expires, ages: ages.into() }
     }

@@ -7,13 +7,14 @@ use std::path::Path;
 
 use host_access::text::{escape, escape_bytes};
 use host_access::{AccessRequest, DenialRule, join, split};
+use host_base::error::HostCallError;
+use host_drivers::accounts::processes::{Person, PersonProcesses};
+use host_drivers::accounts::{Password, User, check_lookup};
+use host_drivers::systemd::{SystemdJob, UnitName};
 
-use super::processes::{Person, PersonProcesses};
-use super::{Password, User, check_lookup, requests};
+use super::requests;
 use crate::bindings::runtime::unstable::logins as wit;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::systemd::{SystemdJob, UnitName};
 use crate::undo::{Extent, ObjectState, PathKind, PathState};
 
 const CRONTAB_DIRECTORIES: [&str; 3] =

@@ -7,8 +7,7 @@
 use host_access::{
     AccessRequest, AssetName, AssetUse, Domain, JOIN, NodePath, Operation, Permission,
 };
-
-use super::{NewUser, UserChange};
+use host_drivers::accounts::{NewUser, UserChange};
 
 pub(crate) fn find_user(name: &str) -> AccessRequest {
     look_up("accounts.find-user", name)

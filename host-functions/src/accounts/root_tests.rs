@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use host_access::{CapabilityRequest, Permissions, PermittedEffect, Sensitivity};
+use host_base::tree::Root;
+use host_drivers::accounts::*;
 
-use super::*;
 use crate::bindings::runtime::host::accounts::{self, Host as _};
 use crate::testing::{TestAttempt, all_permissions, assert_error, effect};
 

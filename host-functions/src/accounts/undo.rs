@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_base::error::HostCallError;
+use host_drivers::accounts::{AccountKind, GroupChange, UserChange, files};
 use rustix::fs::{FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 
-use super::{AccountKind, GroupChange, UserChange, files};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::undo::{Extent, ObjectName, ObjectState, TextOrBytes};
 
 const PASSWD: &str = "/etc/passwd";
@@ -235,7 +235,8 @@ impl HostContext {
             });
         }
         if self.node().root().is_system()
-            && let Some(process) = id.parse().ok().and_then(super::processes::any_of_user)
+            && let Some(process) =
+                id.parse().ok().and_then(host_drivers::accounts::processes::any_of_user)
         {
             return Err(HostCallError::Busy(format!(
                 "process {process} runs as this user; end it, and run the undo again"
@@ -270,8 +271,8 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         let failed = |errno| HostCallError::system(errno, "locking the account files");
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let crate::tree::resolve::PathTarget::Opened { fd, .. } =
-            crate::tree::resolve::open_directory(self.node().root(), b"/etc")?
+        let host_base::tree::resolve::PathTarget::Opened { fd, .. } =
+            host_base::tree::resolve::open_directory(self.node().root(), b"/etc")?
         else {
             return Err(HostCallError::NotFound);
         };

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{AccessRequest, NodePath};
+use host_base::error::HostCallError;
+use host_base::files::CHUNK_BYTES;
+use host_base::files::object::FileKind;
+use host_drivers::archives::entry::MemberContent;
+use host_drivers::archives::listing::{ListedMember, Listing, parse, wit_name};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
 use super::Archive;
 use super::directory::{MembersFingerprint, OpenDirectory};
-use super::entry::MemberContent;
-use super::listing::{ListedMember, Listing, parse, wit_name};
 use crate::bindings::runtime::unstable::archives::{Comparison, Observation};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::files::object::FileKind;
-use crate::files::{CHUNK_BYTES, is_reliable};
+use crate::files::is_reliable;
 
 /// Files whose content is that of the archive, with their metadata from before they were read.
 type SameFiles = BTreeMap<String, Stat>;

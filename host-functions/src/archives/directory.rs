@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, NodePath};
+use host_base::error::HostCallError;
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::ObjectHolder;
+use host_base::tree::resolve::{OPEN_DIRECTORY_FLAGS, is_trusted_directory, is_trusted_owner};
+use host_base::tree::root::Root;
+use host_drivers::archives::listing::parse;
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, ResolveFlags, Stat};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
-use super::listing::parse;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::files::resolved_path::ResolvedPath;
-use crate::tree::ObjectHolder;
-use crate::tree::resolve::{OPEN_DIRECTORY_FLAGS, is_trusted_directory, is_trusted_owner};
-use crate::tree::root::Root;
 
 const CONFINED_RESOLVE_FLAGS: ResolveFlags = ResolveFlags::BENEATH
     .union(ResolveFlags::NO_SYMLINKS)

@@ -1,11 +1,11 @@
 //! Host functions of `archives`.
 
 use host_access::{Attributes, NodePath};
+use host_base::error::HostCallError;
 
 use super::{Archive, requests};
 use crate::bindings::runtime::unstable::archives;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 
 impl archives::Host for HostContext {
     fn compare(
@@ -94,7 +94,9 @@ impl HostContext {
         let top = top.strip_suffix(b"/").unwrap_or(&top);
         let protected = members.find_map(|name| {
             let path = [top, b"/", name.as_bytes()].concat();
-            self.node().protected().find_path(&path, crate::tree::protected::ObjectImpact::InPlace)
+            self.node()
+                .protected()
+                .find_path(&path, host_base::tree::protected::ObjectImpact::InPlace)
         });
         protected.map_or(Ok(()), |what| {
             Err(self.deny(request, host_access::DenialRule::Protected { what }))

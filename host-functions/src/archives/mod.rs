@@ -1,35 +1,24 @@
 //! Unpacks archives into directories of the node, and compares them.
 //!
-//! An archive is untrusted input. `format`, `tar` and `zip` read it as a stream, under the limits
-//! of `meter`. `listing` checks every name and link before anything is written.
+//! [`host_drivers::archives`] reads the formats.
 
 mod compare;
 pub(crate) mod directory;
-mod entry;
-mod format;
 mod host;
-mod layer;
-mod listing;
-mod meter;
 pub(crate) mod requests;
 mod staging;
-mod tar;
 mod unpack;
-mod zip;
 
 #[cfg(test)]
 mod root_tests;
 
-use entry::MemberVisitor;
 use host_access::AssetName;
-pub use layer::unpack_layer;
-use meter::Meter;
+use host_base::error::HostCallError;
+use host_drivers::archives::entry::MemberVisitor;
+use host_drivers::archives::format;
+use host_drivers::archives::meter::Meter;
 
 use crate::context::HostContext;
-use crate::error::HostCallError;
-
-/// Mode of a directory that the archive does not list.
-const DIRECTORY_MODE: u32 = 0o755;
 
 /// Archive of a resource. The WIT describes the fields.
 #[derive(Debug, Clone, PartialEq, Eq)]

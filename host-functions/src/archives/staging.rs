@@ -3,15 +3,15 @@
 
 use std::io::Read as _;
 
+use host_base::error::HostCallError;
+use host_base::files::resolved_path::ResolvedPath;
+use host_drivers::archives::entry::MemberContent;
+use host_drivers::archives::listing::{TOP_DIRECTORY_NAME, parse};
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, Gid, Mode, OFlags, Uid};
 use rustix::io::Errno;
 
 use super::directory::OpenDirectory;
-use super::entry::MemberContent;
-use super::listing::{TOP_DIRECTORY_NAME, parse};
-use crate::error::HostCallError;
-use crate::files::resolved_path::ResolvedPath;
 
 /// Name of the file that lists the members which did not exist before.
 const CREATED_LIST_NAME: &str = "created";
@@ -44,7 +44,7 @@ impl Ownership {
         let (owner, group) = self.ids();
         rustix::fs::fchown(fd, owner, group)?;
         if self.clears_access_lists {
-            crate::files::takeover::remove_named_entries(fd)?;
+            host_base::files::takeover::remove_named_entries(fd)?;
         }
         rustix::fs::fchmod(fd, Mode::from_raw_mode(mode))
     }
@@ -97,7 +97,7 @@ impl StagingDirectory {
         self.files += 1;
         let failed = |errno| HostCallError::system(errno, "writing a staged file");
         let file = self.new_file(&name).map_err(failed)?;
-        let mut buffer = vec![0; crate::files::CHUNK_BYTES];
+        let mut buffer = vec![0; host_base::files::CHUNK_BYTES];
         loop {
             let count = content.fill(&mut buffer)?;
             write_all(&file, &buffer[..count]).map_err(failed)?;

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{AccessRequest, NodePath};
+use host_base::error::HostCallError;
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::inherits_foreign_access_list;
+use host_drivers::archives::DIRECTORY_MODE;
+use host_drivers::archives::listing::{ListedMember, Listing, parse, wit_name};
 use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, FileType, Mode};
 use rustix::io::Errno;
 
+use super::Archive;
 use super::directory::OpenDirectory;
-use super::listing::{ListedMember, Listing, parse, wit_name};
 use super::staging::{Ownership, StagingDirectory, remove_members, remove_top};
-use super::{Archive, DIRECTORY_MODE};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::files::resolved_path::ResolvedPath;
-use crate::files::takeover::inherits_foreign_access_list;
 use crate::undo::Extent;
 
 /// Archive whose files are complete in the staging directory.
@@ -93,7 +94,8 @@ impl HostContext {
         members.iter().try_for_each(|name| parse(name).map(drop))?;
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (Some(resolved), Some(directory)) = (resolved, directory) else { return Ok(()) };
-        let is_top = |name: &&String| name.as_str() == super::listing::TOP_DIRECTORY_NAME;
+        let is_top =
+            |name: &&String| name.as_str() == host_drivers::archives::listing::TOP_DIRECTORY_NAME;
         let innermost_first: BTreeSet<&String> = members.iter().collect();
         self.record_members(path, innermost_first.into_iter().rev())?;
         remove_members(

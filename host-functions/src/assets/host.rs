@@ -4,12 +4,14 @@ use std::io::{self, Read};
 
 use host_access::AssetName;
 use host_access::digest::Digest;
+use host_base::assets::read_error;
+use host_base::error::HostCallError;
+use host_base::files::CHUNK_BYTES;
 
-use super::{read_error, requests};
+use super::requests;
 use crate::bindings::runtime::host::assets;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::files::{CHUNK_BYTES, MAX_READ_BYTES};
+use crate::files::MAX_READ_BYTES;
 
 impl assets::Host for HostContext {
     fn size(&mut self, name: String) -> Result<u64, HostCallError> {

@@ -5,12 +5,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use container_settings::syntax::Mount;
 use host_access::objects::{PRIVILEGED, USE};
 use host_access::{AccessRequest, DenialRule, Domain, KERNEL_DIRECTORIES, is_beneath};
+use host_base::error::HostCallError;
+use host_base::tree::protected::ObjectImpact;
+use host_base::tree::resolve::{self, PathTarget};
+use host_drivers::engines::api::docker_settings;
 use rustix::fs::{FileType, OFlags};
 
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::protected::ObjectImpact;
-use crate::tree::resolve::{self, PathTarget};
 
 /// Directories in which engines keep the variables of containers, besides Docker's `data-root`.
 const SECRET_DIRECTORIES: [&str; 7] = [
@@ -31,7 +32,7 @@ impl HostContext {
         }
         let of_docker = format!(
             "{}/containers",
-            self.docker_settings()["data-root"]
+            docker_settings(self.node().root())["data-root"]
                 .as_str()
                 .unwrap_or("/var/lib/docker")
                 .trim_end_matches('/')
@@ -127,7 +128,7 @@ impl HostContext {
         {
             format!("a container with `{parent}` could replace it with a link")
         } else if container_settings::exposes_node(&real)
-            || self.docker_settings()["data-root"]
+            || docker_settings(self.node().root())["data-root"]
                 .as_str()
                 .is_some_and(|root| std::path::Path::new(root).starts_with(&real))
         {

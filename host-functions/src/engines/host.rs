@@ -6,12 +6,13 @@ use container_settings::syntax::{self, Mount};
 use container_settings::{CreateRequest, Engine, InvalidSetting, Settings};
 use host_access::objects::{PRIVILEGED, USE};
 use host_access::{AccessRequest, Domain, Operation, SecretForm};
+use host_base::error::HostCallError;
+use host_drivers::engines::api::{EngineApi, items};
 use zeroize::Zeroizing;
 
-use super::api::{EngineApi, items};
-use crate::bindings::runtime::unstable::containers::{self as wit, Action};
+use crate::bindings::runtime::unstable::containers as wit;
+use crate::bindings::runtime::unstable::containers::Action;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::processes::MAX_TEXT_BYTES;
 use crate::secrets::text::GuestText;
 use crate::undo::{Extent, ObjectName, UndoAction};
@@ -74,19 +75,24 @@ impl Declaration {
     }
 
     /// Fails with the end of the container's log unless it becomes healthy.
-    fn require_health(&self, api: &EngineApi<'_>, timeout: Duration) -> Result<(), HostCallError> {
+    fn require_health(
+        &self,
+        context: &HostContext,
+        api: &EngineApi<'_>,
+        timeout: Duration,
+    ) -> Result<(), HostCallError> {
         let Some(problem) = api.await_health(&self.settings.name, timeout)? else { return Ok(()) };
         let mut log = api.last_log_lines(&self.settings.name)?;
         // The log may repeat a secret in any form.
         let slots = Vec::from_iter(self.values.iter().flat_map(GuestText::slots));
-        if !slots.is_empty() || !api.context.permissions().grant.builtin {
-            api.context.reveal_text(
+        if !slots.is_empty() || !context.permissions().grant.builtin {
+            context.reveal_text(
                 &self.settings.name,
                 std::mem::replace(&mut log, "`--reveal` shows it".to_owned()),
                 slots,
             );
         }
-        api.context.node().known_secrets().mask(&mut log);
+        context.node().known_secrets().mask(&mut log);
         let end = &log[log.floor_char_boundary(log.len().saturating_sub(500))..];
         Err(api.failure(&format!(
             "the container {problem}; its log: {}",
@@ -128,8 +134,7 @@ impl wit::Host for HostContext {
         if !declaration.values.is_empty() {
             self.secret_usage.count_comparison_of_variables()?;
         }
-        let (settings, api) =
-            (&declaration.settings, EngineApi::new(self, declaration.settings.engine));
+        let (settings, api) = (&declaration.settings, self.engine_api(declaration.settings.engine));
         let Some(reported) = api.container(&settings.name)? else { return Ok(None) };
         let mut inspection = api.inspection(&reported, settings.namespace_owner())?;
         if let Some(image) = &settings.image {
@@ -167,9 +172,9 @@ impl wit::Host for HostContext {
             self.record_action(UndoAction::Refresh { service: object, is_reload: false })?;
         }
         self.mark_change();
-        let api = EngineApi::new(self, settings.engine);
+        let api = self.engine_api(settings.engine);
         let require_health =
-            |()| declaration.require_health(&api, Duration::from_secs(start_timeout.into()));
+            |()| declaration.require_health(self, &api, Duration::from_secs(start_timeout.into()));
         match action {
             Action::Replace => {
                 let image = settings
@@ -216,7 +221,7 @@ impl wit::Host for HostContext {
         )?;
         let password = self.resolve_text(&password)?;
         let check = |engine| {
-            EngineApi::new(self, engine).check_login(
+            self.engine_api(engine).check_login(
                 &registry,
                 &username,
                 &String::from_utf8_lossy(&password),
@@ -228,6 +233,19 @@ impl wit::Host for HostContext {
                 result => result,
             },
             result => result,
+        }
+    }
+}
+
+impl HostContext {
+    pub(crate) fn engine_api(&self, engine: Engine) -> EngineApi<'_> {
+        let node = self.node();
+        EngineApi {
+            root: node.root(),
+            runner: node.runner(),
+            known_secrets: node.known_secrets(),
+            deadline: self.deadline(),
+            engine,
         }
     }
 }

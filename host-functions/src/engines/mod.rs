@@ -1,13 +1,4 @@
-//! Containers of Docker and podman.
-//!
-//! The socket of an engine is as good as root, so no guest speaks to it. A guest passes settings, which `access` checks against
-//! the policy, and the host makes the requests.
+//! The WIT functions of `containers`. They authorise each call, and leave the work to [`host_drivers::engines`].
 
 mod access;
-mod api;
-mod client;
 mod host;
-mod lifecycle;
-
-pub(crate) use api::EngineApi;
-pub(crate) use lifecycle::ContainerState;

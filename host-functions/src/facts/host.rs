@@ -6,6 +6,7 @@ use serde_json::Value as Json;
 use super::requests;
 use crate::bindings::runtime::host::facts;
 use crate::context::HostContext;
+use crate::context::into_trap;
 use crate::trace::Call;
 
 /// Maximum size of a fact name in the audit trail, in bytes.
@@ -15,8 +16,7 @@ impl facts::Host for HostContext {
     fn get(&mut self, name: String) -> wasmtime::Result<Option<String>> {
         let display_name: String = truncate(&name, MAX_FACT_NAME_BYTES);
         // The WIT function has no error type, so a refusal traps.
-        self.authorize(&requests::get(&display_name))
-            .map_err(crate::error::HostCallError::into_trap)?;
+        self.authorize(&requests::get(&display_name)).map_err(into_trap)?;
         let found = self.node().facts().get(name.split('.')).as_ref().map(Json::to_string);
         if name.len() <= MAX_FACT_NAME_BYTES {
             self.trace_answer(&found, || Call::Fact { name });

@@ -7,14 +7,13 @@
 //! by a plain rename. Readers still see one step, but a change by another process in between is
 //! lost.
 
+use host_base::error::HostCallError;
+use host_base::files::object::{LastObservation, MatchLevel};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::identity::{FileIdentity, StatFingerprint};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
-
-use super::object::{LastObservation, MatchLevel};
-use super::resolved_path::ResolvedPath;
-use crate::error::HostCallError;
-use crate::tree::identity::{FileIdentity, StatFingerprint};
 
 /// Maximum number of attempts to undo an exchange while another process keeps replacing the
 /// target.

@@ -1,21 +1,21 @@
 //! Sets owner, group and mode. Works on open objects, never on a path that could have changed.
 
 use host_access::{AccessRequest, Attributes, DenialRule};
+use host_base::error::HostCallError;
+use host_base::files::extended::ExtendedAttributes;
+use host_base::files::labels::Label;
+use host_base::files::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
+use host_base::files::proc_link::ProcLink;
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::{clear_access_lists, is_takeover, label_closed_directory};
+use host_base::tree::identity::{FileIdentity, StatFingerprint};
+use host_base::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
 use super::atomic_replace::changed_error;
-use super::extended::ExtendedAttributes;
-use super::labels::Label;
-use super::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
-use super::proc_link::ProcLink;
-use super::resolved_path::ResolvedPath;
-use super::takeover::{clear_access_lists, is_takeover, label_closed_directory};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::identity::{FileIdentity, StatFingerprint};
-use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use crate::undo::Extent;
 
 const STICKY_BIT: u32 = 0o1000;

@@ -12,6 +12,12 @@
 
 use host_access::paths::{backup_count, backup_name};
 use host_access::{AccessRequest, Attributes, NodePath};
+use host_base::error::HostCallError;
+use host_base::files::extended::CAPABILITY;
+use host_base::files::object::{LastObservation, MatchLevel, SET_ID_BITS};
+use host_base::files::proc_link::ProcLink;
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::identity::{FileIdentity, StatFingerprint};
 use rustix::fd::AsFd as _;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
@@ -19,15 +25,9 @@ use rustix::io::Errno;
 use super::atomic_replace::{changed_error, remove_name, rename};
 use super::attributes::set_attributes_on_fd;
 use super::copy::copy_file;
-use super::extended::CAPABILITY;
-use super::object::{LastObservation, MatchLevel, SET_ID_BITS};
-use super::proc_link::ProcLink;
 use super::requests;
-use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::identity::{FileIdentity, StatFingerprint};
 use crate::undo::Extent;
 
 impl HostContext {

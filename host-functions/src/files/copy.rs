@@ -5,17 +5,17 @@ use std::time::Instant;
 
 use host_access::AssetName;
 use host_access::digest::Digest;
+use host_base::assets::{AssetSource, read_error};
+use host_base::error::{HostCallError, check_deadline};
+use host_base::files::CHUNK_BYTES;
+use host_base::files::resolved_path::ResolvedPath;
 use rustix::fd::BorrowedFd;
 use rustix::fs::Stat;
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
 use super::observe::open_file;
-use super::resolved_path::ResolvedPath;
-use super::{CHUNK_BYTES, FileContent, MIN_CHUNK_BYTES};
-use crate::assets::{AssetSource, read_error};
-use crate::context::check_deadline;
-use crate::error::HostCallError;
+use super::{FileContent, MIN_CHUNK_BYTES};
 
 pub(super) fn copy_content(
     resolved: &ResolvedPath,

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use host_access::text::needs_escape;
 use host_access::{Phase, Sensitivity};
+use host_base::error::HostCallError;
 use sha2::{Digest, Sha256};
 use similar::TextDiff as LineDiff;
 use wasmtime::component::Resource;
@@ -17,8 +18,7 @@ use super::secret_files::has_private_key;
 use super::{FileContent, FileHandle, MAX_READ_BYTES, requests};
 use crate::bindings::runtime::host::assets;
 use crate::bindings::runtime::host::files::{Detail as WitDetail, HostObject, Kind as WitKind};
-use crate::context::HostContext;
-use crate::error::HostCallError;
+use crate::context::{HostContext, handle_error};
 use crate::logins::lists_keys_or_rules;
 use crate::undo::{Extent, ObjectState};
 
@@ -92,7 +92,7 @@ fn difference(
     };
     let object = context.open(path.to_vec())?;
     let before = read_current_object(context, &object);
-    context.table.delete(object)?;
+    context.table.delete(object).map_err(handle_error)?;
     let (before_size, before, context_lines) = match before? {
         CurrentObject::File { size, content, is_public } => {
             (size, content, if is_public { CONTEXT_LINES } else { 0 })

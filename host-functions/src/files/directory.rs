@@ -2,20 +2,20 @@
 
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, Attributes, NodePath};
+use host_base::error::HostCallError;
+use host_base::files::new_mode::mode_of_new;
+use host_base::files::object::FileHandle;
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::{clear_access_lists, inherits_foreign_access_list};
+use host_base::tree::resolve::{self, OPEN_DIRECTORY_FLAGS, PathTarget};
 use rustix::fd::AsFd as _;
 use rustix::fs::Mode;
 use rustix::io::Errno;
 
 use super::atomic_replace::{StagedObject, staging_name_taken_error};
 use super::attributes::set_attributes_on_fd;
-use super::new_mode::mode_of_new;
-use super::object::FileHandle;
 use super::requests;
-use super::resolved_path::ResolvedPath;
-use super::takeover::{clear_access_lists, inherits_foreign_access_list};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::resolve::{self, OPEN_DIRECTORY_FLAGS, PathTarget};
 use crate::undo::Extent;
 
 /// Mode that programs pass to `mkdir`, before the umask applies.

@@ -4,6 +4,7 @@
 //! touch the node.
 
 use host_access::{Attributes, NodePath, Permission};
+use host_base::error::HostCallError;
 use wasmtime::component::Resource;
 
 use super::permissions::{PermissionChange, PermissionDifferences};
@@ -11,8 +12,7 @@ use super::symlink::check_target;
 use super::{Detail, FileContent, FileHandle, Observation, Staged, requests};
 use crate::bindings::runtime::host::files;
 use crate::bindings::runtime::unstable::{backups, permissions};
-use crate::context::HostContext;
-use crate::error::HostCallError;
+use crate::context::{HostContext, handle_error};
 use crate::trace::Call;
 
 impl files::Host for HostContext {
@@ -30,7 +30,8 @@ impl files::Host for HostContext {
 
 impl backups::Host for HostContext {
     fn commit_keeping(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
-        let request = requests::commit_keeping(&self.table.get(&staged)?.path);
+        let request =
+            requests::commit_keeping(&self.table.get(&staged).map_err(handle_error)?.path);
         self.authorize(&request)?;
         self.run_commit(&staged, |context, staged| context.commit_staged_keeping(&request, staged))
     }
@@ -81,7 +82,7 @@ impl TryFrom<permissions::Permissions> for PermissionChange {
 impl files::HostObject for HostContext {
     fn open(&mut self, path: Vec<u8>) -> Result<Resource<FileHandle>, HostCallError> {
         let object = self.open_traced(path)?;
-        Ok(self.table.push(object)?)
+        self.table.push(object).map_err(handle_error)
     }
 
     fn observe(
@@ -128,7 +129,7 @@ impl files::HostObject for HostContext {
         let request = requests::stage(&object.path, &content, attributes);
         self.authorize(&request)?;
         let staged = self.stage_file(&request, &object, &content, attributes)?;
-        Ok(self.table.push(staged)?)
+        self.table.push(staged).map_err(handle_error)
     }
 
     fn write_in_place(
@@ -207,20 +208,20 @@ impl files::HostObject for HostContext {
     }
 
     fn drop(&mut self, object: Resource<FileHandle>) -> wasmtime::Result<()> {
-        self.table.delete(object)?;
+        self.table.delete(object).map_err(handle_error)?;
         Ok(())
     }
 }
 
 impl files::HostStaged for HostContext {
     fn commit(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
-        let request = requests::commit(&self.table.get(&staged)?.path);
+        let request = requests::commit(&self.table.get(&staged).map_err(handle_error)?.path);
         self.authorize(&request)?;
         self.run_commit(&staged, |context, staged| context.commit_staged(&request, staged))
     }
 
     fn drop(&mut self, staged: Resource<Staged>) -> wasmtime::Result<()> {
-        let undone = self.table.delete(staged)?.undo();
+        let undone = self.table.delete(staged).map_err(handle_error)?.undo();
         // Removing the staged file restores the old state, unless something else has changed
         // since.
         if let Some((before, changes)) = undone
@@ -307,7 +308,7 @@ impl HostContext {
 impl HostContext {
     /// Returns a copy of the handle, which shares the observed state with the original.
     fn object(&self, object: &Resource<FileHandle>) -> Result<FileHandle, HostCallError> {
-        let FileHandle { path, last_observation } = self.table.get(object)?;
+        let FileHandle { path, last_observation } = self.table.get(object).map_err(handle_error)?;
         Ok(FileHandle { path: path.clone(), last_observation: last_observation.clone() })
     }
 
@@ -321,7 +322,7 @@ impl HostContext {
         let mut table = std::mem::take(&mut self.table);
         let result = table
             .get_mut(staged)
-            .map_err(Into::into)
+            .map_err(handle_error)
             .and_then(|staged| self.commit_with(staged, commit));
         self.table = table;
         result

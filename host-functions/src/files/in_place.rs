@@ -6,6 +6,14 @@
 //! of old and new content. The next run detects this and writes the file again.
 
 use host_access::{AccessRequest, Attributes, DenialRule};
+use host_base::error::HostCallError;
+use host_base::files::extended::{Capabilities, ExtendedAttributes};
+use host_base::files::labels::Label;
+use host_base::files::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::identity::FileIdentity;
+use host_base::tree::protected;
+use host_base::tree::resolve::is_trusted_owner;
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{FallocateFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
@@ -13,15 +21,7 @@ use rustix::io::Errno;
 use super::FileContent;
 use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
 use super::copy::{copy_content, each_chunk};
-use super::extended::{Capabilities, ExtendedAttributes};
-use super::labels::Label;
-use super::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
-use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::identity::FileIdentity;
-use crate::tree::protected;
-use crate::tree::resolve::is_trusted_owner;
 use crate::undo::Extent;
 
 /// File that is about to be written.

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::{DenialRule, PathPattern, Phase};
+use host_base::error::HostCallError;
+use host_base::files::object::{Detail, FileKind, MatchLevel, Observation};
 
-use super::object::{Detail, FileKind, MatchLevel, Observation};
 use super::secret_files::has_private_key;
 use super::{MAX_READ_BYTES, requests};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::node::Node;
 
 const TIMEOUT: Duration = Duration::from_secs(60);

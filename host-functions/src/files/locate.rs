@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, DenialRule, NodePath, join, paths};
+use host_base::error::HostCallError;
+use host_base::files::resolved_path::{CheckedDirectory, ResolvedPath};
+use host_base::tree::identity::{DirectoryIdentity, FileIdentity};
+use host_base::tree::protected::ObjectImpact;
+use host_base::tree::registry::ObjectHolder;
+use host_base::tree::resolve::{self, PathTarget};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
-use super::resolved_path::{CheckedDirectory, ResolvedPath};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::identity::{DirectoryIdentity, FileIdentity};
-use crate::tree::protected::ObjectImpact;
-use crate::tree::registry::ObjectHolder;
-use crate::tree::resolve::{self, PathTarget};
 
 /// Result of resolving a path.
 #[derive(Debug)]

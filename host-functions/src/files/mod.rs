@@ -13,49 +13,40 @@ mod atomic_replace;
 pub(crate) mod attributes;
 mod backups;
 mod copy;
-mod denied_objects;
 pub mod diff;
 mod directory;
-mod extended;
 mod host;
 mod in_place;
 mod inspect;
 mod known_content;
-pub(crate) mod labels;
 pub(crate) mod locate;
-mod new_mode;
 mod node_source;
-pub(crate) mod object;
 mod observe;
 mod permissions;
-mod proc_link;
 mod remove;
 pub(crate) mod requests;
-pub(crate) mod resolved_path;
 mod restore;
 mod secret_files;
 mod stage;
 pub(crate) mod staged;
 mod symlink;
-pub(crate) mod takeover;
 mod tree;
 mod undo;
 
 #[cfg(test)]
 mod root_tests;
 
-pub(crate) use denied_objects::DeniedObjects;
+pub(crate) use host_base::files::denied_objects::DeniedObjects;
+pub use host_base::files::object::{
+    ContentName, Detail, FileContent, FileHandle, FileKind, Observation, Obstacles,
+};
 pub use inspect::{InspectedObject, inspect};
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;
-pub use object::{ContentName, Detail, FileContent, FileHandle, FileKind, Observation, Obstacles};
 pub(crate) use secret_files::has_private_key;
 pub use staged::Staged;
 
-pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
-
-/// Number of bytes read or written between two checks of the deadline.
-pub(crate) const CHUNK_BYTES: usize = 256 * 1024;
+pub use host_base::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 
 /// Minimum size of a buffer, in bytes. Most files are small, and clearing a large buffer takes
 /// longer than reading them.

@@ -8,18 +8,18 @@ use host_access::digest::Digest;
 use host_access::{
     AccessRequest, AssetName, DenialRule, NodePath, SecretLimit, Sensitivity, split,
 };
+use host_base::assets::AssetSource;
+use host_base::error::HostCallError;
+use host_base::tree::resolve::{self, PathTarget};
+use host_base::tree::secret_files::SecretFile;
 use rustix::fs::OFlags;
 use zeroize::Zeroizing;
 
 use super::observe::digest_of;
 use super::undo::open_existing_file;
 use super::{FileKind, requests};
-use crate::assets::AssetSource;
 use crate::bindings::runtime::unstable::copies;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::resolve::{self, PathTarget};
-use crate::tree::secret_files::SecretFile;
 
 /// A sensitive asset is held in memory.
 const MAX_PRIVATE_BYTES: u64 = 64 << 20;

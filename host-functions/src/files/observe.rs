@@ -1,25 +1,31 @@
 //! Reads metadata, digests and content of objects.
 
+use std::collections::HashSet;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Instant, SystemTime};
 
 use host_access::digest::Digest;
 use host_access::{AccessRequest, AssetName};
+use host_base::error::{HostCallError, check_deadline};
+use host_base::files::CHUNK_BYTES;
+use host_base::files::extended::ExtendedAttributes;
+use host_base::files::object::{
+    ContentName, FileHandle, FileKind, LastObservation, Observation, Obstacles,
+};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::identity::{FileIdentity, StatFingerprint};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
-use super::extended::ExtendedAttributes;
 use super::known_content::KnownContent;
 use super::locate::PathLookup;
-use super::object::{ContentName, FileHandle, FileKind, LastObservation, Observation, Obstacles};
-use super::resolved_path::ResolvedPath;
 use super::undo::open_existing_file;
-use super::{CHUNK_BYTES, Detail, MAX_READ_BYTES, MIN_CHUNK_BYTES};
-use crate::context::{HostContext, check_deadline};
-use crate::error::HostCallError;
+use super::{Detail, MAX_READ_BYTES, MIN_CHUNK_BYTES};
+use crate::context::HostContext;
+use crate::node::Node;
 use crate::trace::UnconcealedFile;
-use crate::tree::identity::{FileIdentity, StatFingerprint};
 
 /// Maximum number of attempts to read a file that keeps changing.
 const MAX_READ_ATTEMPTS: u32 = 3;
@@ -85,7 +91,8 @@ impl HostContext {
         let secret = self.find_secret_mark(resolved, stat);
         let is_concealed = self.permissions().conceals_content();
         let has_access_list = secret.is_some()
-            && handle()?.is_some_and(|(file, _)| super::takeover::has_named_entries(file));
+            && handle()?
+                .is_some_and(|(file, _)| host_base::files::takeover::has_named_entries(file));
         let mut file = UnconcealedFile {
             size: found.size,
             digest: None,
@@ -295,4 +302,22 @@ fn read_at(
     }
     bytes.truncate(filled);
     Ok(bytes)
+}
+
+#[derive(Default)]
+struct FilesRead(Mutex<HashSet<FileIdentity>>);
+
+impl Node {
+    /// Returns the number of files whose content a function of `files` has read or hashed.
+    pub fn files_read(&self) -> usize {
+        self.state(FilesRead::default).0.lock().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
+    pub(crate) fn record_file_read(&self, file: &Stat) {
+        self.state(FilesRead::default)
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(FileIdentity::of(file));
+    }
 }

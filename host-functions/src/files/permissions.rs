@@ -5,15 +5,15 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use host_access::{AccessRequest, Attributes, NodePath};
+use host_base::error::HostCallError;
+use host_base::files::object::{FileKind, SET_ID_BITS};
+use host_base::files::resolved_path::ResolvedPath;
 use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, Stat};
 
 use super::attributes::{recorded_extent, set_attributes_on_fd, with_defaults_from_stat};
-use super::object::{FileKind, SET_ID_BITS};
-use super::resolved_path::ResolvedPath;
 use crate::archives::directory::OpenDirectory;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 
 /// Maximum number of names that a comparison returns.
 const MAX_REPORTED_NAMES: usize = 100;

@@ -1,16 +1,16 @@
 //! Removes objects, and files that an interrupted run staged.
 
 use host_access::{AccessRequest, NodePath};
+use host_base::error::HostCallError;
+use host_base::files::object::{FileHandle, FileKind, LastObservation, MatchLevel};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::identity::FileIdentity;
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Stat};
 use rustix::io::Errno;
 
-use super::object::{FileHandle, FileKind, LastObservation, MatchLevel};
-use super::resolved_path::ResolvedPath;
 use super::{atomic_replace, requests, tree};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::identity::FileIdentity;
 use crate::undo::Extent;
 
 impl HostContext {

@@ -13,21 +13,23 @@ use host_access::{
     Access, AssetName, Attributes, CapabilityRequest, DenialRule, Grant, IntentGate, ModuleLabel,
     NodePath, PATH, PathPattern, Permissions, PermittedEffect, Phase,
 };
+use host_base::assets::{AssetSource, NoAssets};
+use host_base::error::HostCallError;
+use host_base::files::extended::{ACCESS_LIST, ExtendedAttributes};
+use host_base::files::object::{
+    FileContent, FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS,
+};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::names_accounts;
 use rustix::fd::{AsFd as _, BorrowedFd};
 use rustix::fs::Stat;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use super::attributes::{reopen, set_attributes_on_fd};
-use super::extended::{ACCESS_LIST, ExtendedAttributes};
-use super::object::{FileContent, FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
-use super::resolved_path::ResolvedPath;
-use super::takeover::names_accounts;
 use super::undo::{failed, parents_of};
 use super::{SecretFile, requests};
-use crate::assets::{AssetSource, NoAssets};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::node::Node;
 use crate::undo::{Extent, ObjectState, ParentState, PathKind, PathState};
 
@@ -300,7 +302,7 @@ impl HostContext {
     ) -> Result<FileContent, HostCallError> {
         let digest_with = |key: &str| {
             let digest = File::open(&copy).and_then(|file| {
-                crate::undo::recorder::hash(&file, Sha256::new_with_prefix(key), |_| {})
+                host_base::undo_log::hash(&file, Sha256::new_with_prefix(key), |_| {})
             });
             digest.map_err(|error| failed(resolved, "reading the old content of", &error))
         };

@@ -8,19 +8,19 @@ use std::sync::Arc;
 use host_access::{
     Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, split,
 };
+use host_base::error::HostCallError;
+use host_base::files::labels::Label;
+use host_base::files::object::{ContentName, FileContent, FileKind, Observation};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::has_named_entries;
+use host_base::tree::resolve::{OPEN_DIRECTORY_FLAGS, PathTarget, open_directory};
+use host_base::tree::secret_files::SecretFile;
+use host_drivers::accounts::AccountKind;
 use rustix::fd::BorrowedFd;
 use rustix::fs::{Dir, FileType, Mode, Stat};
 
 use super::attributes::ownership;
-use super::labels::Label;
-use super::object::{ContentName, FileContent, FileKind, Observation};
-use super::resolved_path::ResolvedPath;
-use super::takeover::has_named_entries;
-use crate::accounts::AccountKind;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::resolve::{OPEN_DIRECTORY_FLAGS, PathTarget, open_directory};
-use crate::tree::secret_files::SecretFile;
 
 /// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or
 /// in a JSON string.

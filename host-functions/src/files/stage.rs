@@ -1,6 +1,12 @@
 //! Stages a complete new file next to its target, and commits it.
 
 use host_access::{AccessRequest, AssetName, Attributes};
+use host_base::error::HostCallError;
+use host_base::files::extended::{ACCESS_LIST, CAPABILITY, ExtendedAttributes};
+use host_base::files::new_mode::mode_of_new;
+use host_base::files::object::{FileHandle, FileKind, MatchLevel};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::{clear_access_lists, inherits_foreign_access_list, is_takeover};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{Mode, OFlags, Stat};
 use rustix::io::Errno;
@@ -10,15 +16,9 @@ use super::atomic_replace::{StagedObject, staging_name_taken_error};
 use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
 use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;
-use super::extended::{ACCESS_LIST, CAPABILITY, ExtendedAttributes};
 use super::locate::PathLookup;
-use super::new_mode::mode_of_new;
-use super::object::{FileHandle, FileKind, MatchLevel};
-use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
-use super::takeover::{clear_access_lists, inherits_foreign_access_list, is_takeover};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::log::Level;
 use crate::undo::Extent;
 
@@ -308,7 +308,7 @@ impl HostContext {
     pub(crate) fn staging_name(&self) -> Result<&str, HostCallError> {
         let missing =
             || HostCallError::Other("the host has no staging name for this operation".to_owned());
-        self.staging().map(crate::tree::staging::StagingName::as_str).ok_or_else(missing)
+        self.staging().map(host_base::tree::staging::StagingName::as_str).ok_or_else(missing)
     }
 
     /// Implements `staged.commit`. The caller has authorized the request.

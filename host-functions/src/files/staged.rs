@@ -1,12 +1,12 @@
 //! New file next to its target, before the commit.
 
 use host_access::NodePath;
+use host_base::error::HostCallError;
+use host_base::files::object::{LastObservation, SharedObservation};
+use host_base::tree::identity::StatFingerprint;
 use rustix::fd::OwnedFd;
 
 use super::atomic_replace::StagedObject;
-use super::object::{LastObservation, SharedObservation};
-use crate::error::HostCallError;
-use crate::tree::identity::StatFingerprint;
 
 /// File that is written but not yet in place. Dropping it without a commit removes it.
 #[derive(Debug)]

@@ -3,17 +3,16 @@
 
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, Attributes, MAX_PATH_BYTES};
+use host_base::error::HostCallError;
+use host_base::files::object::{FileHandle, FileKind, MatchLevel};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::resolve::{self, PathTarget};
 use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::atomic_replace::{StagedObject, staging_name_taken_error};
 use super::attributes::{chown_handle, with_defaults_from_stat};
-use super::object::{FileHandle, FileKind, MatchLevel};
-use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::resolve;
-use crate::tree::resolve::PathTarget;
 use crate::undo::Extent;
 
 impl HostContext {

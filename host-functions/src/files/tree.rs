@@ -8,17 +8,17 @@
 use std::ffi::CString;
 
 use host_access::{AccessRequest, DenialRule};
+use host_base::error::HostCallError;
+use host_base::files::object::{FileHandle, FileKind};
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::tree::identity::FileIdentity;
+use host_base::tree::protected::{ObjectImpact, is_on_kernel_file_system};
+use host_base::tree::resolve::OPEN_DIRECTORY_FLAGS;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, ResolveFlags};
 use rustix::io::Errno;
 
-use super::object::{FileHandle, FileKind};
-use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::identity::FileIdentity;
-use crate::tree::protected::{ObjectImpact, is_on_kernel_file_system};
-use crate::tree::resolve::OPEN_DIRECTORY_FLAGS;
 
 /// Maximum depth of a directory tree to remove. Each level keeps one file descriptor open.
 const MAX_DEPTH: usize = 128;

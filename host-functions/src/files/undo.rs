@@ -7,22 +7,22 @@ use std::sync::Arc;
 
 use host_access::text::escape_bytes;
 use host_access::{join, split};
+use host_base::error::HostCallError;
+use host_base::files::extended::ExtendedAttributes;
+use host_base::files::labels::Label;
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::access_list;
+use host_base::tree::identity::birth_time;
+use host_base::tree::resolve::{PathTarget, entries, open_directory};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
-use super::extended::ExtendedAttributes;
-use super::labels::Label;
 use super::observe::open_file;
-use super::resolved_path::ResolvedPath;
 use super::restore::STAGING_NAME;
 use super::secret_files::has_private_key;
-use super::takeover::access_list;
 use super::{MAX_READ_BYTES, SecretFile, diff};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::identity::birth_time;
-use crate::tree::resolve::{PathTarget, entries, open_directory};
 use crate::undo::{Extent, ObjectName, ObjectState, ParentState, PathKind, PathState, TextOrBytes};
 
 /// Maximum size of a file that gets a digest for [`Extent::Digest`], unless it is a program, in bytes. A new owner for a

@@ -2,13 +2,13 @@
 
 use host_access::objects::http::overrides_method;
 use host_access::{HttpTarget, NodePath};
+use host_base::error::HostCallError;
 use ureq::http::HeaderName;
 
 use super::{HttpRequest, MAX_BODY_BYTES, requests};
 use crate::bindings::runtime::host::http as wit;
 use crate::context::HostContext;
 use crate::contract::supported;
-use crate::error::HostCallError;
 use crate::processes::MAX_TEXT_BYTES;
 use crate::secrets::text::GuestText;
 use crate::undo::UndoAction;

@@ -3,7 +3,6 @@
 
 mod host;
 pub(crate) mod requests;
-pub(crate) mod transport;
 pub(crate) mod undo;
 
 use std::fs::File;
@@ -13,6 +12,11 @@ use std::sync::Arc;
 use host_access::objects::http::UNIX_ORIGIN;
 use host_access::text::escape;
 use host_access::{AccessRequest, DenialRule, HttpTarget, NodePath};
+use host_base::error::HostCallError;
+use host_base::known_secrets::MIN_SECRET_BYTES;
+use host_base::tcp_server::TcpServer;
+use host_base::tree::resolve::{self, PathTarget};
+use host_drivers::transport::{FixedAddresses, UnixConnector};
 use memchr::memmem;
 use rustix::fs::OFlags;
 use ureq::http::{HeaderName, HeaderValue, Request};
@@ -20,15 +24,10 @@ use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_p
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Error};
 
-use self::transport::{FixedAddresses, UnixConnector};
 use crate::bindings::runtime::host::http::Response;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::known_secrets::MIN_SECRET_BYTES;
 use crate::network::another_root_error;
 use crate::secrets::text::GuestText;
-use crate::tcp_server::TcpServer;
-use crate::tree::resolve::{self, PathTarget};
 
 /// Maximum size of a response's body, in bytes.
 const MAX_BODY_BYTES: u32 = 4 << 20;

@@ -1,12 +1,12 @@
 //! Requests that take back a change on a server.
 
 use host_access::{Grant, HttpTarget, NodePath};
+use host_base::error::HostCallError;
 use serde::{Deserialize, Serialize};
 
 use super::{HttpRequest, MAX_BODY_BYTES, requests};
 use crate::bindings::runtime::host::http as wit;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::secrets::text::GuestText;
 use crate::undo::RecordedModule;
 

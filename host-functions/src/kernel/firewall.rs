@@ -1,9 +1,11 @@
 //! Tables of the firewall, read and replaced with the system's `nft`.
 
+use host_base::error::HostCallError;
+use host_drivers::packages::tools::{ToolInvocation, ToolMode, ToolOutput, Tools as _};
+
 use crate::context::HostContext;
-use crate::error::HostCallError;
+use crate::node::Node;
 use crate::packages::host::tools;
-use crate::packages::tools::{ToolInvocation, ToolMode, ToolOutput, Tools as _};
 
 /// Maximum size of the rules, in bytes.
 const MAX_RULES_BYTES: usize = 100 << 10;
@@ -191,6 +193,20 @@ fn without_live_elements<'t>(lines: &[&'t str]) -> Vec<&'t str> {
         }
     }
     static_lines
+}
+
+#[derive(Default)]
+struct FirewallDeclarations(std::sync::OnceLock<Vec<String>>);
+
+impl Node {
+    /// Sets the answer of `kernel.firewall-declarations`. Only the first call has an effect.
+    pub fn set_firewall_declarations(&self, desired_states: Vec<String>) {
+        let _ = self.state(FirewallDeclarations::default).0.set(desired_states);
+    }
+
+    pub(crate) fn firewall_declarations(&self) -> Vec<String> {
+        self.state(FirewallDeclarations::default).0.get().cloned().unwrap_or_default()
+    }
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Host functions of `kernel`.
 
 use host_access::NodePath;
+use host_base::error::HostCallError;
 
 use super::{ParameterName, firewall, mounts, requests};
 use crate::bindings::runtime::unstable::kernel;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::trace::Call;
 use crate::undo::{Extent, ObjectName};
 

@@ -12,7 +12,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
 use std::path::PathBuf;
 
-use crate::error::HostCallError;
+use host_base::error::HostCallError;
 
 pub(crate) const MOUNT: &str = "/usr/bin/mount";
 pub(crate) const UNMOUNT: &str = "/usr/bin/umount";

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use host_access::paths::is_kernel_path;
 use host_access::{AccessRequest, DenialRule, NodePath, is_beneath, join};
+use host_base::error::HostCallError;
+use host_base::tree::protected::ObjectImpact;
+use host_base::tree::resolve::{self, PathTarget};
+use host_drivers::facts::mounts::{Mount, read};
 use rustix::fs::{FileType, OFlags};
 
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::facts::mounts::{Mount, read};
-use crate::tree::protected::ObjectImpact;
-use crate::tree::resolve::{self, PathTarget};
 
 /// Directories with a link for each block device, by the tag in `/etc/fstab`.
 const DEVICE_TAG_DIRECTORIES: [(&str, &str); 4] = [

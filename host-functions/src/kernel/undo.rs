@@ -1,12 +1,12 @@
 //! Reads and restores parameters and mounts, for an [undo](crate::undo).
 
 use host_access::text::with_output;
+use host_base::error::HostCallError;
+use host_base::native::ProcessStatus;
+use host_drivers::facts::mounts::{self, Mount};
 
 use super::{MOUNT, ParameterName, UNMOUNT};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::facts::mounts::{self, Mount};
-use crate::processes::native::ProcessStatus;
 use crate::undo::ObjectState;
 
 /// Flags that a remount keeps unless it names their opposite.

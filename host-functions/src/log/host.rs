@@ -1,9 +1,10 @@
 //! Host functions of `log`.
 
+use host_base::error::HostCallError;
+
 use super::{Level, Panic, WITHHELD_MESSAGE, requests};
 use crate::bindings::runtime::host::log;
-use crate::context::HostContext;
-use crate::error::HostCallError;
+use crate::context::{HostContext, into_trap};
 
 impl log::Host for HostContext {
     fn write(&mut self, level: log::Level, message: String) -> wasmtime::Result<()> {
@@ -12,7 +13,7 @@ impl log::Host for HostContext {
         // worth keeping.
         match self.authorize(&requests::write()) {
             Ok(()) | Err(HostCallError::Deadline) => {}
-            Err(error) => return Err(error.into_trap()),
+            Err(error) => return Err(into_trap(error)),
         }
         let mut message = if self.has_read_secret { WITHHELD_MESSAGE.to_owned() } else { message };
         self.node().known_secrets().mask(&mut message);
@@ -34,7 +35,7 @@ impl log::Host for HostContext {
                 Err(Panic(if self.has_read_secret { WITHHELD_MESSAGE.to_owned() } else { message })
                     .into())
             }
-            Err(error) => Err(error.into_trap()),
+            Err(error) => Err(into_trap(error)),
         }
     }
 }

@@ -2,11 +2,12 @@
 
 use host_access::AccessRequest;
 use host_access::text::{escape, truncate};
+use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use host_drivers::openrc::{OpenrcChange, OpenrcError, OpenrcState, Service, ServiceName};
 
-use super::{OpenrcChange, OpenrcError, OpenrcState, Service, ServiceName, requests};
+use super::requests;
 use crate::bindings::runtime::unstable::openrc as wit;
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.

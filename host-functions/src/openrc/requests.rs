@@ -1,8 +1,7 @@
 //! Permissions for the functions of `openrc`: the same as for the systemd unit of that name.
 
 use host_access::{AccessRequest, Domain, Operation};
-
-use super::ServiceName;
+use host_drivers::openrc::ServiceName;
 
 pub(crate) fn status(service: &ServiceName) -> AccessRequest {
     AccessRequest::new("openrc.status", Operation::Content, service).needs_object(

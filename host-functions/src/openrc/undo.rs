@@ -1,9 +1,10 @@
 //! Reads and restores the state of a service, for an [undo](crate::undo).
 
+use host_base::error::HostCallError;
+use host_drivers::openrc::{OpenrcChange, OpenrcState};
+
 use super::host::{service_name, to_host_error};
-use super::{OpenrcChange, OpenrcState};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::undo::ServiceState;
 
 impl HostContext {

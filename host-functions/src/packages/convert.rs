@@ -2,23 +2,13 @@
 
 use std::cmp::Ordering;
 
-use super::{
+use host_base::error::HostCallError;
+use host_drivers::packages::{
     ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
     Transaction,
 };
+
 use crate::bindings::runtime::host::packages;
-use crate::error::HostCallError;
-
-impl TryFrom<packages::Manager> for PackageManager {
-    type Error = HostCallError;
-
-    fn try_from(name: packages::Manager) -> Result<Self, HostCallError> {
-        let known = Self::ALL.into_iter().find(|manager| manager.name() == name);
-        known.ok_or_else(|| {
-            HostCallError::Unsupported("this program does not know the package manager".to_owned())
-        })
-    }
-}
 
 impl From<packages::Subject> for PackageName {
     fn from(packages::Subject { name, architecture, .. }: packages::Subject) -> Self {

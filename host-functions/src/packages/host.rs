@@ -5,22 +5,22 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use host_access::{AccessRequest, AssetName, DenialRule, Phase};
-
-use super::batch::BatchTicket;
-use super::cache::{LockOutcome, PackageReading};
-use super::declared::transaction_of;
-use super::driver::PackageFile;
-use super::files::StagedPackageFile;
-use super::table::architecture_matches;
-use super::tools::NodeTools;
-use super::transaction::{self, TransactionJob, check_subject};
-use super::{
+use host_base::error::HostCallError;
+use host_drivers::packages::batch::{self, BatchTicket};
+use host_drivers::packages::cache::{LockOutcome, PackageReading};
+use host_drivers::packages::declared::transaction_of;
+use host_drivers::packages::driver::PackageFile;
+use host_drivers::packages::files::StagedPackageFile;
+use host_drivers::packages::table::architecture_matches;
+use host_drivers::packages::tools::NodeTools;
+use host_drivers::packages::transaction::{self, TransactionJob, check_subject};
+use host_drivers::packages::{
     Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
-    Transaction, batch, requests,
+    Transaction, requests,
 };
+
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::node::Node;
 use crate::trace::Call;
 
@@ -69,7 +69,11 @@ impl packages::Host for HostContext {
         let Some(AssetName::Plain(digest)) = asset else {
             return Err(HostCallError::invalid("a package file cannot be sensitive"));
         };
-        let input = super::files::in_memory(self.assets().as_ref(), &digest, self.deadline())?;
+        let input = host_drivers::packages::files::in_memory(
+            self.assets().as_ref(),
+            &digest,
+            self.deadline(),
+        )?;
         let file = driver.inspect_file(&NodeTools { input: Some(&input), ..tools }, "-")?;
         let change = PackageChange { subject, verb: PackageVerb::Install, version: None };
         check_file(&change, manager, &file)?;
@@ -190,7 +194,7 @@ impl packages::Host for HostContext {
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
         let _alone = node.packages().begin(self.deadline())?;
-        super::lock::wait(&tools, manager.driver().lock_files())?;
+        host_drivers::packages::lock::wait(&tools, manager.driver().lock_files())?;
         node.packages().invalidate();
         self.mark_change();
         let (began, result) = (SystemTime::now(), transaction::refresh(manager.driver(), &tools));

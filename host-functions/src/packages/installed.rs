@@ -2,9 +2,10 @@
 
 use std::time::Instant;
 
+use host_base::error::HostCallError;
+use host_drivers::packages::{Package, PackageManager, PackageState};
+
 use super::host::tools;
-use super::{Package, PackageManager, PackageState};
-use crate::error::HostCallError;
 use crate::node::Node;
 
 impl Node {

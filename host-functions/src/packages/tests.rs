@@ -15,6 +15,8 @@ use std::process::Command;
 use std::sync::Arc;
 
 use host_access::{CapabilityRequest, HostInterface, Permissions, PermittedEffect, Phase};
+use host_base::error::HostCallError;
+use host_drivers::packages::PackageManager as Manager;
 use test_machine::repositories::{self, Manager as Repository};
 use test_machine::{Machine, Setup, System};
 
@@ -22,9 +24,7 @@ use crate::bindings::runtime::host::packages::{
     self, Change, ChangeKind, Changed, Detail, Host as _, State, Subject,
 };
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::node::Node;
-use crate::packages::PackageManager as Manager;
 use crate::testing::{TestAssets, TestGate, all_permissions, attempt_on};
 
 /// Runs one step in a machine.

@@ -3,13 +3,16 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use super::declared::transaction_of;
+use host_base::error::HostCallError;
+use host_drivers::packages::declared::transaction_of;
+use host_drivers::packages::transaction::{self, TransactionJob};
+use host_drivers::packages::{
+    PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction,
+};
+
 use super::host::tools;
-use super::transaction::{self, TransactionJob};
-use super::{PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::undo::{ObjectName, ObjectState};
 
 impl HostContext {

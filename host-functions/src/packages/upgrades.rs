@@ -5,19 +5,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use host_access::Domain;
+use host_base::error::HostCallError;
+use host_drivers::packages::table::PackageTable;
+use host_drivers::packages::transaction::{self, TransactionJob};
+use host_drivers::packages::verify_transaction::TransactionStep;
+use host_drivers::packages::{
+    MAX_PACKAGES, PackageManager, PackageName, PackageState, Transaction, declared, requests,
+};
 
 use super::host::tools;
-use super::table::PackageTable;
-use super::transaction::{self, TransactionJob};
-use super::verify_transaction::TransactionStep;
-use super::{
-    MAX_PACKAGES, Package, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
-    Transaction, declared, requests,
-};
 use crate::bindings::runtime::host::packages::{Changed, Manager};
 use crate::bindings::runtime::unstable::upgrades::{self, Selection};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 
 /// Maximum length of a pattern in `exclude`, in bytes.
 const MAX_PATTERN_BYTES: usize = 200;
@@ -163,31 +162,6 @@ fn planned_change(manager: PackageManager, table: &PackageTable, step: Transacti
         before,
         after: step.after,
     }
-}
-
-/// Returns an upgrade for each installed package whose candidate is newer, unless it `must_stay`.
-pub(super) fn newer_candidates(
-    tools: &dyn super::tools::Tools,
-    manager: PackageManager,
-    table: &PackageTable,
-    must_stay: &dyn Fn(&str) -> bool,
-) -> Result<Vec<PackageChange>, HostCallError> {
-    let may_change = |package: &&Package| {
-        package.state == PackageState::Installed
-            && !must_stay(&package.name)
-            && manager.check_name(&package.name).is_ok()
-    };
-    let subject =
-        |package: &Package| PackageName { name: package.name.clone(), architecture: None };
-    let mut subjects = Vec::from_iter(table.packages().filter(may_change).map(subject));
-    subjects.dedup();
-    let offers = manager.driver().offers(tools, &subjects)?;
-    let upgrades = subjects.into_iter().zip(offers).filter_map(|(subject, offer)| {
-        let (installed, candidate) = (table.find(manager, &subject)?, offer.candidate?);
-        let is_newer = manager.compare(&candidate, &installed.version).is_gt();
-        is_newer.then_some(PackageChange { subject, verb: PackageVerb::Upgrade, version: None })
-    });
-    Ok(upgrades.collect())
 }
 
 /// Returns true if `name` matches `pattern`, in which `*` stands for any text.

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 
 use host_access::objects::pattern::words;
 use host_access::{AccessRequest, DenialRule, NodePath, Operation};
+use host_base::error::HostCallError;
+use host_base::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES};
+use host_base::native::{ProcessReport, ProcessStatus};
+use host_base::system_tool::SYSTEM_PATH;
+use host_base::tree::resolve::{self, PathTarget};
 use rustix::fs::OFlags;
 
-use super::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES};
-use super::native::{ProcessReport, ProcessStatus};
 use super::{Command, GuestText, requests};
 use crate::bindings::runtime::unstable::checks as wit;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::system_tool::SYSTEM_PATH;
-use crate::tree::resolve::{self, PathTarget};
 
 /// Reason why the result of a module's `check` is not certain. Each text names what the sandbox could not show.
 #[derive(Debug, Clone, PartialEq, Eq)]

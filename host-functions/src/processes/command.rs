@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use host_access::text::{escape, escape_bytes, truncate};
 use host_access::{EnvironmentVariable, MAX_ARGUMENTS, NodePath};
+use host_base::error::HostCallError;
+use host_base::native::own::MAX_OUTPUT_BYTES;
+use host_base::tcp_server::TcpServer;
 use serde::{Deserialize, Serialize};
 
-use crate::error::HostCallError;
 use crate::secrets::text::GuestText;
-use crate::tcp_server::TcpServer;
-
-/// Umask of a program if its command sets none.
-pub(super) const DEFAULT_UMASK: u32 = 0o022;
 
 /// Maximum number of environment variables of a program.
 pub const MAX_VARIABLES: usize = 1_024;
@@ -25,9 +23,6 @@ const MAX_WRITTEN_DIRECTORIES: usize = 16;
 
 /// Maximum total size of all texts for one program, in bytes.
 pub const MAX_TEXT_BYTES: usize = 2 * 1024 * 1024;
-
-/// Maximum number of bytes kept of each output stream.
-pub const MAX_OUTPUT_BYTES: u32 = 1024 * 1024;
 
 /// Program with all its inputs. Contains the slots of sensitive values, not the values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

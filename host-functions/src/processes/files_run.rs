@@ -7,14 +7,14 @@ use host_access::{
     AccessRequest, DenialRule, Domain, Grant, MAX_NAME, MAX_PATH_BYTES, NamePattern, NodePath,
     Permission, ProgramInputs,
 };
+use host_base::error::HostCallError;
+use host_base::tree::identity::FileIdentity;
+use host_base::tree::resolve::{self, PathTarget};
 use rustix::fs::{FileType, OFlags};
 
 use super::Command;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::secrets::text::GuestText;
-use crate::tree::identity::FileIdentity;
-use crate::tree::resolve::{self, PathTarget};
 
 impl HostContext {
     /// Checks the program of an authorized command, and outside the sandbox its directory and the absolute

@@ -4,18 +4,18 @@ use std::time::{Duration, Instant};
 
 use host_access::text::{escape, truncate};
 use host_access::{AccessRequest, NodePath, ProgramInputs, TCP};
+use host_base::error::HostCallError;
+use host_base::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES};
+use host_base::native::{PrivateCopy, ProcessReport, ProcessStatus};
+use host_base::tcp_server::TcpServer;
+use host_drivers::accounts::AccountKind;
 
 use super::command::Command;
-use super::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES};
-use super::native::{PrivateCopy, ProcessReport, ProcessStatus};
 use super::requests;
-use crate::accounts::AccountKind;
 use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
 use crate::contract::supported;
-use crate::error::HostCallError;
 use crate::secrets::text::GuestText;
-use crate::tcp_server::TcpServer;
 use crate::undo::{RecordedCommand, UndoAction};
 
 impl wit::Host for HostContext {

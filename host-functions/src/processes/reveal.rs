@@ -5,11 +5,11 @@
 use std::sync::{Mutex, PoisonError};
 
 use host_access::terminal::line;
+use host_base::known_secrets::MASK;
+use host_base::native::ProcessReport;
 
 use super::Command;
-use super::native::ProcessReport;
 use crate::context::HostContext;
-use crate::known_secrets::MASK;
 
 /// Number of lines that are shown of one program: its last ones.
 const MAX_LINES: usize = 100;

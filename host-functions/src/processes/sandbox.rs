@@ -1,24 +1,22 @@
 //! Decides what a guard, validator, query or confined program sees of the node, and what it can reach.
 
-use std::ffi::OsStr;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::PoisonError;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use host_access::{CONNECT, DenialRule, NodePath, PathPattern, ProgramInputs, join};
+use host_base::error::HostCallError;
+use host_base::native::{PrivateCopy, RelayedServer};
+use host_base::tree::protected::is_on_kernel_file_system;
+use host_base::tree::resolve::{self, PathTarget, entries, open_directory};
+use host_base::tree::root::Root;
 use rustix::fs::OFlags;
 
-use super::native::{PrivateCopy, RelayedServer};
 use super::{Command, requests};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::protected::is_on_kernel_file_system;
-use crate::tree::resolve::{self, PathTarget, entries, open_directory};
-use crate::tree::root::Root;
+use crate::node::Node;
 
 /// Programs and libraries of the system, and the public files without which they do not work. The programs of every
 /// module see what every user may read of these.
@@ -112,7 +110,7 @@ impl HostContext {
     /// Returns the objects in [`SYSTEM_PATHS`] that not every user may read, unless the command is granted them.
     fn private_system_paths(&self, command: &Command, view: &PrivateCopy) -> Vec<OsString> {
         let mut known =
-            self.node().private_system_paths.lock().unwrap_or_else(PoisonError::into_inner);
+            self.node().private_system_paths().lock().unwrap_or_else(PoisonError::into_inner);
         let private = known.get_or_insert_with(|| find_private_system_paths(self.node().root()));
         let program = self
             .node()
@@ -302,6 +300,44 @@ fn expand_pattern(root: &Root, pattern: &PathPattern) -> Vec<Vec<u8>> {
         };
         directories.iter().flat_map(matches).collect()
     })
+}
+
+/// What all sandboxes of a run share.
+#[derive(Default)]
+struct Sandboxes {
+    hidden: OnceLock<Vec<PathBuf>>,
+    missing_feature: OnceLock<String>,
+    /// Result of the last search for private files among the programs of the system.
+    private_system_paths: Mutex<Option<Vec<Vec<u8>>>>,
+}
+
+impl Node {
+    fn sandboxes(&self) -> &Sandboxes {
+        self.state(Sandboxes::default)
+    }
+
+    pub(crate) fn private_system_paths(&self) -> &Mutex<Option<Vec<Vec<u8>>>> {
+        &self.sandboxes().private_system_paths
+    }
+
+    /// Hides these paths of the node from programs that only read. Only the first call has an
+    /// effect.
+    pub fn hide(&self, paths: Vec<PathBuf>) {
+        let _ = self.sandboxes().hidden.set(paths);
+    }
+
+    pub(crate) fn hidden(&self) -> &[PathBuf] {
+        self.sandboxes().hidden.get().map(Vec::as_slice).unwrap_or_default()
+    }
+
+    pub(crate) fn note_weak_sandbox(&self, missing_feature: &str) {
+        self.sandboxes().missing_feature.get_or_init(|| missing_feature.to_owned());
+    }
+
+    /// Returns the feature of the kernel without which a sandbox of this run has been made.
+    pub fn sandbox_lacks(&self) -> Option<&str> {
+        self.sandboxes().missing_feature.get().map(String::as_str)
+    }
 }
 
 #[cfg(test)]

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use host_access::text::{error_chain, escape, truncate};
 use host_access::{Permissions, ProgramInputs};
-use rustix::io::Errno;
-
-use super::command::{Command, DEFAULT_UMASK};
-use super::native::{
+use host_base::container::{self, WithoutSandbox};
+use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use host_base::native::own::{DEFAULT_UMASK, own_spec};
+use host_base::native::{
     Leftovers, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec,
     ProcessStatus, RunError, SensitiveBytes, starting,
 };
-use super::own::own_spec;
-use crate::accounts::AccountKind;
-use crate::container::{self, WithoutSandbox};
+use host_base::tree::secret_files::is_password_file;
+use host_drivers::accounts::AccountKind;
+use rustix::io::Errno;
+
+use super::command::Command;
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::node::Node;
 use crate::secrets::text::GuestText;
-use crate::tree::secret_files::is_password_file;
 use crate::undo::{self, Extent, ObjectName, RecordedCommand, RecordedModule, UndoAction};
 
 impl HostContext {
@@ -90,7 +90,7 @@ impl HostContext {
     fn run_spec(&self, spec: &ProcessSpec, command: &Command) -> Result<ProcessReport, RunError> {
         let run = || self.node().runner().run_command(spec);
         match command.withholds_output() {
-            true => crate::rehearsal::between_surveys(self.deadline(), run),
+            true => host_base::rehearsal::between_surveys(self.deadline(), run),
             false => run(),
         }
     }
@@ -283,7 +283,7 @@ impl HostContext {
         };
         let environment =
             command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
-        let proxy = crate::rehearsal::proxy_variables(false).into_iter();
+        let proxy = host_base::rehearsal::proxy_variables(false).into_iter();
         let proxy = proxy.map(|(name, value)| Ok((name.to_owned(), value.into())));
         let user = command.user.unwrap_or(self.node().run_as().0);
         let login =
@@ -392,5 +392,19 @@ fn call_error(error: RunError, command: &Command) -> HostCallError {
         }
         error @ RunError::Confine { .. } => HostCallError::Unsupported(escaped_error_text(&error)),
         error => HostCallError::Other(escaped_error_text(&error)),
+    }
+}
+
+impl HostContext {
+    /// Runs a system tool that a host function needs, with the rights of the run.
+    pub(crate) fn run_tool(&self, command: &[&str]) -> Result<ProcessReport, RunError> {
+        let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
+        let node = self.node();
+        node.runner().run(&own_spec(
+            node.root(),
+            &command,
+            self.remaining(),
+            ProcessIsolation::Free,
+        )?)
     }
 }

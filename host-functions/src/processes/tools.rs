@@ -6,16 +6,17 @@ use host_access::{
     AccessRequest, DenialRule, KERNEL_DIRECTORIES, NodePath, Operation, PathOperation, PathPattern,
     Permission, is_beneath, split,
 };
+use host_base::error::HostCallError;
+use host_base::files::takeover::has_named_entries;
+use host_base::tree::resolve::{self, PathTarget, is_trusted_owner};
+use host_base::tree::secret_files::SecretFile;
+use host_drivers::accounts::AccountKind;
 use rustix::fs::{Mode, OFlags};
 
 use super::requests;
-use crate::accounts::AccountKind;
-use crate::bindings::runtime::unstable::tools::{self as wit, PathUse};
+use crate::bindings::runtime::unstable::tools as wit;
+use crate::bindings::runtime::unstable::tools::PathUse;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::files::takeover::has_named_entries;
-use crate::tree::resolve::{self, PathTarget, is_trusted_owner};
-use crate::tree::secret_files::SecretFile;
 use crate::undo::{Extent, UndoAction};
 
 const MAX_STEPS: usize = 64;

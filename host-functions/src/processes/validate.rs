@@ -4,18 +4,17 @@ use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 
 use host_access::{AssetName, Attributes, NodePath, SecretForm, Sensitivity, join};
-use zeroize::Zeroizing;
-
-use super::checks;
-use super::native::{
+use host_base::error::HostCallError;
+use host_base::native::{
     PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessReport, ProcessStatus,
     SensitiveBytes,
 };
-use super::{Command, requests};
+use host_base::tree::resolve::open_directory;
+use zeroize::Zeroizing;
+
+use super::{Command, checks, requests};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::files::{self, FileContent};
-use crate::tree::resolve::open_directory;
 
 /// Result of a validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,7 +150,7 @@ impl HostContext {
         view.watched = self.node().secret_files().existing(self.node().root());
         view.watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
         view.objects = planned;
-        let has_sandbox = !crate::container::lacks_namespaces();
+        let has_sandbox = !host_base::container::lacks_namespaces();
         let may_read_unseen = !has_sandbox && view.known_secret_files.is_some();
         let report = self.query_program(command, view.clone())?;
         self.refuse_moved_secret(&report, command)?;

@@ -8,15 +8,17 @@ use std::sync::Arc;
 
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, DenialRule, NodePath, join, split};
+use host_base::error::HostCallError;
+use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::has_named_entries;
+use host_base::tree::protected::is_on_kernel_file_system;
+use host_base::tree::resolve::{
+    OPEN_DIRECTORY_FLAGS, PathTarget, is_trusted_owner, open_directory,
+};
 use rustix::fs::{Dir, FileType, Mode, Stat, lgetxattr, openat};
 
 use super::Command;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::files::resolved_path::ResolvedPath;
-use crate::files::takeover::has_named_entries;
-use crate::tree::protected::is_on_kernel_file_system;
-use crate::tree::resolve::{OPEN_DIRECTORY_FLAGS, PathTarget, is_trusted_owner, open_directory};
 
 /// Maximum depth of the tree. Each level holds a descriptor.
 const MAX_DEPTH: usize = 128;

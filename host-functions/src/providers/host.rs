@@ -2,14 +2,14 @@
 
 use host_access::text::truncate;
 use host_access::{AccessRequest, Phase};
+use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 
 use super::{AttemptState, MAX_STATE_BYTES, ProviderCall, ProviderReply, requests};
 use crate::bindings::runtime::host::providers;
 use crate::bindings::runtime::host::results::{
     self, Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, Outcome,
 };
-use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use crate::context::{HostContext, into_trap};
 use crate::trace::{Call, Trace};
 
 type Answer<T> = wasmtime::Result<Result<T, LifecycleError>>;
@@ -175,8 +175,8 @@ fn check_size(call: &ProviderCall) -> Result<(), HostCallError> {
 /// Converts an error of the host to the error that the resource type receives. Nothing has changed
 /// at this point.
 fn to_provider_error(error: HostCallError) -> wasmtime::Result<LifecycleError> {
-    if let HostCallError::Trap(error) = error {
-        return Err(error);
+    if matches!(error, HostCallError::Trap(_)) {
+        return Err(into_trap(error));
     }
     let denied = matches!(error, HostCallError::Denied(_));
     let diagnostic = Diagnostic {

@@ -1,12 +1,13 @@
 //! Host functions of `secrets`. No trace repeats them.
 
 use host_access::{HashScheme, SecretForm};
+use host_base::error::HostCallError;
+use host_drivers::hashes;
 
 use super::text::GuestText;
-use super::{MAX_COMPARISONS, count_use, hashes, requests};
+use super::{MAX_COMPARISONS, count_use, requests};
 use crate::bindings::runtime::host::{secrets, types};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 
 impl secrets::Host for HostContext {
     fn matches(&mut self, slot: String, stored: Vec<u8>) -> Result<bool, HostCallError> {

@@ -1,6 +1,5 @@
 //! Work with sensitive values that a guest cannot read: the host hashes, compares and joins them.
 
-mod hashes;
 mod host;
 pub(crate) mod requests;
 pub(crate) mod text;
@@ -11,11 +10,11 @@ use std::sync::Arc;
 use host_access::digest::Digest;
 use host_access::text::{escape, truncate};
 use host_access::{AssetName, DERIVED_SLOT};
+use host_base::assets::AssetSource;
+use host_base::error::HostCallError;
 use zeroize::Zeroizing;
 
-use crate::assets::AssetSource;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 
 /// Maximum number of comparisons with a hash in one attempt. Each one tests a guess.
 const MAX_COMPARISONS: usize = 4;

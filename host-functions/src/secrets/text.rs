@@ -3,13 +3,13 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use host_access::{Permission, SecretForm};
+use host_base::error::HostCallError;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::bindings::runtime::host::types;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::processes::MAX_TEXT_BYTES;
 
 /// Maximum number of parts of a text.

@@ -1,12 +1,11 @@
 //! Conversions from systemd's states and errors to the types of the WIT.
 
 use host_access::text::truncate;
+use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use host_drivers::systemd::{SystemdError, Unit};
 
-use super::{SystemdError, Unit};
-use crate::bindings::runtime::host::systemd::{
-    self as wit, ActiveState, FileState, JobResult, LoadState,
-};
-use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use crate::bindings::runtime::host::systemd as wit;
+use crate::bindings::runtime::host::systemd::{ActiveState, FileState, JobResult, LoadState};
 
 /// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then
 /// look equal.

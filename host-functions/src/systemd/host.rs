@@ -4,11 +4,13 @@ use std::time::{Duration, Instant};
 
 use host_access::AccessRequest;
 use host_access::text::{escape, truncate};
+use host_base::error::HostCallError;
+use host_drivers::systemd::{FileChange, SystemdError, SystemdJob, UnitName, Wait};
 
-use super::{FileChange, SystemdError, SystemdJob, UnitName, Wait, convert, requests};
-use crate::bindings::runtime::host::systemd::{self as wit, JobResult};
+use super::{convert, requests};
+use crate::bindings::runtime::host::systemd as wit;
+use crate::bindings::runtime::host::systemd::JobResult;
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::log::Level;
 use crate::trace::Call;
 use crate::undo::{Extent, ObjectName, UndoAction};

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use host_base::error::HostCallError;
+use host_base::tree::resolve::{PathTarget, open_directory};
+use host_drivers::systemd::definitions::{
+    InstallSection, MAX_UNIT_FILE_BYTES, UNIT_DIRECTORIES, template,
+};
+use host_drivers::systemd::{FileChange, Unit, UnitName};
 use rustix::fs::{AtFlags, Mode};
 use rustix::io::Errno;
 
-use super::definitions::{InstallSection, MAX_UNIT_FILE_BYTES, UNIT_DIRECTORIES, template};
-use super::{FileChange, Unit, UnitName};
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::tree::resolve::{PathTarget, open_directory};
 use crate::undo::Extent;
 
 const LINK_DIRECTORY: &str = "/etc/systemd/system";

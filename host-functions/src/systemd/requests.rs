@@ -1,8 +1,7 @@
 //! Permissions for the functions of `systemd`: for one unit, or for a shared action.
 
 use host_access::{AccessRequest, Domain, HostInterface, Operation, Permission};
-
-use super::UnitName;
+use host_drivers::systemd::UnitName;
 
 pub(crate) fn identity(unit: &UnitName) -> AccessRequest {
     unit_request("systemd.identity", Operation::Metadata, "read", unit)

@@ -2,11 +2,11 @@
 //! start at boot.
 
 use host_access::text::{truncate, with_output};
+use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
+use host_base::native::{ProcessReport, ProcessStatus};
+use host_drivers::systemd::{FileChange, UnitName};
 
-use super::{FileChange, UnitName};
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
-use crate::processes::native::{ProcessReport, ProcessStatus};
 
 const JOURNALCTL: &str = "/usr/bin/journalctl";
 

@@ -1,11 +1,11 @@
 //! Reads and restores the state of a unit, for an [undo](crate::undo).
 
 use host_access::{join, split};
+use host_base::error::HostCallError;
+use host_drivers::systemd::{FileChange, SystemdJob, Unit, UnitName};
 
 use super::host::to_host_error;
-use super::{FileChange, SystemdJob, Unit, UnitName};
 use crate::context::HostContext;
-use crate::error::HostCallError;
 use crate::undo::{Extent, ObjectName, ServiceState};
 
 const ENABLED: &str = "enabled";

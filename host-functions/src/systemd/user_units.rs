@@ -4,15 +4,16 @@
 
 use host_access::text::{escape, with_output};
 use host_access::{AccessRequest, Domain, Operation};
+use host_base::error::HostCallError;
+use host_base::native::own::own_spec;
+use host_base::native::spec::ProcessCredentials;
+use host_base::native::{ProcessIsolation, ProcessReport, ProcessStatus, RunError};
+use host_drivers::accounts::User;
+use host_drivers::systemd::{SystemdJob, UnitName};
 
-use super::{SystemdJob, UnitName};
-use crate::accounts::User;
-use crate::bindings::runtime::unstable::user_units::{self as wit, Action};
+use crate::bindings::runtime::unstable::user_units as wit;
+use crate::bindings::runtime::unstable::user_units::Action;
 use crate::context::HostContext;
-use crate::error::HostCallError;
-use crate::processes::native::spec::ProcessCredentials;
-use crate::processes::native::{ProcessIsolation, ProcessReport, ProcessStatus, RunError};
-use crate::processes::own::own_spec;
 use crate::undo::{Extent, ObjectName, ServiceState, UndoAction};
 
 const LOGINCTL: &str = "/usr/bin/loginctl";

@@ -5,13 +5,13 @@ use std::io::{self, Read};
 
 use host_access::SecretLimit;
 use host_access::digest::Digest;
+use host_base::assets::{AssetSource, NoAssets};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::log::UndoEntry;
 use super::{RecordedModule, TextOrBytes};
 use crate::HostContext;
-use crate::assets::{AssetSource, NoAssets};
 
 /// The state in which a run has left an object that only its module can read.
 #[derive(Clone, Serialize, Deserialize)]

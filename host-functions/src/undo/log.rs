@@ -3,21 +3,19 @@
 //! The log has a line of JSON for each entry. The first is the header, which belongs to the caller.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{File, OpenOptions};
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
 use host_access::ProgramInputs;
+use host_base::native::ProcessSpec;
+use host_base::undo_log::{FILE_NAME, append, open_to_append};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::DeclaredState;
 use super::state::{Extent, ObjectName, ObjectState};
-use crate::processes::native::ProcessSpec;
-
-const FILE_NAME: &str = "log";
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -354,26 +352,4 @@ impl ChangedObject {
             before.kind = later.kind;
         }
     }
-}
-
-/// Opens the log in `directory`. A new one gets the `header`.
-#[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
-pub(super) fn open_to_append(directory: &Path, header: &serde_json::Value) -> io::Result<File> {
-    let mut file =
-        OpenOptions::new().append(true).create(true).mode(0o600).open(directory.join(FILE_NAME))?;
-    // The line end closes an entry that a crash has cut.
-    let start = if file.metadata()?.len() == 0 { header.to_string() } else { String::new() };
-    file.write_all((start + "\n").as_bytes())?;
-    file.sync_data()?;
-    File::open(directory)?.sync_all()?;
-    Ok(file)
-}
-
-/// Appends an entry with one write, so that those of several threads do not mix.
-pub(super) fn append(mut file: &File, entry: &UndoEntry) -> io::Result<()> {
-    // The first line end closes an entry that a full disk has cut.
-    let mut line = Zeroizing::new(vec![b'\n']);
-    serde_json::to_writer(&mut *line, entry)?;
-    line.push(b'\n');
-    file.write_all(&line)
 }

@@ -19,7 +19,7 @@ pub use log::{Log, RecordedModule};
 pub(crate) use log::{RecordedCommand, UndoAction};
 pub use plan::{StepEffect, Undo, UndoStep};
 pub use policy::UndoPolicy;
-pub use recorder::{LogSettings, Recorder};
+pub use recorder::Recorder;
 pub(crate) use state::{
     Extent, ObjectName, ObjectState, ParentState, PathKind, PathState, ServiceState, TextOrBytes,
 };

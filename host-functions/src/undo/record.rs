@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use host_base::error::HostCallError;
+use host_drivers::accounts::AccountKind;
+use host_drivers::systemd::is_read_at_reload;
+
 use super::log::{UndoAction, UndoEntry};
 use super::recorder::recording_error;
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, TextOrBytes};
-use crate::accounts::AccountKind;
 use crate::context::HostContext;
-use crate::engines::EngineApi;
-use crate::error::HostCallError;
 use crate::log::Level;
-use crate::systemd::is_read_at_reload;
 
 /// Returns true for a directory such as `multi-user.target.wants`, and for its entries.
 pub(super) fn is_enabling_link(path: &[u8]) -> bool {
@@ -43,7 +43,8 @@ impl HostContext {
                     boot: is_active.then(|| "enabled".to_owned()).into_iter().collect(),
                 }))
             }
-            ObjectName::Container(engine, name) => Ok(EngineApi::new(self, *engine)
+            ObjectName::Container(engine, name) => Ok(self
+                .engine_api(*engine)
                 .state(name)?
                 .map_or(ObjectState::Absent, |state| ObjectState::Container(state.into()))),
             ObjectName::User(name) => self.account_state(AccountKind::User, name),

@@ -5,16 +5,15 @@ use std::time::Instant;
 
 use host_access::Domain;
 use host_access::text::with_output;
+use host_base::error::HostCallError;
+use host_base::native::own::own_spec;
+use host_base::native::{ProcessIsolation, ProcessSpec, ProcessStatus};
+use host_drivers::accounts::AccountKind;
+use host_drivers::packages::{PackageChange, PackageManager, PackageVerb};
 
 use super::log::{ChangedObject, RecordedCommand, UndoAction};
 use super::plan::{LogPosition, STEP_TIMEOUT, StepEffect, Undo};
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
-use crate::accounts::AccountKind;
-use crate::engines::EngineApi;
-use crate::error::HostCallError;
-use crate::packages::{PackageChange, PackageManager, PackageVerb};
-use crate::processes::native::{ProcessIsolation, ProcessSpec, ProcessStatus};
-use crate::processes::own::own_spec;
 
 /// Part of an undo. Each has its steps in the order of the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -241,10 +240,10 @@ impl Undo {
                 }
             }
             (ObjectName::Container(engine, name), ObjectState::Container(state)) => {
-                EngineApi::new(context, *engine).restore(name, Some(state))
+                context.engine_api(*engine).restore(name, Some(state))
             }
             (ObjectName::Container(engine, name), ObjectState::Absent) => {
-                EngineApi::new(context, *engine).restore(name, None)
+                context.engine_api(*engine).restore(name, None)
             }
             (ObjectName::User(name), _) => {
                 context.restore_account(AccountKind::User, name, &earlier)
@@ -345,7 +344,7 @@ impl Undo {
                 match service {
                     ObjectName::UserUnit(name) => self.context.restart_user_unit(name),
                     ObjectName::Container(engine, name) => {
-                        EngineApi::new(&self.context, *engine).restart(name)
+                        self.context.engine_api(*engine).restart(name)
                     }
                     ObjectName::Unit(name) => self.context.refresh_unit(name, *is_reload),
                     ObjectName::OpenrcService(name) => {

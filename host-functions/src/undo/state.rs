@@ -5,10 +5,9 @@ use std::fmt;
 
 use host_access::text::escape_bytes;
 use host_access::{Domain, PATH};
+use host_base::tree::secret_files::SecretFile;
+use host_drivers::packages::{PackageManager, PackageName};
 use serde::{Deserialize, Serialize};
-
-use crate::packages::{PackageManager, PackageName};
-use crate::tree::secret_files::SecretFile;
 
 /// Bytes that are stored as a text if they are one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -124,7 +123,7 @@ pub(crate) enum ObjectState {
     Absent,
     Path(Box<PathState>),
     Service(ServiceState),
-    Container(Box<crate::engines::ContainerState>),
+    Container(Box<host_drivers::engines::ContainerState>),
     /// Lines of an account, by the path of their file.
     Account(BTreeMap<String, Vec<TextOrBytes>>),
     Groups(BTreeSet<String>),

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use host_functions::processes::native::{
+use host_base::native::{
     PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessCredentials, ProcessIsolation,
     ProcessSpec, ProcessStatus,
 };

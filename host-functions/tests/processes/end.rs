@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use host_functions::processes::native::{ControlGroup, Leftovers, ProcessSpec, ProcessStatus};
+use host_base::native::{ControlGroup, Leftovers, ProcessSpec, ProcessStatus};
 
 use crate::support::{HELPER, lives, mark, run, shell, wait_until};
 

@@ -11,13 +11,13 @@ use host_access::{
     ArgumentsPattern, CapabilityRequest, Grant, IntentGate, ModuleLabel, Permissions,
     PermittedEffect, Phase,
 };
-use host_functions::assets::AssetSource;
+use host_base::assets::AssetSource;
+use host_base::error::HostCallError;
+use host_base::native::ControlGroup;
 use host_functions::bindings::runtime::host::processes::{
     Command, Finished, Host as _, Status, Text,
 };
 use host_functions::bindings::runtime::host::types::{SecretPart, TextPart};
-use host_functions::error::HostCallError;
-use host_functions::processes::native::ControlGroup;
 use host_functions::{HostContext, Node};
 use zeroize::Zeroizing;
 

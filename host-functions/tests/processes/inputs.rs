@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use host_functions::processes::native::SensitiveBytes;
-use host_functions::processes::native::{ProcessCredentials, ProcessSpec, ProcessStatus, RunError};
+use host_base::native::{ProcessCredentials, ProcessSpec, ProcessStatus, RunError, SensitiveBytes};
 
 use crate::support::{bytes, output, run, runner, shell, spec};
 

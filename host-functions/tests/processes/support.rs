@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use host_functions::processes::native::{
+use host_base::native::{
     Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus, Runner,
     SensitiveBytes,
 };

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::LazyLock;
 
 use host_access::Grant;
-use host_functions::facts::Facts;
+use host_drivers::facts::Facts;
 use runtime::builtins;
 use runtime_bundle::{Bundle, catalog, write};
 use runtime_engine::declaration::providers::{

@@ -9,6 +9,9 @@ spoil      = ["rm /srv/t/a.pem"]
 # A private key is data. A certificate is left in place while its key is still declared.
 kept = [".key", ".pem"]
 
+# The resource has then returned to such a certificate.
+refusals = ["no run of this node created it"]
+
 step "own" {
   resource "certificate" "a" {
     path  = "/srv/t/a.pem"

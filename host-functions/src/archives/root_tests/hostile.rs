@@ -117,7 +117,7 @@ fn huge_headers_are_refused() {
 #[ignore = "needs root"]
 fn number_of_members_is_limited() {
     let mut builder = tar::Builder::new(Vec::new());
-    for number in 0..=super::super::listing::MAX_MEMBERS {
+    for number in 0..=host_drivers::archives::listing::MAX_MEMBERS {
         let mut header = tar::Header::new_gnu();
         header.set_path(number.to_string()).unwrap();
         header.set_size(0);

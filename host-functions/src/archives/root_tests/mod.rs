@@ -6,8 +6,9 @@ mod unpack;
 
 use std::io::Write as _;
 
+use host_base::error::HostCallError;
+
 use crate::bindings::runtime::unstable::archives::{self, Host as _};
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, all_permissions, digest_of};
 
 /// Directory of the archive.

@@ -4,10 +4,10 @@ use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::sync::Arc;
 
 use host_access::Phase;
+use host_base::tree::{ObjectHolder, PathClaims};
 
 use super::*;
 use crate::testing::{STAGING, run};
-use crate::tree::{ObjectHolder, PathClaims};
 
 fn first() -> Vec<u8> {
     tar(&[

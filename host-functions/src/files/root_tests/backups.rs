@@ -6,11 +6,11 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::sync::Arc;
 
 use host_access::{DenialRule, Grant, PathPattern, Permissions, Phase, Sensitivity};
+use host_base::error::HostCallError;
 use rustix::fs::XattrFlags;
 
 use crate::bindings::runtime::host::files::{Content, Host as _};
 use crate::bindings::runtime::unstable::backups::Host as _;
-use crate::error::HostCallError;
 use crate::testing::{
     Handle, STAGING, TestAttempt, all_permissions, assert_error, attributes, effect,
 };

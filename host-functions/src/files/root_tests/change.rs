@@ -4,10 +4,10 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::sync::atomic::Ordering;
 
 use host_access::DenialRule;
+use host_base::error::HostCallError;
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
 use crate::bindings::runtime::unstable::permissions;
-use crate::error::HostCallError;
 use crate::testing::{
     STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, digest_of, run,
     stranger,

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use host_access::{DenialRule, Grant, PathPattern};
+use host_base::error::HostCallError;
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
-use crate::error::HostCallError;
 use crate::node::Node;
 use crate::testing::{
     TestAttempt, TestMount, all_permissions, assert_error, attempt_on, attributes, stranger,
@@ -219,7 +219,7 @@ fn with_own_objects() -> TestAttempt {
     let node = Arc::new(Node::open(attempt.directory.path(), &own).unwrap());
     let gate = attempt.gate.clone();
     let context =
-        attempt_on(node, all_permissions("file.test"), Arc::new(crate::assets::NoAssets), gate);
+        attempt_on(node, all_permissions("file.test"), Arc::new(host_base::assets::NoAssets), gate);
     TestAttempt { context, gate: attempt.gate, directory: attempt.directory }
 }
 
@@ -317,7 +317,7 @@ fn object_has_only_one_holder() {
     let mut second = attempt_on(
         first.context.node().clone(),
         all_permissions("file.second"),
-        Arc::new(crate::assets::NoAssets),
+        Arc::new(host_base::assets::NoAssets),
         gate,
     );
     first.put("/srv/d/f", b"first").unwrap();

@@ -4,9 +4,9 @@
 use std::os::unix::fs::{PermissionsExt as _, chown, lchown, symlink};
 
 use host_access::{DenialRule, PathPattern, Permissions};
+use host_base::error::HostCallError;
 
 use crate::bindings::runtime::host::files::HostObject as _;
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, all_permissions, assert_error, effect, stranger};
 
 fn destination(attempt: &mut TestAttempt, path: &str) -> Result<String, HostCallError> {

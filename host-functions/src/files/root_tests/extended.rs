@@ -5,11 +5,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 
 use host_access::{Grant, Permissions};
+use host_base::error::HostCallError;
 use rustix::fs::XattrFlags;
 use rustix::io::Errno;
 
 use crate::bindings::runtime::host::files::{HostObject as _, Obstacles};
-use crate::error::HostCallError;
 use crate::testing::{TestAssets, TestAttempt, all_permissions, assert_error, attempt_on};
 
 const ACCESS_LIST: &str = "system.posix_acl_access";

@@ -1,11 +1,11 @@
 //! Tests errors of the system: full disks, immutable files, read-only mounts, and mounted files.
 
 use host_access::Permissions;
+use host_base::error::HostCallError;
 use rustix::fs::IFlags;
 
 use crate::bindings::runtime::host::files::HostObject as _;
 use crate::bindings::runtime::unstable::backups::Host as _;
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, TestMount, all_permissions, assert_error, attributes, effect};
 
 /// File or directory with extra inode flags. Dropping it restores the old flags. The file system

@@ -4,9 +4,9 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::sync::Arc;
 
 use host_access::{Grant, Permissions};
+use host_base::error::HostCallError;
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _, Obstacles};
-use crate::error::HostCallError;
 use crate::testing::{
     Handle, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect,
 };

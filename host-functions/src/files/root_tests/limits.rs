@@ -7,10 +7,10 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::time::{Duration, Instant};
 
 use host_access::{MAX_NAME, MAX_PATH_BYTES, Permissions};
+use host_base::error::HostCallError;
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
 use crate::bindings::runtime::host::files::HostObject as _;
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of, effect};
 
 #[test]

@@ -3,7 +3,8 @@
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, lchown, symlink};
 
-use crate::error::HostCallError;
+use host_base::error::HostCallError;
+
 use crate::testing::{TestAttempt, assert_error};
 
 fn content_at(attempt: &mut TestAttempt, path: &str) -> Result<Vec<u8>, HostCallError> {
@@ -159,7 +160,7 @@ fn links_of_own_user_are_trusted() {
             // Only this thread changes its user.
             let uid = rustix::fs::Uid::from_raw(uid);
             rustix::thread::set_thread_res_uid(uid, uid, uid).unwrap();
-            let root = crate::tree::Root::open(&root).unwrap();
+            let root = host_base::tree::Root::open(&root).unwrap();
             root.read_file(b"/link/file", 100)
         })
         .join()

@@ -3,10 +3,10 @@
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::time::{Duration, Instant};
 
+use host_base::error::HostCallError;
 use rustix::fs::{CWD, FileType, Mode};
 
 use crate::bindings::runtime::host::files::{HostObject as _, Kind};
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, assert_error, attributes, digest_of};
 
 #[test]
@@ -184,7 +184,7 @@ fn hashing_stops_at_deadline() {
 #[ignore = "needs root"]
 fn number_of_handles_is_limited() {
     let mut attempt = TestAttempt::new();
-    for _ in 0..crate::error::MAX_HANDLES {
+    for _ in 0..crate::context::MAX_HANDLES {
         attempt.open("/x").unwrap();
     }
     assert_error!(attempt.open("/x"), HostCallError::TooLarge(_));

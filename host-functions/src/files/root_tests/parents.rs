@@ -5,9 +5,9 @@ use std::os::unix::fs::symlink;
 use std::sync::Arc;
 
 use host_access::{DenialRule, MAKE_DIRECTORY, Permissions, Phase};
+use host_base::error::HostCallError;
 
 use crate::bindings::runtime::host::files::{Attributes, Content, HostObject as _};
-use crate::error::HostCallError;
 use crate::testing::{
     Handle, STAGING, TestAttempt, all_permissions, assert_error, attempt_on, attributes, effect,
 };
@@ -89,7 +89,7 @@ fn shared_parent_has_no_holder() {
         let mut context = attempt_on(
             node.clone(),
             permissions,
-            Arc::new(crate::assets::NoAssets),
+            Arc::new(host_base::assets::NoAssets),
             first.gate.clone(),
         );
         std::mem::swap(&mut first.context, &mut context);

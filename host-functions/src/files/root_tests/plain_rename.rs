@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use host_base::error::HostCallError;
 use rustix::fs::{CWD, RenameFlags};
 use rustix::io::Errno;
 use seccompiler::{
@@ -11,7 +12,6 @@ use seccompiler::{
 };
 
 use crate::bindings::runtime::host::files::HostObject as _;
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, assert_error, attributes};
 
 /// Runs `test` on a thread where every rename with a flag fails.

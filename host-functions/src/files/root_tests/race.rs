@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use host_base::error::HostCallError;
 use rustix::fs::{CWD, RenameFlags};
 
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, TestMount};
 
 const ROUNDS: u32 = 4_000;

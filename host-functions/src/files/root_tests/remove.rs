@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use host_access::{Permissions, Phase};
+use host_base::error::HostCallError;
 
 use crate::bindings::runtime::host::files::{Host as _, HostObject as _};
-use crate::error::HostCallError;
 use crate::testing::{
     STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect,
 };

@@ -4,9 +4,9 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use host_access::{Permissions, Sensitivity};
+use host_base::error::HostCallError;
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
-use crate::error::HostCallError;
 use crate::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of};
 
 const NAME: &str = "secret:file.a/content";

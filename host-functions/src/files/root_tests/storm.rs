@@ -11,21 +11,19 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use host_access::{PathPattern, Phase};
+use host_base::error::HostCallError;
+use host_drivers::accounts::PasswordAges;
 use rustix::fd::OwnedFd;
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Uid};
 use test_machine::swapper::{Swapper, swap_if_requested};
 use wasmtime::component::Resource;
 
 use crate::access_tests::functions_of_the_wit;
-use crate::accounts::PasswordAges;
 use crate::bindings::runtime::host::accounts::{Host as _, NewUser};
 use crate::bindings::runtime::host::files::{self, Host as _, HostObject as _, HostStaged as _};
 use crate::bindings::runtime::host::processes::{self, Host as _};
-use crate::bindings::runtime::unstable::{
-    backups::Host as _,
-    permissions::{self, Host as _},
-};
-use crate::error::HostCallError;
+use crate::bindings::runtime::unstable::backups::Host as _;
+use crate::bindings::runtime::unstable::permissions::{self, Host as _};
 use crate::testing::{STAGING, TestAttempt, TestMount, attributes, digest_of, stranger};
 
 /// Number of calls after which a storm gives up waiting for the race.

@@ -12,7 +12,7 @@ mod attack;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use host_functions::processes::native::{Leftovers, ProcessIsolation, ProcessSpec, Runner, helper};
+use host_base::native::{Leftovers, ProcessIsolation, ProcessSpec, Runner, helper};
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use host_functions::packages::current_phase;
+use host_drivers::packages::current_phase;
 use indicatif::{ProgressBar, ProgressStyle};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::ResourceReport;

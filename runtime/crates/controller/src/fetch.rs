@@ -8,7 +8,7 @@ use std::path::{Component, Path};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use host_functions::subprocess::OwnedChild;
+use host_base::subprocess::OwnedChild;
 use private_directory::Durability;
 use runtime_engine::on_large_stack;
 use runtime_language::diagnostic::Diagnostics;

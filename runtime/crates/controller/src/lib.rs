@@ -45,9 +45,8 @@ pub use host_bundle::HostBundle;
 pub use input_files::{manifest_directory, read_text};
 pub use inventory::HostsFile;
 pub use known_facts::KnownFacts;
-pub use locked_modules::{
-    FetchedModule, LockedModule, MODULES_DIRECTORY, ModuleFetchOptions, fetch_modules,
-};
+pub use locked_modules::{FetchedModule, ModuleFetchOptions, fetch_modules};
+pub use manifest::{LockedModule, MODULES_DIRECTORY};
 pub use other_tools::{advice_for_argument, advice_for_type};
 pub use preparation::Preparation;
 pub use project::Project;

@@ -20,9 +20,9 @@ use runtime_signing::ModuleMetadata;
 use crate::compile::ProvidersByType;
 use crate::error::ControllerError;
 use crate::input_files::read;
-use crate::locked_modules::{LockedModule, MODULES_DIRECTORY};
 use crate::manifest::{
-    Declaration, FileError, LOCK_FILE, Lock, Manifest, ModuleBlock, ModuleSource,
+    Declaration, FileError, LOCK_FILE, Lock, LockedModule, MODULES_DIRECTORY, Manifest,
+    ModuleBlock, ModuleSource,
 };
 use crate::recorded_files::RecordedFiles;
 

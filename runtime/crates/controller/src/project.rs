@@ -17,9 +17,7 @@ use cap_std::fs::Dir;
 
 use crate::error::ControllerError;
 use crate::input_files;
-
-/// Directory of git's own files. In a CI job, it has the token of the job.
-const GIT_DIRECTORY: &str = ".git";
+use crate::manifest::{GIT_DIRECTORY, is_file_of_git};
 
 /// True with `--untrusted`. It holds for the whole process, so that no way to a file can miss it.
 static IS_UNTRUSTED: AtomicBool = AtomicBool::new(false);
@@ -161,10 +159,6 @@ impl Project {
         self.check_named(path)?;
         input_files::read_text(path)
     }
-}
-
-pub(crate) fn is_file_of_git(path: &Path) -> bool {
-    path.iter().any(|part| part.eq_ignore_ascii_case(GIT_DIRECTORY))
 }
 
 #[cfg(unix)]

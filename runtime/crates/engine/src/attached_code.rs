@@ -24,7 +24,7 @@ use wasmtime::Engine;
 use wasmtime::component::Component;
 
 use super::cache::MAX_FILE_BYTES;
-use super::start::configuration;
+use crate::configuration::configuration;
 
 /// First argument that selects this role. The control character keeps it apart from all commands.
 const ROLE_ARGUMENT: &str = "\u{1}attach-code";

@@ -17,6 +17,7 @@ mod cache;
 mod clock;
 mod compiler;
 mod component;
+mod configuration;
 mod contract;
 mod convert;
 pub mod declaration;
@@ -59,7 +60,8 @@ pub use lifecycle::{
     LifecycleError, NodeFootprint, OperationReason, PriorState, RequiredChanges, ValidationCommand,
     Verification, milliseconds_left,
 };
-pub use load::{LoadedComponent, MAX_COMPONENT_BYTES};
+pub use limits::MAX_COMPONENT_BYTES;
+pub use load::LoadedComponent;
 pub use pool::MAX_ATTEMPTS;
 pub use provider::Provider;
 #[cfg(target_os = "linux")]

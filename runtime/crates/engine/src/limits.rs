@@ -102,6 +102,10 @@ impl ResourceLimiter for Limiter {
     }
 }
 
+/// Maximum size of a component, in bytes. Rust modules have 0.5 MiB, those of Python and
+/// JavaScript up to 20 MiB.
+pub const MAX_COMPONENT_BYTES: usize = 64 << 20;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,19 +10,16 @@ use runtime_model::digest::ComponentDigest;
 use runtime_signing::{ModuleMetadata, request_lines};
 use wasmtime::component::Component;
 
-#[cfg(target_os = "linux")]
 use super::attached_code;
 use super::component::get_or_try_init;
 use super::definition::on_large_stack;
 use super::error::EngineError;
+#[cfg(target_os = "linux")]
+use super::limits::MAX_COMPONENT_BYTES;
 use super::provider::Provider;
 use super::resource_type::Module;
 use super::start::Engine;
 use super::version;
-
-/// Maximum size of a component, in bytes. Rust modules have 0.5 MiB, those of Python and
-/// JavaScript up to 20 MiB.
-pub const MAX_COMPONENT_BYTES: usize = 64 << 20;
 
 /// Namespaces from which a component may import. Toolchains add WASI imports even if a module does
 /// not use them.

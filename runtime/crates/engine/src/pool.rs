@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn pool_fits_max_attempts() {
-        let attempts = usize::from(MAX_ATTEMPTS) + host_functions::packages::MAX_WAITING_RESOURCES;
+        let attempts = usize::from(MAX_ATTEMPTS) + host_drivers::packages::MAX_WAITING_RESOURCES;
         let engine = Engine::new(EngineOptions { attempts, ..EngineOptions::default() }).unwrap();
         assert!(engine.has_slots());
         let component = Component::new(&engine.wasmtime, COMPONENT).unwrap();

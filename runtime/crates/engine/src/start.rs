@@ -12,14 +12,12 @@ use runtime_model::digest::ComponentDigest;
 use super::cache::CodeCache;
 use super::compiler::Compiler;
 use super::component::Linkers;
+use super::configuration::configuration;
 use super::error::EngineError;
 use super::limits::WASM_STACK_BYTES;
 use super::load::LoadedComponent;
 use super::pool::SlotReset;
 use super::{clock, pool, watch};
-
-/// Stack size of a fiber, in bytes. The guest and the host functions that it calls share it.
-const ASYNC_STACK_BYTES: usize = 2 << 20;
 
 #[derive(Debug, Clone)]
 pub struct EngineOptions {
@@ -148,25 +146,4 @@ fn start(attempts: usize) -> wasmtime::Result<wasmtime::Engine> {
         }
     }
     wasmtime::Engine::new(&configuration())
-}
-
-/// Returns the configuration for definition and lifecycle calls. With it, definitions return the
-/// same bytes on every machine.
-pub(super) fn configuration() -> wasmtime::Config {
-    let mut config = wasmtime::Config::new();
-    config
-        .epoch_interruption(true)
-        .concurrency_support(false)
-        .cranelift_nan_canonicalization(true)
-        .wasm_relaxed_simd(false)
-        .wasm_memory64(false)
-        .max_wasm_stack(WASM_STACK_BYTES)
-        .async_stack_size(ASYNC_STACK_BYTES)
-        // Only for backtraces and profilers. They would be a sixth of the compiled code.
-        .generate_address_map(false)
-        .debug_symbols(false)
-        // Only for debuggers, but Windows requires it. In a static program, its registration takes
-        // quadratic time.
-        .native_unwind_info(cfg!(windows));
-    config
 }

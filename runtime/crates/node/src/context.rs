@@ -3,25 +3,24 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use host_base::container::WithoutSandbox;
+use host_base::error::HostCallError;
+use host_base::native::Runner;
 use host_functions::Node;
-use host_functions::error::HostCallError;
 use host_functions::files::{self, InspectedObject};
-use host_functions::processes::native::Runner;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::Engine;
 use runtime_model::ids::OwnerName;
+use runtime_model::report::RunMode;
 use runtime_policy::Policy;
 use runtime_state::{StateLocation, secret_files};
 
-use crate::admission::AdmittedBundle;
+use crate::admission::{self, AdmittedBundle};
 use crate::cache_files::CacheFile;
-use host_functions::container::WithoutSandbox;
-use runtime_model::report::RunMode;
-
 use crate::error::NodeError;
 use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
-use crate::{admission, secrets};
+use crate::secrets;
 
 /// Default places of policy, settings of the agent, secrets, facts, state and compiled code, below a root.
 const DEFAULT_RUNTIME_PATHS: [&str; 6] = [

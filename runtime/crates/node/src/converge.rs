@@ -7,12 +7,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use host_access::objects::Domain;
+use host_base::assets::AssetSource;
 use host_functions::Node;
-use host_functions::assets::AssetSource;
 use runtime_bundle::Bundle;
 use runtime_language::suggest;
-use runtime_model::catalog::Resource;
-use runtime_model::catalog::{Catalog, Claim, Removed};
+use runtime_model::catalog::{Catalog, Claim, Removed, Resource};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
@@ -38,17 +37,17 @@ use crate::cache_files::CacheFile;
 use crate::claims::RunClaims;
 use crate::context::RunContext;
 use crate::error::NodeError;
-use crate::migration::MigratedRecords;
-use crate::removals::{GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
+use crate::migration::{self, MigratedRecords};
+use crate::removals::{self, GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
 use crate::run::{Work, run_ending};
 use crate::session::Session;
 use crate::time::{now, now_unix_ms};
 use crate::traces::Traces;
-use crate::undo::confirm;
-use crate::undo::confirm::Confirmation;
-use crate::{known_health, last_run, migration, removals, saved_plans, secrets, undo, units};
+use crate::undo::confirm::{self, Confirmation};
+use crate::undo::{self};
+use crate::{known_health, last_run, saved_plans, secrets, units};
 
 /// An admitted bundle, with what the steps of its run pass on.
 pub(crate) struct Convergence<'r> {

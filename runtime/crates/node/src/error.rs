@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::{fmt, io};
 
 use host_access::text::escape;
+use host_base::error::HostCallError;
+use host_drivers::systemd::SystemdError;
 use runtime_engine::CompositionConflict;
 use runtime_language::suggest;
 use runtime_model::catalog::{Claim, ClaimedObject};
@@ -15,7 +17,6 @@ use runtime_state::journal::JournalError;
 use runtime_state::{ClaimConflicts, ClaimHolding, StoreError};
 
 use crate::admission::AdmissionError;
-use crate::queries::export::ExportError;
 use crate::secrets::SecretError;
 
 /// Reason why a command on the node returned no result.
@@ -343,6 +344,51 @@ impl NodeError {
                 Some(notes.iter().map(String::as_str).chain([advice]).collect::<Vec<_>>().join("\n"))
             }
             Self::NoBundle => Some("pass the path of a bundle".into()),
+            _ => None,
+        }
+    }
+}
+
+/// Reason why an object cannot be exported.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    #[error("the node has no {type_name} `{name}`")]
+    Missing { type_name: &'static str, name: String },
+    #[error("`{0}` is not text, or larger than 256 KiB")]
+    NotText(String),
+    #[error("`{0}` is neither a file, a directory nor a symbolic link")]
+    SpecialFile(String),
+    #[error("only its owner may read `{0}`, so the file may have a secret")]
+    Private(String),
+    #[error(transparent)]
+    Call(#[from] HostCallError),
+    #[error(transparent)]
+    Systemd(#[from] SystemdError),
+}
+
+impl ExportError {
+    /// Returns true if the object does not exist, or a manifest cannot contain it.
+    pub fn is_about_object(&self) -> bool {
+        matches!(
+            self,
+            Self::Missing { .. } | Self::NotText(_) | Self::SpecialFile(_) | Self::Private(_)
+        ) || matches!(
+            self,
+            Self::Call(
+                HostCallError::Denied(_)
+                    | HostCallError::UnsafePath(_)
+                    | HostCallError::InvalidArgument(_)
+            )
+        )
+    }
+
+    /// Returns advice for the user.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Private(_) => Some("pass `--reveal` to export the file anyway".to_owned()),
+            Self::NotText(path) => Some(format!(
+                "copy it beside the manifest, and write `source` instead of exporting `file:{path}`"
+            )),
             _ => None,
         }
     }

@@ -40,7 +40,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub use error::NodeError;
-use host_functions::facts::Facts;
+use host_drivers::facts::Facts;
 pub use queries::export::{ExportRequest, ExportedObject, export};
 pub use queries::on_record::{
     DisownRequest, DisownSummary, RunHistory, RunOnRecord, StateRequest, disown, history, show,

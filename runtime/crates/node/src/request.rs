@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use host_functions::Interrupt;
-use host_functions::packages::MAX_WAITING_RESOURCES;
+use host_base::interrupt::Interrupt;
+use host_drivers::packages::MAX_WAITING_RESOURCES;
 use host_functions::processes::RevealedOutput;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::{Engine, EngineOptions, SharedEngine};

@@ -93,7 +93,7 @@ pub(crate) trait Work {
 
 /// Says what differs in a container without a sandbox.
 fn note_container(request: &NodeRequest, report: &mut Report) {
-    use host_functions::container::{is_bare, lacks_namespaces};
+    use host_base::container::{is_bare, lacks_namespaces};
     let notes = [
         (
             lacks_namespaces(),
@@ -129,7 +129,7 @@ fn note_conversion(view: &StateView, report: &mut Report) {
 
 /// Adds a note if the system needs a reboot, or would need one after this plan.
 fn note_reboot(request: &NodeRequest, report: &mut Report) {
-    let of_system = request.is_for_system().then(host_functions::reboot::reason).flatten();
+    let of_system = request.is_for_system().then(host_drivers::reboot::reason).flatten();
     let of_run = || "a change of this run needs it".to_owned();
     if let Some(reason) = of_system.or_else(|| report.needs_reboot.then(of_run)) {
         report.needs_reboot = true;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use host_access::Domain;
+use host_drivers::systemd::is_read_at_reload;
 use host_functions::Node;
-use host_functions::systemd::is_read_at_reload;
 use runtime_model::catalog::{Catalog, CatalogState, Effect, Resource};
 use runtime_model::ids::{OwnerName, ResourceId, SecretSlot};
 use runtime_model::key::Key;
@@ -75,7 +75,7 @@ pub(crate) fn failure_notes(
     began: Instant,
 ) -> Vec<Note> {
     // A rehearsal lists the failed units itself.
-    let is_rehearsal = host_functions::rehearsal::settings().is_some();
+    let is_rehearsal = host_base::rehearsal::settings().is_some();
     if is_rehearsal || reports.iter().all(|report| report.outcome != Outcome::Changed) {
         return Vec::new();
     }

@@ -10,8 +10,8 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use host_base::rehearsal::{RehearsalSettings, SETTINGS_PATH};
 use host_functions::processes::RevealedOutput;
-use host_functions::rehearsal::{RehearsalSettings, SETTINGS_PATH};
 use runtime_bundle::Bundle;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;

@@ -51,8 +51,9 @@ pub fn directory(image: &Path, environment: &Environment) -> Result<PathBuf, Com
 }
 
 fn unpack(mut archive: File, root: &Path, reserve: u64, image: &Path) -> Result<(), CommandError> {
-    let unpacked =
-        archive.rewind().and_then(|()| host_functions::unpack_layer(archive, root, reserve));
+    let unpacked = archive
+        .rewind()
+        .and_then(|()| host_drivers::archives::layer::unpack_layer(archive, root, reserve));
     unpacked.map_err(|error| CommandError::InvalidFile {
         path: image.to_owned(),
         reason: error.to_string(),

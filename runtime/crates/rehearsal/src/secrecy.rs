@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use host_functions::KnownSecrets;
-use host_functions::rehearsal::SURVEY_REQUESTS;
+use host_base::known_secrets::KnownSecrets;
+use host_base::rehearsal::SURVEY_REQUESTS;
 use runtime_bundle::Bundle;
 use runtime_command::error::CommandError;
 use runtime_model::catalog::Catalog;

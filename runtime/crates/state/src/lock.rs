@@ -95,7 +95,7 @@ pub(super) fn describe_holder(pid: u32) -> String {
         let author =
             arguments.split('\0').find_map(|argument| argument.strip_prefix("--author="))?;
         let author: RunAuthor = serde_json::from_str(author).ok()?;
-        let seconds = host_functions::reboot::process_age(pid)?.as_secs();
+        let seconds = host_drivers::reboot::process_age(pid)?.as_secs();
         Some(format!(", started {seconds} s ago by {author}"))
     };
     format!("process {pid}{}", started_by().unwrap_or_default())

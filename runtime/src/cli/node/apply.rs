@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_functions::container;
+use host_base::container;
 use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
 use runtime_command::exit::Exit;

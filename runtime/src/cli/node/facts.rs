@@ -1,7 +1,7 @@
 //! `runtime facts`.
 
 use host_access::terminal::line;
-use host_functions::facts::Facts;
+use host_drivers::facts::Facts;
 use runtime_command::error::{CommandError, usage};
 use runtime_command::output::CommandResult;
 use runtime_language::suggest;

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use host_access::PATH;
-use host_functions::rehearsal::REQUEST_USED;
+use host_base::rehearsal::REQUEST_USED;
 use runtime_bundle::Bundle;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;

@@ -254,7 +254,7 @@ fn status() -> io::Result<HostStatus> {
         })
         .collect();
     Ok(HostStatus {
-        boot_id: host_functions::reboot::boot_id(),
+        boot_id: host_drivers::reboot::boot_id(),
         open_steps,
         safeguards: read_safeguards(),
         phase: boot_phase(),

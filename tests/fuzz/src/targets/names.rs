@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use host_access::text::escape;
 use host_access::{ArgumentsPattern, NamePattern, PathPattern};
-use host_functions::systemd::UnitName;
+use host_drivers::systemd::UnitName;
 use runtime_model::asset::AssetRef;
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::digest::{AssetDigest, ComponentDigest};

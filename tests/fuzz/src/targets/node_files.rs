@@ -8,9 +8,9 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use host_functions::facts::{CUSTOM_DIRECTORY, Facts};
-use host_functions::processes::native::Runner;
-use host_functions::tree::Root;
+use host_base::native::Runner;
+use host_base::tree::Root;
+use host_drivers::facts::{CUSTOM_DIRECTORY, Facts};
 
 use super::{Target, plainly};
 

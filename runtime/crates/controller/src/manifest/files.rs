@@ -10,7 +10,6 @@ use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
 
 use super::git::split_copy;
-use crate::project::is_file_of_git;
 
 /// Maximum size of a file for `file()` and `templatefile()`, in bytes (4 MiB). Larger files must
 /// be assets.
@@ -428,4 +427,11 @@ mod tests {
         assert!(matches!(directory.read("none"), Err(FileError::NotFound)));
         assert!(matches!(directory.read("large"), Err(FileError::TooLarge { .. })));
     }
+}
+
+/// Directory of git's own files. In a CI job, it has the token of the job.
+pub(crate) const GIT_DIRECTORY: &str = ".git";
+
+pub(crate) fn is_file_of_git(path: &Path) -> bool {
+    path.iter().any(|part| part.eq_ignore_ascii_case(GIT_DIRECTORY))
 }

@@ -116,7 +116,7 @@ pub struct Lock {
     pub downloads: BTreeMap<String, runtime_model::digest::AssetDigest>,
     /// Modules from registries, by name. So an upgrade is compared also if its address changes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub modules: BTreeMap<runtime_model::ids::TypeName, crate::locked_modules::LockedModule>,
+    pub modules: BTreeMap<runtime_model::ids::TypeName, super::LockedModule>,
 }
 
 /// Pinned content of a repository.

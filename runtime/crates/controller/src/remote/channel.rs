@@ -8,7 +8,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use host_functions::subprocess::OwnedChild;
+use host_base::subprocess::OwnedChild;
 
 use super::RemoteError;
 use super::answer::MemoryMeter;

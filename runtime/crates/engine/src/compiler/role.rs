@@ -10,8 +10,8 @@ use std::sync::atomic::Ordering;
 
 use super::subprocess::{self, CompilerFailure};
 use super::{CompileLimits, SERVES_JOBS, limits};
-use crate::load::MAX_COMPONENT_BYTES;
-use crate::start::configuration;
+use crate::configuration::configuration;
+use crate::limits::MAX_COMPONENT_BYTES;
 
 /// Work on untrusted input that a subprocess does within limits.
 #[derive(Debug, Clone, Copy)]

@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use std::thread;
 
 use host_access::text::escape;
-use host_functions::subprocess::OwnedChild;
+use host_base::subprocess::OwnedChild;
 use runtime_model::digest::ComponentDigest;
 
 use super::limits::{CompileLimits, MAX_CODE_BYTES};

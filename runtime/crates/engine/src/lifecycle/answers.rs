@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use host_base::native::PlannedObject;
 use host_functions::files::FileContent;
-use host_functions::processes::native::PlannedObject;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
 use runtime_model::ids::ResourceId;

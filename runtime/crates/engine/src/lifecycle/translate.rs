@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
+use host_base::native::{PlannedKind, PlannedObject};
 use host_functions::bindings::runtime::host::{files, results};
 use host_functions::files::FileContent;
-use host_functions::processes::native::{PlannedKind, PlannedObject};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, EffectClass};
 

@@ -4,13 +4,13 @@ use std::fmt;
 use host_access::CapabilityRequestError;
 use host_access::text::escape;
 use runtime_bundle::BundleError;
+use runtime_engine::declaration::relations::RelationError;
 use runtime_engine::{DefinitionError, EngineError};
+use runtime_model::catalog::Edge;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_policy::Refusal;
 use serde_json::Value as Json;
-
-use super::OrderError;
 
 /// Reasons why a node does not admit a bundle. Nothing has changed.
 #[derive(Debug, thiserror::Error)]
@@ -135,4 +135,51 @@ impl AdmissionError {
 
 fn join_lines<T: ToString>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join("\n")
+}
+
+/// An error in the edges of a catalog. The message names both resources.
+#[derive(Debug, thiserror::Error)]
+pub enum OrderError {
+    /// A module derives the edge, but the catalog does not have it.
+    #[error("a module orders `{}` before `{}`, but the catalog does not: {} ({})", .0.prerequisite, .0.dependent, .0.reason, .0.source)]
+    Missing(Box<Edge>),
+    /// The catalog lists the edge as derived, but no module derives it.
+    #[error("the catalog orders `{}` before `{}`, but no module does: {} ({})", .0.prerequisite, .0.dependent, .0.reason, .0.source)]
+    Fabricated(Box<Edge>),
+    /// The catalog and the module give different reasons for the edge.
+    #[error(
+        "the catalog and a module give different reasons to order `{}` before `{}`: {} ({}), and {} ({})",
+        in_catalog.prerequisite, in_catalog.dependent, in_catalog.reason, in_catalog.source, derived.reason, derived.source
+    )]
+    Changed {
+        /// Edge in the catalog.
+        in_catalog: Box<Edge>,
+        /// Edge that the module derives.
+        derived: Box<Edge>,
+    },
+    /// A resource reads another one on the node, but the catalog has no edge between them.
+    #[error(
+        "the catalog does not order `{prerequisite}` before `{dependent}`, which reads `{prerequisite}.{}` on the node",
+        escape(name)
+    )]
+    Unordered {
+        /// Resource that is read.
+        prerequisite: ResourceId,
+        /// Resource that reads it.
+        dependent: ResourceId,
+        /// Attribute or output that is read.
+        name: String,
+    },
+    /// The subscriber does not support refreshes.
+    #[error(
+        "the catalog refreshes `{subscriber}` after `{prerequisite}`, but `{subscriber}` does not support refreshes"
+    )]
+    NoRefresh {
+        /// Resource whose change causes the refresh.
+        prerequisite: ResourceId,
+        subscriber: ResourceId,
+    },
+    /// A module derives an edge that is not allowed.
+    #[error(transparent)]
+    Relation(RelationError),
 }

@@ -19,11 +19,11 @@ mod target;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use error::OrderError;
 pub use error::{AdmissionError, FactDifference};
 use host_access::{CapabilityRequest, Grant};
-use host_functions::facts::Facts;
+use host_drivers::facts::Facts;
 pub use modules::{BuiltinModules, builtin_modules, stored_module};
-pub use orders::OrderError;
 use runtime_bundle::Bundle;
 use runtime_engine::declaration::providers::ProviderPreference;
 use runtime_engine::{Engine, Module, Provider};

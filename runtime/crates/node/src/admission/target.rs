@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use host_functions::facts::Facts;
+use host_drivers::facts::Facts;
 use serde_json::Value as Json;
 
 use super::{AdmissionError, FactDifference};

@@ -3,7 +3,7 @@
 
 use host_access::Domain;
 use host_access::text::error_chain;
-use host_functions::processes::native::ControlGroup;
+use host_base::native::ControlGroup;
 use runtime_state::journal::random_name;
 
 use crate::resolve::ResolvedResource;

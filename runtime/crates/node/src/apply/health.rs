@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use host_access::text::{escape, truncate};
+use host_base::native::{ProcessReport, ProcessStatus};
 use host_functions::Node;
-use host_functions::processes::native::{ProcessReport, ProcessStatus};
 use runtime_model::health::{Health, HealthFormat, HealthReport, HealthStatus};
 use serde_json::Value as Json;
 

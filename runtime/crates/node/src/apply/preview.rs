@@ -5,10 +5,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use host_access::Domain;
+use host_base::error::HostCallError;
+use host_base::native::PlannedObject;
 use host_functions::HostContext;
-use host_functions::error::HostCallError;
 use host_functions::files::FileContent;
-use host_functions::processes::native::PlannedObject;
 use runtime_engine::{Attempt, CheckResult, LifecycleContext};
 use runtime_model::catalog::{Catalog, Effect, Resource};
 use runtime_model::ids::ResourceId;

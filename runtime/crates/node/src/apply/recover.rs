@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::terminal::line;
-use host_functions::assets::{AssetSource, NoAssets};
+use host_base::assets::{AssetSource, NoAssets};
 use host_functions::{HostContext, Node};
 use runtime_engine::{
     Attempt, AttemptError, AttemptLimits, InterruptedOperation, LifecycleContext, OperationReason,

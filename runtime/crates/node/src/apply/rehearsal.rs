@@ -1,8 +1,8 @@
 //! Marks a resource as not rehearsed if it needs something that the copy of a node lacks.
 
 use host_access::Domain;
+use host_base::rehearsal::{RehearsalSettings, settings};
 use host_functions::kernel::ParameterName;
-use host_functions::rehearsal::{RehearsalSettings, settings};
 use runtime_model::catalog::Effect;
 use runtime_model::rehearsal::Facility;
 use runtime_model::report::{Action, Outcome, ResourceReport};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use host_functions::assets::AssetSource;
+use host_base::assets::AssetSource;
 use host_functions::{HostContext, Node};
 use runtime_engine::{Attempt, AttemptError, LifecycleContext};
 use runtime_model::catalog::Claim;
@@ -188,7 +188,7 @@ impl WalkState {
     pub(super) fn request_reboot(&self, id: &ResourceId, module_needs_it: bool) {
         // The report of this run asks for the reboot in any case.
         if (self.rebooting.contains(id) || (module_needs_it && !self.node.is_image()))
-            && let Err(error) = host_functions::reboot::request()
+            && let Err(error) = host_drivers::reboot::request()
         {
             tracing::warn!(%error, "cannot note the reboot for later runs");
         }

@@ -5,16 +5,16 @@ use std::fmt::Write as _;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
+use host_base::error::HostCallError;
+use host_drivers::systemd::{SystemdError, UnitName};
 use host_functions::Node;
-use host_functions::error::HostCallError;
 use host_functions::files::diff::has_declared;
 use host_functions::files::{FileKind, InspectedObject};
-use host_functions::systemd::{SystemdError, UnitName};
 use runtime_language::literal::expression;
 use serde_json::{Value as Json, json};
 
 use crate::context::RunContext;
-use crate::error::NodeError;
+use crate::error::{ExportError, NodeError};
 use crate::request::NodeRequest;
 
 /// Maximum size of a file whose content a manifest can contain, in bytes.
@@ -60,51 +60,6 @@ pub struct ExportRequest {
     pub enabled_services: bool,
     /// True to export files that only their owner may read.
     pub reveal: bool,
-}
-
-/// Reason why an object cannot be exported.
-#[derive(Debug, thiserror::Error)]
-pub enum ExportError {
-    #[error("the node has no {type_name} `{name}`")]
-    Missing { type_name: &'static str, name: String },
-    #[error("`{0}` is not text, or larger than 256 KiB")]
-    NotText(String),
-    #[error("`{0}` is neither a file, a directory nor a symbolic link")]
-    SpecialFile(String),
-    #[error("only its owner may read `{0}`, so the file may have a secret")]
-    Private(String),
-    #[error(transparent)]
-    Call(#[from] HostCallError),
-    #[error(transparent)]
-    Systemd(#[from] SystemdError),
-}
-
-impl ExportError {
-    /// Returns true if the object does not exist, or a manifest cannot contain it.
-    pub fn is_about_object(&self) -> bool {
-        matches!(
-            self,
-            Self::Missing { .. } | Self::NotText(_) | Self::SpecialFile(_) | Self::Private(_)
-        ) || matches!(
-            self,
-            Self::Call(
-                HostCallError::Denied(_)
-                    | HostCallError::UnsafePath(_)
-                    | HostCallError::InvalidArgument(_)
-            )
-        )
-    }
-
-    /// Returns advice for the user.
-    pub fn hint(&self) -> Option<String> {
-        match self {
-            Self::Private(_) => Some("pass `--reveal` to export the file anyway".to_owned()),
-            Self::NotText(path) => Some(format!(
-                "copy it beside the manifest, and write `source` instead of exporting `file:{path}`"
-            )),
-            _ => None,
-        }
-    }
 }
 
 /// Returns the text of a manifest that declares the objects as they are.

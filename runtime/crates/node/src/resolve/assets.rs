@@ -6,7 +6,7 @@ use std::io::{self, Cursor, Read};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use host_access::digest::Digest;
-use host_functions::assets::AssetSource;
+use host_base::assets::AssetSource;
 use runtime_bundle::Bundle;
 use runtime_model::digest::AssetDigest;
 use zeroize::Zeroizing;

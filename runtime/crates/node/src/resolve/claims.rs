@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use host_base::tree::{ObjectHolder, PathClaims};
 use host_functions::Node;
-use host_functions::tree::{ObjectHolder, PathClaims};
 use runtime_engine::Module;
 use runtime_model::catalog::{
     Catalog, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER,

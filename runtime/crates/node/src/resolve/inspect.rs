@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use host_access::is_qualifier;
 use host_access::text::escape;
+use host_base::assets::AssetSource;
 use host_functions::Node;
-use host_functions::assets::AssetSource;
 use runtime_engine::{
     Attempt, AttemptError, CompositionConflict, GuestCallError, LifecycleContext, LifecycleError,
     ModuleDiagnostic, NodeFootprint,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use host_access::Permissions;
-use host_functions::assets::AssetSource;
+use host_base::assets::AssetSource;
 use host_functions::{HostContext, Node};
 use runtime_engine::declaration::compile::{Definition as _, OptionsDefinition};
 use runtime_engine::declaration::providers::{

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use host_access::{Permissions, SecretLimit};
-use host_functions::assets::AssetSource;
+use host_base::assets::AssetSource;
 use host_functions::files::SecretFile;
 use host_functions::{HostContext, Node};
 use runtime_engine::{AttemptLimits, Module, NodeFootprint, canonical_json};

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use host_access::SecretLimit;
-use host_functions::KnownSecrets;
+use host_base::known_secrets::KnownSecrets;
 use runtime_language::slots::SlotValues;
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
 use runtime_model::secret::{SecretValue, Secrets};

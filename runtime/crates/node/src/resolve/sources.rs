@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use host_drivers::facts::Facts;
 use host_functions::Node;
-use host_functions::facts::Facts;
 use runtime_engine::declaration::providers::{NodeIdentity, ProviderPreference};
 use runtime_engine::declaration::relations::Relations;
 use runtime_language::Budget;

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use host_access::objects::Domain;
-use host_functions::undo::{Log, LogSettings, StepEffect, Undo, UndoStep};
+use host_base::undo_log::LogSettings;
+use host_functions::undo::{Log, StepEffect, Undo, UndoStep};
 use runtime_model::author::RunAuthor;
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::BundleDigest;

@@ -23,8 +23,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use host_access::PATH;
+use host_base::native::ControlGroup;
 use host_functions::processes::MissingAnswer;
-use host_functions::processes::native::ControlGroup;
 use runtime_engine::{
     Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading,
     LifecycleContext, RequiredChanges, ValidationCommand,

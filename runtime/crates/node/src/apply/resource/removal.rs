@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use host_access::{Domain, PATH};
-use host_functions::accounts::User;
+use host_drivers::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::{CheckResult, canonical_json};
 use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};

@@ -3,9 +3,9 @@
 
 use host_access::NodePath;
 use host_access::terminal::line;
-use host_functions::error::HostCallError;
+use host_base::error::HostCallError;
+use host_base::native::{PlannedObject, ProcessStatus};
 use host_functions::files::FileContent;
-use host_functions::processes::native::{PlannedObject, ProcessStatus};
 use host_functions::processes::{Command, GuestText, ValidatorResult};
 use runtime_engine::{Attempt, ValidationCommand};
 use runtime_model::ids::ResourceId;
@@ -107,8 +107,7 @@ impl ResourceTurn<'_> {
 
     /// Returns true if no sandbox can show the planned files. The validator then runs when all files are written.
     pub(super) fn postpones_validation(&mut self, validation: &ValidationCommand) -> bool {
-        let postpones =
-            self.run.mode == RunMode::Apply && host_functions::container::lacks_namespaces();
+        let postpones = self.run.mode == RunMode::Apply && host_base::container::lacks_namespaces();
         self.postponed_validation = postpones.then(|| validation.clone());
         postpones
     }

@@ -1,0 +1,102 @@
+//! Extended attributes in which the host notes a fact about an object. They stay with it under any
+//! name.
+
+use std::os::fd::AsRawFd as _;
+use std::sync::LazyLock;
+
+use rustix::fd::BorrowedFd;
+use rustix::fs::XattrFlags;
+use rustix::io::Errno;
+use rustix::thread::CapabilitySet;
+
+use super::resolved_path::ResolvedPath;
+
+/// Maximum size of a value, in bytes.
+const MAX_VALUE_BYTES: usize = 32;
+
+/// True if this process can use the attributes `trusted.*`: it has `CAP_SYS_ADMIN` in the first user namespace, which
+/// the kernel gives a fixed inode.
+static SEES_TRUSTED_NAMES: LazyLock<bool> = LazyLock::new(|| {
+    rustix::thread::capabilities(None)
+        .is_ok_and(|held| held.effective.contains(CapabilitySet::SYS_ADMIN))
+        && rustix::fs::stat("/proc/self/ns/user")
+            .is_ok_and(|namespace| namespace.st_ino == 0xefff_fffd)
+});
+
+/// Fact about an object. The owner of an object can set a label, so only one [from
+/// root](Self::is_from_root) may allow anything.
+#[derive(Debug, Clone, Copy)]
+pub enum Label {
+    /// The file holds a secret. The value is its widest mode in octal digits or nothing, `:`, and a
+    /// digest of its path.
+    Secret,
+    /// Another user could once create files in the directory.
+    TakenOver,
+}
+
+impl Label {
+    /// Returns the names to try. A container cannot use the first, and an old tmpfs lacks the
+    /// second.
+    fn names(self) -> [&'static str; 2] {
+        match self {
+            Self::Secret => ["trusted.runtime.secret", "user.runtime.secret"],
+            Self::TakenOver => ["trusted.runtime.taken-over", "user.runtime.taken-over"],
+        }
+    }
+
+    /// Labels an open object, if its file system has extended attributes.
+    pub fn set(self, object: BorrowedFd<'_>, value: &[u8]) {
+        let _ = self
+            .names()
+            .into_iter()
+            .find(|name| rustix::fs::fsetxattr(object, *name, value, XattrFlags::empty()).is_ok());
+    }
+
+    pub fn remove(self, object: BorrowedFd<'_>) {
+        for name in self.names() {
+            let _ = rustix::fs::fremovexattr(object, name);
+        }
+    }
+
+    /// Returns true if an open object has the label.
+    pub fn is_on(self, object: BorrowedFd<'_>) -> bool {
+        self.value(|name, value| rustix::fs::fgetxattr(object, name, value)).is_some()
+    }
+
+    /// Returns true if the object at `resolved` has the label.
+    pub fn is_at(self, resolved: &ResolvedPath) -> bool {
+        self.read(resolved, &resolved.name).is_some()
+    }
+
+    /// Returns true if the object has the label under the name that only root can set.
+    pub fn is_from_root(self, resolved: &ResolvedPath) -> bool {
+        rustix::fs::lgetxattr(
+            entry_path(resolved, &resolved.name),
+            self.names()[0],
+            &mut [0; MAX_VALUE_BYTES],
+        )
+        .is_ok()
+    }
+
+    /// Returns the value for the entry `name` in the directory of `resolved`, or `None` if it has
+    /// no such label.
+    pub fn read(self, resolved: &ResolvedPath, name: &[u8]) -> Option<Vec<u8>> {
+        let path = entry_path(resolved, name);
+        self.value(|name, value| rustix::fs::lgetxattr(&path, name, value))
+    }
+
+    fn value(self, get: impl Fn(&str, &mut [u8]) -> Result<usize, Errno>) -> Option<Vec<u8>> {
+        let mut value = [0; MAX_VALUE_BYTES];
+        let [of_root, of_user] = self.names();
+        let length = match get(of_root, &mut value) {
+            // The host would have used the first name, so the owner of the object has set any other.
+            Err(Errno::NODATA) if *SEES_TRUSTED_NAMES => return None,
+            found => found.or_else(|_| get(of_user, &mut value)).ok()?,
+        };
+        Some(value[..length].to_vec())
+    }
+}
+
+fn entry_path(resolved: &ResolvedPath, name: &[u8]) -> Vec<u8> {
+    [format!("/proc/self/fd/{}/", resolved.parent.as_raw_fd()).as_bytes(), name].concat()
+}

@@ -1,0 +1,11 @@
+//! Containers of Docker and podman.
+//!
+//! The socket of an engine is as good as root, so no guest speaks to it. A guest passes settings, which the host functions check against
+//! the policy, and this driver makes the requests.
+
+pub mod api;
+mod client;
+mod lifecycle;
+
+pub use api::EngineApi;
+pub use lifecycle::ContainerState;

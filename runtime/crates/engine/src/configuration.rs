@@ -1,0 +1,27 @@
+//! The settings of wasmtime. The engine and the compiler must agree on them.
+
+use super::limits::WASM_STACK_BYTES;
+
+/// Stack size of a fiber, in bytes. The guest and the host functions that it calls share it.
+const ASYNC_STACK_BYTES: usize = 2 << 20;
+
+/// Returns the configuration for definition and lifecycle calls. With it, definitions return the
+/// same bytes on every machine.
+pub(super) fn configuration() -> wasmtime::Config {
+    let mut config = wasmtime::Config::new();
+    config
+        .epoch_interruption(true)
+        .concurrency_support(false)
+        .cranelift_nan_canonicalization(true)
+        .wasm_relaxed_simd(false)
+        .wasm_memory64(false)
+        .max_wasm_stack(WASM_STACK_BYTES)
+        .async_stack_size(ASYNC_STACK_BYTES)
+        // Only for backtraces and profilers. They would be a sixth of the compiled code.
+        .generate_address_map(false)
+        .debug_symbols(false)
+        // Only for debuggers, but Windows requires it. In a static program, its registration takes
+        // quadratic time.
+        .native_unwind_info(cfg!(windows));
+    config
+}
