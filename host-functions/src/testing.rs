@@ -384,6 +384,6 @@ macro_rules! assert_error {
 }
 pub(crate) use assert_error;
 
-pub(crate) fn handle_at(path: &str) -> crate::files::FileHandle {
-    crate::files::FileHandle::new(host_access::NodePath::parse(path.into()).unwrap())
+pub(crate) fn handle_at(path: &str) -> FileHandle {
+    FileHandle::new(host_access::NodePath::parse(path.into()).unwrap())
 }

@@ -67,30 +67,18 @@ mod tests {
 
     use super::*;
 
-    /// Directories under `modules/` that are not resource types.
-    const NOT_TYPES: &[&str] = &[
-        "build",
-        "container_settings",
-        "firewalls",
-        "package_provider",
-        "patterns",
-        "sdk",
-        "service_provider",
-        "sql_clients",
-    ];
-
     #[test]
     fn every_type_directory_is_listed() {
-        let directories =
-            Names::of_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules"))
-                .unwrap();
-        let directories: Vec<&str> =
-            directories.iter().filter(|name| !NOT_TYPES.contains(name)).collect();
+        let modules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules");
+        let kinds =
+            ["types", "providers"].map(|kind| Names::of_directories(&modules.join(kind)).unwrap());
+        let mut directories = Vec::from_iter(kinds.iter().flat_map(Names::iter));
+        directories.sort_unstable();
         let mut listed: Vec<&str> = ALL.0.iter().map(|builtin| builtin.name).collect();
         listed.sort_unstable();
         assert_eq!(
             listed, directories,
-            "a resource type is a directory under `modules/` and a line in `modules/builtin.list`"
+            "a resource type is a directory under `modules/types/` and a line in `modules/builtin.list`"
         );
     }
 

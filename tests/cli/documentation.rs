@@ -13,9 +13,10 @@ fn readme_is_short_and_shows_the_tested_server() {
 
 #[test]
 fn manifest_for_agents_is_valid() {
-    let page =
-        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/agents.md"))
-            .unwrap();
+    let page = std::fs::read_to_string(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/jobs/coding-agents.md"),
+    )
+    .unwrap();
     let manifests: Vec<_> = blocks(&page).into_iter().filter(|block| block.info == "hcl").collect();
     assert_eq!(manifests.len(), 1);
     let node = crate::cli::node();

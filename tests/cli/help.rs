@@ -39,7 +39,7 @@ fn type_reference_matches_descriptors() {
     for description in &types {
         let name = &description.type_name;
         let readme = std::fs::read_to_string(format!(
-            "{}/../modules/{name}/README.md",
+            "{}/../modules/types/{name}/README.md",
             env!("CARGO_MANIFEST_DIR")
         ))
         .unwrap();

@@ -6,7 +6,7 @@ use testkit::TestNode;
 
 use crate::cli::node;
 
-/// The commands that `docs/ci.md` calls safe.
+/// The commands that `docs/jobs/ci.md` calls safe.
 const CHECKS: [&str; 4] = [
     "fmt --check infra",
     "test infra",

@@ -72,7 +72,7 @@ impl ExternalModule {
 
     /// Builds the crate with the command of the guide, and returns the path that the guide names.
     fn build_with_cargo_component(&self) -> PathBuf {
-        let guide = include_str!("../../docs/module-authoring.md");
+        let guide = include_str!("../../docs/authors/module-authoring.md");
         let (_, sentence) = guide.split_once("You can also build with ").unwrap();
         let [command, path] = [1, 3].map(|index| sentence.split('`').nth(index).unwrap());
         run(Command::new("sh")
@@ -194,12 +194,15 @@ fn module_template_tests_pass() {
     assert!(String::from_utf8_lossy(&output.stdout).contains("test result: ok. 2 passed"));
 }
 
-/// Builds an example of `docs/other-languages` to `note.wasm` with a shell script, and applies it
+/// Builds an example of `docs/authors/other-languages` to `note.wasm` with a shell script, and applies it
 /// under the rule of `module inspect`.
 fn assert_example_converges(file: &str, script: &str) {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let node = crate::cli::node();
-    node.write(file, std::fs::read(repository.join("docs/other-languages").join(file)).unwrap());
+    node.write(
+        file,
+        std::fs::read(repository.join("docs/authors/other-languages").join(file)).unwrap(),
+    );
     run(Command::new("cp").arg("-r").args([repository.join("wit"), node.path("wit")]));
     run(Command::new("sh").args(["-ec", script]).current_dir(node.path("")));
     let inspected = node.run(&["module", "inspect", "note.wasm"]).success();

@@ -26,7 +26,7 @@ fn enrolled_machines_take_releases_and_secrets() {
         "hosts.hcl",
         "host \"web1\" { labels = [\"web\", \"canary\"] }\nhost \"web2\" { labels = [\"web\"] }\n",
     );
-    let page = include_str!("../../docs/fleet.md");
+    let page = include_str!("../../docs/jobs/fleet.md");
     let policy =
         testkit::markdown::blocks(page).into_iter().find(|block| block.info == "hcl").unwrap();
     fleet.write("policy.hcl", &policy.lines.join("\n"));

@@ -159,8 +159,11 @@ impl Browser {
         let picture = self.call("GET", "/screenshot", &json!({}));
         let picture = base64::prelude::BASE64_STANDARD.decode(picture.as_str().unwrap()).unwrap();
         if std::env::var_os("BLESS").is_some() {
-            std::fs::write(format!("{}/../docs/{name}.png", env!("CARGO_MANIFEST_DIR")), picture)
-                .unwrap();
+            std::fs::write(
+                format!("{}/../docs/jobs/{name}.png", env!("CARGO_MANIFEST_DIR")),
+                picture,
+            )
+            .unwrap();
         }
     }
 }

@@ -31,7 +31,7 @@ fn builtins_pass_all_rules() {
     let mut failed = Vec::new();
     for builtin in builtins::ALL.iter() {
         let samples = read_samples("samples.hcl", builtin.samples.to_owned()).unwrap();
-        assert!(!samples.is_empty(), "`modules/{}/samples.hcl` declares nothing", builtin.name);
+        assert!(!samples.is_empty(), "`samples.hcl` of `{}` declares nothing", builtin.name);
         let elsewhere = InProcessTranscriber(builtin.bytes().to_vec(), samples.clone());
         let report = check(&engine(), builtin.bytes(), &samples, Some(&elsewhere)).unwrap();
         for rule in &report.rules {

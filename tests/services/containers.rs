@@ -431,7 +431,7 @@ resource "service" "ssh" {
 #[test]
 fn docker_build_makes_image_that_serves_its_page() {
     let node = ServiceTestMachine::debian_13("docker.io docker-cli docker-buildx");
-    let page = testkit::markdown::blocks(include_str!("../../docs/images.md"));
+    let page = testkit::markdown::blocks(include_str!("../../docs/jobs/images.md"));
     let [dockerfile, build, _policy, other_root] = &page[..] else {
         panic!("the page has a block that no test runs")
     };

@@ -1,4 +1,4 @@
-//! New machines install the program from a web server, with the commands of `docs/install.md`.
+//! New machines install the program from a web server, with the commands of `docs/start/install.md`.
 
 #![allow(clippy::disallowed_methods, reason = "tests read files")]
 
@@ -24,7 +24,7 @@ fn serve(machine: &Machine) {
 /// Returns the commands below a heading of the page.
 fn commands(heading: &str) -> String {
     let (_, section) =
-        include_str!("../../docs/install.md").split_once(&format!("## {heading}\n")).unwrap();
+        include_str!("../../docs/start/install.md").split_once(&format!("## {heading}\n")).unwrap();
     let lines = blocks(section).remove(0).lines.join("\n");
     format!(
         "export RUNTIME_DOWNLOAD_URL=http://127.0.0.1:8000; umask 027; sudo() {{ \"$@\"; }}; yes | {{\n{lines}\n}}"

@@ -541,7 +541,7 @@ fn account_with_two_secrets_lives_and_leaves() {
 
 #[test]
 fn declared_type_writes_only_the_directory_of_its_resource() {
-    let guide = include_str!("../../docs/declared-types.md");
+    let guide = include_str!("../../docs/authors/declared-types.md");
     let text = &guide[guide.find("type \"acl\"").unwrap()..];
     let text = text.split("```").next().unwrap();
     let site = ClientFixture::new(

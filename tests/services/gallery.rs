@@ -27,7 +27,7 @@ fn examples_have_these_plans() {
             _ => &on,
         };
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../modules")
+            .join("../modules/types")
             .join(builtin.name)
             .join("README.md");
         // Providers have no README.

@@ -26,7 +26,7 @@ resource "group" "site" {
 }
 "#;
 
-const GUIDE: &str = include_str!("../../docs/guide.md");
+const GUIDE: &str = include_str!("../../docs/start/guide.md");
 
 pub(crate) struct Hosts {
     pub(crate) machines: Vec<(&'static str, Machine)>,

@@ -10,7 +10,7 @@ use testkit::markdown::blocks;
 /// Environment variable with the path of the package.
 const PACKAGE: &str = "RUNTIME_PACKAGE";
 
-const GUIDE: &str = include_str!("../../docs/guide.md");
+const GUIDE: &str = include_str!("../../docs/start/guide.md");
 const SITES: &str = include_str!("../../docs/examples/sites/site.hcl");
 
 /// Directory in which the commands run.

@@ -141,13 +141,13 @@ fn tutorial_and_jobs_work_as_written() {
         "curl() {{ sleep 1; {outside} curl -sS --noproxy '*' --retry 3 --retry-all-errors --connect-to ::10.0.0.2: --cacert {} \"$@\"; }}\n",
         node.machine.path("/root/root.pem").display()
     );
-    reader.follow("tutorial");
+    reader.follow("start/tutorial");
     let key = std::fs::read_to_string(hosts.path("key.pub")).unwrap();
     ["ada.pub", "bob.pub"].iter().for_each(|name| reader.write(name, &key));
     for page in
         ["people", "web-application", "secrets", "updates", "bad-change", "ci", "troubleshooting"]
     {
-        reader.follow(page);
+        reader.follow(&format!("jobs/{page}"));
     }
 }
 
@@ -157,7 +157,7 @@ fn rolling_deploy_works_as_written() {
     let switch = Machine::enter(System::Debian);
     let machines = Vec::from_iter(hosts.machines.iter().map(|(name, machine)| (*name, machine)));
     hosts.ssh = ssh::connect(&hosts.path(""), &switch, &machines);
-    Reader::new(&hosts).follow("rolling-deploy");
+    Reader::new(&hosts).follow("jobs/rolling-deploy");
 }
 
 #[test]
@@ -168,5 +168,5 @@ fn move_from_ansible_ends_with_empty_plan() {
         "export LC_ALL=C.UTF-8 ANSIBLE_SSH_ARGS='-F {}'\n",
         hosts.path("config").display()
     );
-    reader.follow("from-ansible");
+    reader.follow("start/from-ansible");
 }

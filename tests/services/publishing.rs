@@ -9,8 +9,8 @@ use testkit::markdown::blocks;
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
-const PUBLISHING: &str = include_str!("../../docs/publishing.md");
-const AGENT: &str = include_str!("../../docs/agent.md");
+const PUBLISHING: &str = include_str!("../../docs/authors/publishing.md");
+const AGENT: &str = include_str!("../../docs/jobs/agent.md");
 
 /// Returns the block of a page that has this text.
 fn block(page: &str, language: &str, text: &str) -> String {
@@ -110,7 +110,7 @@ fn one_push_reaches_five_machines() {
     wait_until(|| has_motd(second, "two"));
 
     first.shell("systemctl restart prometheus-node-exporter");
-    server.write("/etc/prometheus/alerts.yaml", include_str!("../../docs/alerts.yaml"));
+    server.write("/etc/prometheus/alerts.yaml", include_str!("../../docs/jobs/alerts.yaml"));
     server.write("/etc/prometheus/alerts.test.yaml", include_str!("publishing/alerts.test.yaml"));
     server.write(
         "/etc/prometheus/prometheus.yml",

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Turns a directory with programs and packages into the files of a download server.
-# Usage: sign.sh DIRECTORY VERSION. docs/install.md describes the variables and the result.
+# Usage: sign.sh DIRECTORY VERSION. docs/start/install.md describes the variables and the result.
 # SOURCE_DATE_EPOCH is the time of the image and the SBOM.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)

@@ -105,7 +105,7 @@ pub(crate) fn run(program: Option<&str>) -> Result<(), Failure> {
     show(&std::path::absolute(&program).map_err(|error| error.to_string())?, scratch)?;
     println!(
         "\nAll steps went as expected. The files are in {}, and the program is {}.\n\
-         Next: `cargo install --locked --path runtime` installs the whole program. Then read docs/tutorial.md.",
+         Next: `cargo install --locked --path runtime` installs the whole program. Then read docs/start/tutorial.md.",
         scratch.display(),
         program.display()
     );

@@ -76,7 +76,7 @@ fn guests_have_features_of_builtin_modules() {
         let compiled_twice = &of_components(names) - &builtins;
         assert!(
             compiled_twice.is_empty(),
-            "add the missing features to Cargo.toml in modules/file and tests/guests/welcome: {compiled_twice:#?}"
+            "add the missing features to Cargo.toml in modules/types/file and tests/guests/welcome: {compiled_twice:#?}"
         );
     }
 }
@@ -84,7 +84,8 @@ fn guests_have_features_of_builtin_modules() {
 /// `test = false` saves a test program, but would also hide a test that somebody adds later.
 #[test]
 fn modules_without_test_program_have_no_tests() {
-    for module in std::fs::read_dir(workspace().join("modules")).unwrap() {
+    let kinds = ["modules", "modules/libraries", "modules/providers", "modules/types"];
+    for module in kinds.iter().flat_map(|kind| std::fs::read_dir(workspace().join(kind)).unwrap()) {
         let directory = module.unwrap().path();
         let manifest = std::fs::read_to_string(directory.join("Cargo.toml")).unwrap_or_default();
         let library =

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use host_access::{CapabilityRequest, Permissions, PermittedEffect, Sensitivity};
+use host_base::error::HostCallError;
 use host_base::tree::Root;
 use host_drivers::accounts::*;
 

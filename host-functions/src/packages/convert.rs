@@ -2,10 +2,8 @@
 
 use std::cmp::Ordering;
 
-use host_base::error::HostCallError;
 use host_drivers::packages::{
-    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
-    Transaction,
+    ConfigurationFiles, PackageChange, PackageName, PackageState, PackageVerb, Transaction,
 };
 
 use crate::bindings::runtime::host::packages;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self};
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use host_base::error::HostCallError;

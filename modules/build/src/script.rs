@@ -158,7 +158,7 @@ impl BuildScript {
     }
 
     /// Writes generated code to the file `generated` in the output directory: a list with the text
-    /// of `modules/NAME/FILE` for each name.
+    /// of `file` in the directory of each type and provider.
     pub fn embed_texts(
         &mut self,
         names: &Names,
@@ -167,7 +167,9 @@ impl BuildScript {
     ) -> Result<(), ScriptError> {
         let mut code = "&[\n".to_owned();
         for name in names.iter() {
-            let path = self.workspace.join("modules").join(name).join(file);
+            let [of_type, of_provider] = ["modules/types", "modules/providers"]
+                .map(|kind| self.workspace.join(kind).join(name));
+            let path = if of_provider.is_dir() { of_provider } else { of_type }.join(file);
             let text = std::fs::read_to_string(&path)
                 .map_err(|source| ScriptError::Text { path: path.clone(), source })?;
             code += &format!("    {text:?},\n");

@@ -208,5 +208,5 @@ macro_rules! export_component {
 
 /// Compiles the code of the authoring guide as doc tests of this crate.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/module-authoring.md")]
+#[doc = include_str!("../../../docs/authors/module-authoring.md")]
 mod authoring_guide {}

@@ -13,7 +13,7 @@
 # - A person with `sudo` needs no password for it. Accounts that the role does not name stay as they are.
 # - Other files of sudo stay. If one still makes a person without `sudo` root, the run fails.
 # - **When somebody leaves**, move the name from `people` to `leavers`. One run ends all access of that person, also open sessions and jobs.
-#   The account and its files are kept, so that nobody else gets its id. See [People and leavers](../../people.md#somebody-leaves).
+#   The account and its files are kept, so that nobody else gets its id. See [People and leavers](../../jobs/people.md#somebody-leaves).
 #   If you only drop the name, the keys and sudo are revoked, but no session ends. An account that the role has created is then deleted.
 
 manifest {

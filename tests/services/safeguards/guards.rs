@@ -47,7 +47,7 @@ fn guards_agree_with_a_run_by_hand() {
             if is_right { &mut answered } else { &mut wrong_in_plan }.push(script.as_str());
         }
     }
-    // docs/guards.md lists this difference.
+    // docs/jobs/guards.md lists this difference.
     assert_eq!(wrong_in_plan, ["test -w /srv/frozen"]);
     // A detector that gives up on every guard would pass so far.
     for start in [

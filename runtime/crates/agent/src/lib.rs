@@ -1,4 +1,4 @@
-//! The agent: a node fetches its own configuration (docs/agent.md). Other systems than Linux get only its settings.
+//! The agent: a node fetches its own configuration (docs/jobs/agent.md). Other systems than Linux get only its settings.
 //!
 //! A run asks its source what the node should run, and applies that. The state keeps the last good revision of each
 //! manifest, so that no run needs the network to repair drift.

@@ -1,5 +1,5 @@
 //! Publishes signed modules and releases, and fetches them: through an OCI registry, a web server or
-//! a directory (docs/publishing.md).
+//! a directory (docs/authors/publishing.md).
 //!
 //! None of these *registries* is believed. Each answer has a size limit before it is read, and counts only
 //! with the digest or signature that the caller expects.

@@ -1,4 +1,4 @@
-//! Fleets on NATS JetStream: reports of nodes, rollouts in waves, and sealed secrets (docs/fleet.md).
+//! Fleets on NATS JetStream: reports of nodes, rollouts in waves, and sealed secrets (docs/jobs/fleet.md).
 //!
 //! The broker is not believed. A node signs its reports, an operator signs gates and secrets, and the
 //! root key signs who is an operator. The [`FleetDirectory`] of the operators says who is a member.

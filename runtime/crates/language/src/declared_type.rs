@@ -1,7 +1,7 @@
 //! Reads a resource type that is declared in HCL, and evaluates its expressions.
 //!
-//! The component in `modules/declared` runs such a type in the sandbox. It gets the outline from here,
-//! and asks for the value of each expression. docs/declared-types.md is the manual.
+//! The component in `modules/types/declared` runs such a type in the sandbox. It gets the outline from here,
+//! and asks for the value of each expression. docs/authors/declared-types.md is the manual.
 
 mod attributes;
 mod steps;
@@ -35,7 +35,7 @@ const MAX_STEPS: u64 = 300_000;
 /// A declared type without errors.
 #[derive(Debug)]
 pub struct DeclaredType {
-    /// Everything but the expressions, for which it has their index. `modules/declared` has its form.
+    /// Everything but the expressions, for which it has their index. `modules/types/declared` has its form.
     pub outline: String,
     expressions: Vec<Expression>,
 }

@@ -8,7 +8,7 @@ use runtime_model::description::{
 use runtime_model::provider::{ANY_SYSTEM, ProviderDescription};
 
 /// Directory of the pages, as the README of a module links to it.
-const PAGES_DIRECTORY: &str = "../../docs/reference/types/";
+const PAGES_DIRECTORY: &str = "../../../docs/reference/types/";
 
 const INDEX_INTRODUCTION: &str = "\
 <!-- Generated from the descriptions of the modules. -->
@@ -54,11 +54,12 @@ pub fn type_page(
     let name = &description.type_name;
     let providers: Vec<_> =
         providers.iter().filter(|provider| provider.type_name == *name).collect();
-    let readme = readme.replace(PAGES_DIRECTORY, "").replace("../../docs/", "../../");
+    let readme = readme.replace(PAGES_DIRECTORY, "").replace("../../../docs/", "../../");
     let mut sections = readme.split("\n## ").skip(1).map(|section| format!("\n## {section}"));
 
-    let mut text =
-        format!("<!-- Generated from the module's description and modules/{name}/README.md. -->\n");
+    let mut text = format!(
+        "<!-- Generated from the module's description and modules/types/{name}/README.md. -->\n"
+    );
     let _ = writeln!(text, "# `{name}`\n\n{}", escape(&description.summary));
     text.extend(sections.next());
     write_attributes(&mut text, "## Attributes", &description.attributes);
@@ -259,9 +260,9 @@ mod tests {
             sensitive: true,
             doc: "Its number.".into(),
         }];
-        let readme = "# thing\n\n## Example\n\nOne.\n\n## Limits\n\nSee [file](../../docs/reference/types/file.md).\n";
+        let readme = "# thing\n\n## Example\n\nOne.\n\n## Limits\n\nSee [file](../../../docs/reference/types/file.md).\n";
         insta::assert_snapshot!(type_page(&description, &[], readme), @r#"
-        <!-- Generated from the module's description and modules/thing/README.md. -->
+        <!-- Generated from the module's description and modules/types/thing/README.md. -->
         # `thing`
 
         A thing.

@@ -17,15 +17,19 @@ static TYPES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../docs/reference/type
 static ROLES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../docs/reference/roles");
 
 macro_rules! pages {
-    ($directory:literal: $($name:literal)*) => {
-        &[$(($name, include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../", $directory, "/", $name, ".md")))),*]
+    ($($directory:literal: $($name:literal)*);*) => {
+        &[$($(($name, include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../", $directory, "/", $name, ".md")))),*),*]
     };
 }
 
-const GUIDES: &[(&str, &str)] = pages!("docs":
-    "tutorial" "guide" "web-application" "people" "updates" "rolling-deploy" "secrets" "ci" "images" "guards" "bad-change"
-    "troubleshooting" "from-ansible" "rehearsal" "undo" "agent" "fleet" "install" "upgrades" "editors" "security"
-    "declared-types" "module-authoring" "publishing" "glossary");
+const GUIDES: &[(&str, &str)] = pages!(
+    "docs/start": "install" "tutorial" "guide" "from-ansible" "glossary";
+    "docs/jobs": "web-application" "people" "updates" "rolling-deploy" "secrets" "ci" "images" "guards" "bad-change"
+        "rehearsal" "troubleshooting" "agent" "fleet" "editors";
+    "docs/reference": "undo";
+    "docs": "upgrades";
+    "docs/security": "security";
+    "docs/authors": "declared-types" "module-authoring" "publishing");
 const REFERENCE: &[(&str, &str)] = pages!("docs/reference":
     "language" "hosts" "settings" "ansible" "facts" "jinja" "tests" "policy" "exit-codes");
 

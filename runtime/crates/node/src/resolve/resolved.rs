@@ -101,6 +101,11 @@ impl ResolvedResource {
         self.catalog.resources.iter().filter(|other| other.id != *self.id() && !other.is_removal)
     }
 
+    /// Returns the resources with which this run deletes undeclared objects.
+    pub fn deletions(&self) -> impl Iterator<Item = &Resource> {
+        self.catalog.resources.iter().filter(|other| other.is_removal && other.id != *self.id())
+    }
+
     /// Returns the claims of the [other resources](Self::other_resources).
     pub fn declared_by_others(&self) -> impl Iterator<Item = &Claim> {
         self.other_resources().flat_map(Resource::all_claims)

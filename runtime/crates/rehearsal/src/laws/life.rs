@@ -137,7 +137,15 @@ impl<'l, 't> Life<'l, 't> {
             )?;
         }
         self.check_absence(&report)?;
-        if self.catalogs.last().is_some_and(|catalog| catalog.resources.iter().any(is_absent)) {
+        // Not each type has `ensure` in its desired state.
+        let is_deleted = |resource: &Resource| {
+            report
+                .resources
+                .iter()
+                .any(|done| done.id == resource.id && done.action == Action::Delete)
+        };
+        let mut declared = self.catalogs.last().into_iter().flat_map(|catalog| &catalog.resources);
+        if declared.any(|resource| is_absent(resource) || is_deleted(resource)) {
             // `absent` keeps the directories around an object, and no later run deletes them.
             self.excused.extend(self.now.files.keys().cloned());
         }

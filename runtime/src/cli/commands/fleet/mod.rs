@@ -1,4 +1,4 @@
-//! `runtime fleet`: the commands of an operator (docs/fleet.md).
+//! `runtime fleet`: the commands of an operator (docs/jobs/fleet.md).
 
 mod compile;
 mod publish;

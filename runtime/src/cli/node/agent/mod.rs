@@ -1,4 +1,4 @@
-//! `runtime agent`: the node fetches its own configuration (docs/agent.md).
+//! `runtime agent`: the node fetches its own configuration (docs/jobs/agent.md).
 #![allow(clippy::disallowed_methods, reason = "the agent's own settings and units")]
 
 mod enable;

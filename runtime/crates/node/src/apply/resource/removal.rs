@@ -35,11 +35,7 @@ impl ResourceTurn<'_> {
 
     /// Returns true if this run first deletes a value that is in the way of this resource's values.
     pub(super) fn follows_nested_deletion(&self) -> bool {
-        let mut deleted = self
-            .resolved
-            .other_resources()
-            .filter(|other| other.is_removal)
-            .flat_map(|other| &other.claims);
+        let mut deleted = self.resolved.deletions().flat_map(|other| &other.claims);
         deleted.any(|old| self.resolved.claims().any(|new| is_nested(old, new)))
     }
 
@@ -47,10 +43,7 @@ impl ResourceTurn<'_> {
         let own = self.resolved.resource();
         !own.is_removal
             && own.claims.iter().any(Claim::is_in_own_domain)
-            && self
-                .resolved
-                .other_resources()
-                .any(|other| other.is_removal && may_share_objects(other, own))
+            && self.resolved.deletions().any(|other| may_share_objects(other, own))
     }
 
     fn retirement(&self) -> Retirement {
