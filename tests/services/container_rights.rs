@@ -106,12 +106,18 @@ fn options_are_translated(node: &ServiceTestMachine, engine: &str) {
     );
     node.machine
         .shell(&format!("{engine} create --name theirs {options} registry.example.org/shop:1"));
+    let of_host = "ExtraHosts CapAdd CapDrop Devices Dns GroupAdd ReadonlyRootfs SecurityOpt ShmSize Sysctls Tmpfs Ulimits LogConfig/Type LogConfig/Config LogConfig/Size PidMode VolumesFrom";
     let [ours, theirs] = ["ours", "theirs"].map(|name| {
-let found: serde_json::Value = serde_json::from_str(&node.machine.shell(&format!("{engine} inspect {name}"))).unwrap();
-let of_host = "ExtraHosts CapAdd CapDrop Devices Dns GroupAdd ReadonlyRootfs SecurityOpt ShmSize Sysctls Tmpfs Ulimits LogConfig/Type LogConfig/Config LogConfig/Size PidMode VolumesFrom";
-let keys = of_host.split(' ').map(|key| format!("/0/HostConfig/{key}")).chain(["Hostname", "StopTimeout", "WorkingDir"].map(|key| format!("/0/Config/{key}")));
-Vec::from_iter(keys.map(|key| format!("{key}: {}", found.pointer(&key).unwrap_or_default())))
-});
+        let found: serde_json::Value =
+            serde_json::from_str(&node.machine.shell(&format!("{engine} inspect {name}"))).unwrap();
+        let keys = of_host
+            .split(' ')
+            .map(|key| format!("/0/HostConfig/{key}"))
+            .chain(["Hostname", "StopTimeout", "WorkingDir"].map(|key| format!("/0/Config/{key}")));
+        Vec::from_iter(
+            keys.map(|key| format!("{key}: {}", found.pointer(&key).unwrap_or_default())),
+        )
+    });
     assert_eq!(ours, theirs);
     node.machine.shell(&format!("{engine} rm -f ours theirs; {engine} rm -f shop"));
 }

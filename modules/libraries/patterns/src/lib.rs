@@ -72,13 +72,21 @@ impl Pattern {
             let digits = escape.bytes().take(2).take_while(u8::is_ascii_digit).count();
             let text;
             (text, rest) = match escape.chars().next() {
-Some('g') if let Some((name, after)) = escape.strip_prefix("g<").and_then(|name| name.split_once('>')) => (self.group(name)?, after),
-Some('1'..='9') => (self.group(&escape[..digits])?, &escape[digits..]),
-Some('t') => ("\t".to_owned(), &escape[1..]),
-Some('\\') => (r"\".to_owned(), &escape[1..]),
-Some(other) if !other.is_ascii_alphanumeric() => (r"\".to_owned(), escape),
-_ => return Err(Diagnostic::at("replacement", "`replacement` has an unknown escape").hint(r"it can have `\1`, `\g<1>`, `\g<NAME>`, `\t` and `\\`; `\g<0>` is the whole match")),
-};
+                Some('g')
+                    if let Some((name, after)) =
+                        escape.strip_prefix("g<").and_then(|name| name.split_once('>')) =>
+                {
+                    (self.group(name)?, after)
+                }
+                Some('1'..='9') => (self.group(&escape[..digits])?, &escape[digits..]),
+                Some('t') => ("\t".to_owned(), &escape[1..]),
+                Some('\\') => (r"\".to_owned(), &escape[1..]),
+                Some(other) if !other.is_ascii_alphanumeric() => (r"\".to_owned(), escape),
+                _ => {
+                    return Err(Diagnostic::at("replacement", "`replacement` has an unknown escape")
+                        .hint(r"it can have `\1`, `\g<1>`, `\g<NAME>`, `\t` and `\\`; `\g<0>` is the whole match"));
+                }
+            };
             template.extend([plain, &text]);
         }
         Ok(template + rest)

@@ -195,7 +195,7 @@ fn normalized<T: Simple>(resource: &T) -> DefinitionResult<Values> {
 thread_local! {
     static IS_LIVE: Cell<bool> = const { Cell::new(true) };
     static IS_REMOVAL: Cell<bool> = const { Cell::new(false) };
-static LAST_DECLARED: std::cell::RefCell<Option<Values>> = const { std::cell::RefCell::new(None) };
+    static LAST_DECLARED: std::cell::RefCell<Option<Values>> = const { std::cell::RefCell::new(None) };
 }
 
 /// Returns false if the run manages another root than `/`, which has no kernel and no servers.

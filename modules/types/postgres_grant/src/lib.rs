@@ -255,8 +255,9 @@ impl Simple for Grant {
             vec![after("postgres_role", &self.role), after("postgres_database", &self.database)];
         // The grant for all objects revokes its privileges when this object enters its `except`.
         if self.name.is_some() {
-            let [role, database, on, schema] =
-                [&self.role, &self.database, self.on.as_str(), &self.schema].map(Value::from);
+            let [role, database, schema] =
+                [&self.role, &self.database, &self.schema].map(|name| name.as_str().into());
+            let on = runtime_sdk::json::value(&self.on).unwrap_or_default();
             orders.push(Order::after(
                 "postgres_grant",
                 &[role, database, on, schema, self.port.into(), Value::Null],

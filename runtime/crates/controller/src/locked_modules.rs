@@ -7,10 +7,8 @@ use private_directory::Durability;
 use runtime_distribution::{
     Address, ClientSettings, DistributionError, Reference, Registry, SignedModule,
 };
-use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
-use runtime_signing::{ModuleMetadata, PublicKey, Version};
-use serde::{Deserialize, Serialize};
+use runtime_signing::ModuleMetadata;
 
 use crate::error::ControllerError;
 use crate::fetch::{create_copies_directory, open_directory, write_lock};

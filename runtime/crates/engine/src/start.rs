@@ -14,7 +14,6 @@ use super::compiler::Compiler;
 use super::component::Linkers;
 use super::configuration::configuration;
 use super::error::EngineError;
-use super::limits::WASM_STACK_BYTES;
 use super::load::LoadedComponent;
 use super::pool::SlotReset;
 use super::{clock, pool, watch};

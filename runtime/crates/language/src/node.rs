@@ -202,7 +202,7 @@ pub(crate) fn check<'e>(
         ExpressionKind::Call { name, arguments, expand }
             if let Some((query, subject)) = NodeQuery::of_call(name, arguments) =>
         {
-            let subject = if expand { None } else { subject };
+            let subject = if *expand { None } else { subject };
             return subject
                 .map(drop)
                 .ok_or(NodeExpressionError::InvalidQueryArgument(query.as_str()));

@@ -206,8 +206,11 @@ pub fn run(
     let as_markdown = matches!(purpose, RunPurpose::Plan { as_markdown: true, .. });
     match purpose {
         RunPurpose::Plan { out, .. } => {
-            let out = if estate.is_interrupted() { None } else { out };
-            out.map_or(Ok(()), |path| run.save(&mut planned, path))?;
+            if let Some(path) = out
+                && !estate.is_interrupted()
+            {
+                run.save(&mut planned, path)?;
+            }
         }
         RunPurpose::Health | RunPurpose::Rehearse(_) => {}
         RunPurpose::Apply(apply) => {

@@ -369,6 +369,13 @@ fn from_io(error: io::Error) -> FileError {
     }
 }
 
+/// Directory of git's own files. In a CI job, it has the token of the job.
+pub(crate) const GIT_DIRECTORY: &str = ".git";
+
+pub(crate) fn is_file_of_git(path: &Path) -> bool {
+    path.iter().any(|part| part.eq_ignore_ascii_case(GIT_DIRECTORY))
+}
+
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "the test needs a directory of its own")]
 mod tests {
@@ -427,11 +434,4 @@ mod tests {
         assert!(matches!(directory.read("none"), Err(FileError::NotFound)));
         assert!(matches!(directory.read("large"), Err(FileError::TooLarge { .. })));
     }
-}
-
-/// Directory of git's own files. In a CI job, it has the token of the job.
-pub(crate) const GIT_DIRECTORY: &str = ".git";
-
-pub(crate) fn is_file_of_git(path: &Path) -> bool {
-    path.iter().any(|part| part.eq_ignore_ascii_case(GIT_DIRECTORY))
 }

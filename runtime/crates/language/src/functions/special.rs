@@ -33,9 +33,18 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["name"],
         "Returns a secret of the node as a sensitive string. Only the node knows it. Its name must be known on the controller.",
         SpecialFunction::Secret(SECRET_FUNCTION),
-),
-Function::special(GENERATED_SECRET_FUNCTION, &["name"], "Like `secret`, but the first apply creates the secret on the node, with 32 random hex digits. No run changes or deletes it.", SpecialFunction::Secret(GENERATED_SECRET_FUNCTION)),
-Function::special("isgenerated", &["value"], "Returns true if the value contains a `generated_secret`, which is lost with its node.", SpecialFunction::IsGenerated,
+    ),
+    Function::special(
+        GENERATED_SECRET_FUNCTION,
+        &["name"],
+        "Like `secret`, but the first apply creates the secret on the node, with 32 random hex digits. No run changes or deletes it.",
+        SpecialFunction::Secret(GENERATED_SECRET_FUNCTION),
+    ),
+    Function::special(
+        "isgenerated",
+        &["value"],
+        "Returns true if the value contains a `generated_secret`, which is lost with its node.",
+        SpecialFunction::IsGenerated,
     ),
     Function::special(
         NodeQuery::PathExists.as_str(),

@@ -5,8 +5,7 @@ use std::fmt::Write as _;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use host_base::error::HostCallError;
-use host_drivers::systemd::{SystemdError, UnitName};
+use host_drivers::systemd::UnitName;
 use host_functions::Node;
 use host_functions::files::diff::has_declared;
 use host_functions::files::{FileKind, InspectedObject};

@@ -136,12 +136,21 @@ impl<'r> Survey<'r> {
                 .contains(membership)
             })
         };
-        memberships(own_claim(object.id, object.claims), properties).into_iter().find(|membership| {
-let Membership { user, group } = membership;
-let has_ended = self.node.group(group).is_ok_and(|group| group.is_none_or(|group| !group.members.contains(user)));
-let is_operator = matches!(self.node.user(user), Ok(Some(user)) if self.node.is_own_login(user.id));
-!has_ended && !is_operator && !is_declared(membership)
-})
+        let earlier = memberships(own_claim(object.id, object.claims), properties);
+        earlier.into_iter().find(|membership| {
+            let Membership { user, group } = membership;
+            let has_ended = match self.node.group(group) {
+                Ok(found) => found.is_none_or(|found| !found.members.contains(user)),
+                Err(_) => false,
+            };
+            let is_operator = self
+                .node
+                .user(user)
+                .ok()
+                .flatten()
+                .is_some_and(|user| self.node.is_own_login(user.id));
+            !has_ended && !is_operator && !is_declared(membership)
+        })
     }
 
     fn heir(&self, object: Undeclared<'_>, properties: &Properties) -> Option<Heir> {

@@ -46,6 +46,15 @@ impl ResourceTurn<'_> {
             && self.resolved.deletions().any(|other| may_share_objects(other, own))
     }
 
+    /// Returns true for an old part of a file that the pattern of its successor may find.
+    fn may_be_replaced_first(&self) -> bool {
+        self.run.untouched.contains(self.resolved.id())
+            && self
+                .resolved
+                .claims()
+                .any(|claim| claim.is_on_part_of_file() && self.is_declared_by_others(&claim.key))
+    }
+
     fn retirement(&self) -> Retirement {
         Retirement::new(
             &self.run.node,
@@ -408,6 +417,10 @@ impl ResourceTurn<'_> {
                 self.report
                     .log
                     .push("the last apply has found that; the next one tries again".to_owned());
+            }
+            (Outcome::WouldChange, _) if self.may_be_replaced_first() => {
+                self.report.incomplete_preview =
+                    Some("its successor may replace it first".to_owned());
             }
             (Outcome::CannotPlan, None) if self.run.mode == RunMode::Apply => {
                 self.report_stuck(&self.report.reason.clone().unwrap_or_default())
