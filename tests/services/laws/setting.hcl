@@ -5,14 +5,14 @@ reset      = <<-EOT
 EOT
 read       = <<-EOT
   cd /srv/t; awk '/^\[/ { section = $0; next } NF { print FILENAME, section, $0 }' *.ini; lines new; attributes new
-  tr -d ' \n' < a.json | tr '{},' '\n'
+  tr -d ' \n' < a.json | sed 's/,"x":{}//' | tr '{},' '\n'
 EOT
 bystanders = <<-EOT
   grep -ro '# foreign\|foreign[ =":]*1' /srv/t
 EOT
 spoil      = ["sed -i 's/^x.*/x = 9/' /srv/t/*.ini"]
 
-# A value that was there before is left in place.
+# A value that was there before is left in place. So is an empty object, which `read` leaves out.
 kept     = ["port = "]
 refusals = ["is declared as an object"]
 

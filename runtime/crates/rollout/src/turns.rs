@@ -69,9 +69,7 @@ impl Rollout {
     /// Returns the index of a host that starts now.
     pub(crate) fn start(&mut self) -> Option<usize> {
         let next = self.waiting.front()?;
-        if self.tolerance.is_none() {
-            return None;
-        }
+        self.tolerance?;
         let limit = |turn: &Turn| if self.is_trial(turn) { 1 } else { turn.batch };
         if self.running.values().chain([next]).any(|turn| limit(turn) <= self.running.len()) {
             return None;

@@ -393,7 +393,7 @@ pub(super) fn may_take_over(
 }
 
 /// Returns the memberships that a resource declares, if its `object` is a user or a group.
-fn memberships(object: Option<&Claim>, properties: &Properties) -> Vec<Membership> {
+pub(super) fn memberships(object: Option<&Claim>, properties: &Properties) -> Vec<Membership> {
     let Some(Claim { domain, key, .. }) = object else { return Vec::new() };
     match Domain::parse(domain) {
         Some(Domain::User) => properties

@@ -25,6 +25,7 @@ use runtime_engine::on_large_stack;
 use runtime_model::catalog::{BUILTIN_ROLE_PREFIX, Catalog, CatalogModule, Claim, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
+use runtime_model::properties::Properties;
 use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
 use runtime_state::journal::ResourceRecord;
 use runtime_state::{ClaimHolding, DroppedPart, OldObjects, StateView, Store};
@@ -627,9 +628,14 @@ fn separate_old_objects(
     parts: Vec<DroppedPart>,
     left_to_rules: BTreeSet<ResourceId>,
 ) -> KeptObjects {
+    let has_memberships = |id: &ResourceId, recorded: &ResourceRecord| {
+        let description = admitted.modules[&id.type_name].module.description();
+        let properties = Properties::of_desired(&recorded.inputs.json(), description);
+        !gather::memberships(own_claim(id, &own[id]), &properties).is_empty()
+    };
     let is_deletable = |id: &ResourceId, recorded: &ResourceRecord| {
         recorded.removal.deletes
-            && recorded.removal.is_created
+            && (recorded.removal.is_created || has_memberships(id, recorded))
             && !unresolved.contains_key(id)
             && !left_to_rules.contains(id)
     };

@@ -132,7 +132,7 @@ pub(in crate::cli::commands) fn run(
                 }
                 hosts = changed.into_iter().map(|(host, _)| host).collect();
                 if args.run.is_none() {
-                    arguments.extend(["--".to_owned(), run].into_iter());
+                    arguments.extend(["--".to_owned(), run]);
                 }
             }
             if asks {

@@ -331,8 +331,7 @@ impl ResourceTurn<'_> {
     /// Returns the outputs that stay the same although the resource would change.
     pub(super) fn lasting_outputs(&self) -> Option<Json> {
         let recorded_id = if self.own_record().is_some() { self.recorded_id() } else { None };
-        let id = self.found_id.as_deref().or(recorded_id);
-        let id = id?;
+        let id = self.found_id.as_deref().or(recorded_id)?;
         if !matches!(self.report.action, Action::Update | Action::Unchanged) {
             return None;
         }
