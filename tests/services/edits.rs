@@ -162,7 +162,7 @@ fn undeclared_membership_is_stuck_until_it_ends() {
         assert_contains(&output, "gpasswd --delete games sudo");
         assert_contains(&output, "1 stuck");
         node.machine.shell("gpasswd --delete games sudo");
-        let _ = node.site("apply").success();
+        let _ = node.manifest("apply", DELETING).success();
     }
 }
 
@@ -170,14 +170,14 @@ fn undeclared_membership_is_stuck_until_it_ends() {
 fn undo_leaves_no_set_id_link() {
     let node = ServiceTestMachine::without_init();
     for (edit, other_link) in [("group", "755 root:root\n"), ("owner", "710 mail:root\n")] {
-        node.machine.shell("cd /srv; rm -f a b; cp /bin/true a; ln a b");
-        let set_id = r#"path = "/srv/a"; mode = "4710""#;
+        node.machine.shell("cd /opt; rm -f a b; cp /bin/true a; ln a b");
+        let set_id = r#"path = "/opt/a"; mode = "4710""#;
         let _ = [set_id, &format!("{set_id}; {edit} = \"mail\"")]
             .map(|state| node.converges(&site("file", state)));
         for _ in 0..2 {
             let _ = node.run(&["undo", "--yes"]).success();
         }
-        assert_eq!(node.machine.shell("stat -c '%a %U:%G' /srv/b"), other_link);
+        assert_eq!(node.machine.shell("stat -c '%a %U:%G' /opt/b"), other_link);
     }
 }
 
@@ -185,12 +185,12 @@ fn undo_leaves_no_set_id_link() {
 fn undo_of_removed_command_runs_once() {
     let node = ServiceTestMachine::without_init();
     let command =
-        site("exec", r#"shell = "touch /srv/a"; creates = "/srv/a"; undo = ["/bin/rm", "/srv/a"]"#);
+        site("exec", r#"shell = "touch /opt/a"; creates = "/opt/a"; undo = ["/bin/rm", "/opt/a"]"#);
     let _ = [&command, DELETING].map(|manifest| node.converges(manifest));
-    node.machine.write("/srv/a", "by hand");
+    node.machine.write("/opt/a", "by hand");
     let _ = node.run(&["undo", "--yes"]).exits_with(3);
     assert_contains(&node.run(&["undo", "--yes"]).exits_with(3), "a later run");
-    assert!(node.machine.has("/srv/a"));
+    assert!(node.machine.has("/opt/a"));
 }
 
 #[test]

@@ -26,8 +26,7 @@ step "job" {
     ensure      = "absent"
   }
   vary {
-    name        = "single"
-    environment = { A = var.secret }
+    name = "single"
   }
 }
 
@@ -52,4 +51,14 @@ step "existing job" {
     schedule = "@daily"
     command  = "echo two"
   }
+}
+
+# It has a file of its own, because the host withholds the text of a refusal if the file holds a secret.
+step "secret" {
+  resource "cron" "a" {
+    name     = "private"
+    schedule = "30 2 * * *"
+    command  = "echo one"
+  }
+  vary { environment = { A = var.secret } }
 }

@@ -206,16 +206,10 @@ impl Desired {
     }
 
     fn file(&self, last: Option<&Self>) -> NodeResult<[OwnedFile; 1]> {
-        let (path, last) =
-            (path(&self.name), last.filter(|last| last.name == self.name).and_then(Self::job));
-        let busybox = busybox_table()?;
-        let text = if busybox.is_some() { None } else { read_text(&path)? }.unwrap_or_default();
-        // The host withholds each message once the module has read a secret.
-        self.refuse_other_jobs(&text, last)?;
         let revealed = reveal(self)?;
         let job = revealed.as_ref().unwrap_or(self).job();
         job.map(Desired::check).transpose().map_err(unchanged)?;
-        if let Some(table) = busybox {
+        if let Some(table) = busybox_table()? {
             if revealed.is_some() && job.is_some() {
                 let message = "the cron of busybox would write a sensitive variable to its log";
                 return Err(unchanged(
@@ -232,6 +226,10 @@ impl Desired {
                 ..OwnedFile::new(BUSYBOX_TABLE, "command", content)
             }]);
         }
+        let (path, last) =
+            (path(&self.name), last.filter(|last| last.name == self.name).and_then(Self::job));
+        let text = read_text(&path)?.unwrap_or_default();
+        self.refuse_other_jobs(&text, last)?;
         let foreign = self.foreign_lines(&text, last);
         let mode = match observe(&path)? {
             _ if revealed.is_some() => 0o600,

@@ -766,17 +766,20 @@ pub(crate) fn forget(
         .into_iter()
         .rev()
     {
+        let was_file = context.node.file_stamp(&path.0).is_some();
         let removed =
             Retirement::new(&context.node, &id.to_string(), context.policy.denied_files())
                 .remove_if_empty(&path.0);
-        let is_named =
-            || reports.iter().any(|report| report.id == *id && report.outcome == Outcome::Skipped);
-        if !removed.is_ok_and(|is_gone| is_gone) && !is_named() {
-            let message = format!(
-                "a run has created `{path}` for {id}; it is left in place, because it is not empty"
-            );
-            notes.push(Note { kind: None, severity: Severity::Info, message, hint: None });
-        }
+        let ends_as =
+            |outcome| reports.iter().any(|report| report.id == *id && report.outcome == outcome);
+        let fate = match removed {
+            Ok(true) if was_file && ends_as(Outcome::Unchanged) => "deleted, because it is empty",
+            Ok(true) => continue,
+            _ if ends_as(Outcome::Skipped) => continue,
+            _ => "left in place, because it is not empty",
+        };
+        let message = format!("a run has created `{path}` for {id}; it is {fate}");
+        notes.push(Note { kind: None, severity: Severity::Info, message, hint: None });
     }
     notes.truncate(MAX_NOTES);
     Ok(notes)

@@ -277,9 +277,17 @@ pub(crate) fn dropped_parts(
         // A single part is the whole object of its resource, and so are values that all go
         // together. A replaced key is not: its new path may be another name of the same file.
         let is_declared = declared.is_some();
+        // A run that has failed at a new path has already given each old value a record of its own.
+        let has_parts =
+            parts.iter().flat_map(|part| &part.claims).any(|claim| held.contains(claim));
         let goes_whole = match record.removal.access {
             Some(_) => parts.len() == 1 && !is_declared,
-            None => parts.len() == 1 || (!is_declared && !held.iter().any(is_used)),
+            None => {
+                parts.len() == 1
+                    || (!is_declared
+                        && (has_parts || parts.is_empty())
+                        && !held.iter().any(is_used))
+            }
         };
         if record.removal.is_created && goes_whole {
             continue;

@@ -364,10 +364,17 @@ impl<'l, 't> Life<'l, 't> {
                 untruths(planned, report).chain(plan.as_ref().err().cloned()),
             )?;
             if report.summary().changed == 0 {
+                let is_noted = |path: &str| {
+                    !self.now.files.contains_key(path)
+                        && report
+                            .notes
+                            .iter()
+                            .any(|note| note.message.contains(&format!("`{path}`")))
+                };
                 self.forbid(
                     Law::PlanWasTrue,
                     "the apply reports no change, but has changed",
-                    changed,
+                    changed.into_iter().filter(|path| !is_noted(path)),
                 )?;
             }
         }
