@@ -170,7 +170,7 @@ fn undeclared_membership_is_stuck_until_it_ends() {
 fn undo_leaves_no_set_id_link() {
     let node = ServiceTestMachine::without_init();
     for (edit, other_link) in [("group", "755 root:root\n"), ("owner", "710 mail:root\n")] {
-        node.machine.shell("cd /opt; rm -f a b; cp /bin/true a; ln a b");
+        node.machine.shell("cd /opt; rm -rf a b /var/lib/runtime; cp /bin/true a; ln a b");
         let set_id = r#"path = "/opt/a"; mode = "4710""#;
         let _ = [set_id, &format!("{set_id}; {edit} = \"mail\"")]
             .map(|state| node.converges(&site("file", state)));

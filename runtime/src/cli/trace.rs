@@ -13,8 +13,15 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 pub(super) const LOG_VARIABLE: &str = "RUNTIME_LOG";
 
 /// This project's crates, and the messages of modules.
-const LOG_TARGETS: [&str; 5] =
-    ["runtime", "host_access", "host_functions", "component_build", "guest"];
+const LOG_TARGETS: [&str; 7] = [
+    "runtime",
+    "host_access",
+    "host_base",
+    "host_drivers",
+    "host_functions",
+    "component_build",
+    "guest",
+];
 
 /// Starts the log. `RUNTIME_LOG` adds every host call.
 ///

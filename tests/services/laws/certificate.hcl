@@ -9,8 +9,8 @@ spoil      = ["rm /srv/t/a.pem"]
 # A private key is data. A certificate is left in place while its key is still declared.
 kept = [".key", ".pem"]
 
-# The resource has then returned to such a certificate.
-refusals = ["no run of this node created it"]
+# The resource has then returned to such a certificate, or to a key of its earlier owner.
+refusals = ["no run of this node created it", "who knows this key"]
 
 step "own" {
   resource "certificate" "a" {
