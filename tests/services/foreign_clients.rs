@@ -536,7 +536,10 @@ fn account_with_two_secrets_lives_and_leaves() {
     assert_contains(&apply().exits_with(3), "neither the node nor a declared resource has");
     machine.shell("mv /root/admin /etc/runtime/secrets");
     let _ = apply().success();
-    machine.shell("! test -e /srv/user-bob && ! grep -r top-secret /var/lib/runtime");
+    machine.shell(
+        "! test -e /srv/user-bob && ! grep -r --exclude-dir=undo top-secret /var/lib/runtime \
+        && runtime undo --forget && ! grep -r top-secret /var/lib/runtime",
+    );
 }
 
 #[test]
