@@ -215,7 +215,7 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn file_calls_follow_contract() {
-        try_interfaces(&["files", "archives", "backups", "permissions"]);
+        try_interfaces(&["files", "archives", "backups", "copies", "permissions"]);
     }
 
     #[test]
@@ -253,6 +253,7 @@ mod root {
             "files",
             "archives",
             "backups",
+            "copies",
             "permissions",
             "processes",
             "checks",

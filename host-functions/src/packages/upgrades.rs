@@ -62,7 +62,11 @@ impl HostContext {
         selection: &Selection,
         autoremove: bool,
     ) -> Result<Vec<Changed>, HostCallError> {
-        self.authorize(&requests::pending_upgrades())?;
+        let mut request = requests::pending_upgrades();
+        if autoremove {
+            request.function = "upgrades.pending-with-autoremove";
+        }
+        self.authorize(&request)?;
         if self.node().packages().has_dead_source.load(Ordering::Relaxed) {
             self.shortfall = Some("a source of packages does not answer, so its upgrades are missing; correct or remove the source that `apt-get update` lists".to_owned());
         }
@@ -75,7 +79,11 @@ impl HostContext {
         selection: &Selection,
         autoremove: bool,
     ) -> Result<Vec<Changed>, HostCallError> {
-        self.authorize(&requests::upgrade_all(autoremove))?;
+        let mut request = requests::upgrade_all(autoremove);
+        if autoremove {
+            request.function = "upgrades.upgrade-with-autoremove";
+        }
+        self.authorize(&request)?;
         let node = Arc::clone(self.node());
         node.packages().declared().join(&self.permissions().resource);
         let _alone = node.packages().begin(self.deadline())?;

@@ -105,7 +105,8 @@ fn index_age_follows_last_fetch() {
     shell(&format!("find {directories} -exec touch -d '2 days ago' {{}} + 2> /dev/null || true"));
     assert!(is_old());
     shell("mv /srv/repository /srv/away");
-    assert!(fetch().is_err());
+    // With apt, a dead source is only a warning.
+    assert_eq!(fetch().is_ok(), manager() == Manager::Apt);
     assert!(is_old(), "a failed fetch must not reset the age");
     shell("mv /srv/away /srv/repository");
     fetch().unwrap();

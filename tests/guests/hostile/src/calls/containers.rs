@@ -1,7 +1,7 @@
-//! Calls of `containers`, `user-units` and `tools`.
+//! Calls of `containers`, `user-units`, `tools` and `copies`.
 
 use runtime_sdk::processes::Command;
-use runtime_sdk::unstable::{containers, tools, user_units};
+use runtime_sdk::unstable::{containers, copies, tools, user_units};
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -33,6 +33,9 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "user-units#status" => without_value(user_units::status(&unit())),
         "user-units#change" => {
             without_value(user_units::change(&unit(), user_units::Action::Start))
+        }
+        "copies#open-source" => {
+            with_value(copies::open_source(&input.text("/srv/x/file"), "/srv/x/copy"))
         }
         "tools#declare-path" => {
             without_value(tools::declare_path(&input.text("/etc/demo"), &tools::PathUse::Output))

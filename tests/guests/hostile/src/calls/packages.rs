@@ -27,6 +27,12 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             with_value(packages::version_from(MANAGER, &subject("demo"), &origin))
         }
         "upgrades#pending" => with_value(upgrades::pending(MANAGER, &selection(input))),
+        "upgrades#pending-with-autoremove" => {
+            with_value(upgrades::pending_with_autoremove(MANAGER, &selection(input)))
+        }
+        "upgrades#upgrade-with-autoremove" => {
+            with_value(upgrades::upgrade_with_autoremove(MANAGER, &selection(input)))
+        }
         "upgrades#upgrade" => with_value(upgrades::upgrade(MANAGER, &selection(input))),
         "packages#index" => with_value(packages::index(&input.text(MANAGER))),
         "packages#compare-versions" => {
