@@ -302,7 +302,7 @@ fn expand_pattern(root: &Root, pattern: &PathPattern) -> Vec<Vec<u8>> {
     })
 }
 
-/// What all sandboxes of a run share.
+/// State that all sandboxes of a run share.
 #[derive(Default)]
 struct Sandboxes {
     hidden: OnceLock<Vec<PathBuf>>,

@@ -1,4 +1,4 @@
-//! What an undo needs to ask a module whether somebody has changed its object since the run.
+//! Records the desired state of an object, so that an undo can ask its module about later changes by hand.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
