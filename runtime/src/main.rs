@@ -4,10 +4,13 @@
 
 use std::process::ExitCode;
 
+/// The allocator of musl makes a run several times slower.
+#[cfg(target_env = "musl")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[expect(clippy::disallowed_methods, reason = "the arguments of the command line")]
 fn main() -> ExitCode {
-    #[cfg(target_env = "musl")]
-    runtime_memory::return_free_memory_early();
     let arguments: Vec<_> = std::env::args_os().collect();
     #[cfg(target_os = "linux")]
     if let Some(code) = host_base::native::helper(&arguments) {
