@@ -368,6 +368,8 @@ impl<T: TextFileType> StateType for T {
         let changes_text = edited.as_ref() != Some(&text);
         let ownership =
             match ownership.owner.or(ownership.group).is_some() || ownership.mode.is_some() {
+                // Owner and mode belong to the file, which the removal of a part leaves in place.
+                _ if context.precedes_removal() => Vec::new(),
                 true if exists || changes_text => ownership.changes(observe(path)?.as_ref())?,
                 _ => Vec::new(),
             };

@@ -1,13 +1,17 @@
+# An omitted `issuer` is not managed, so `read` shows only the issuer of the step "signed".
 setup      = "people; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -days 999 -keyout ca.key -out ca.pem"
 reset      = "empty /srv/t; cp /root/site/ca.key /srv/t/foreign.key"
 read       = <<-EOT
-  for file in /srv/t/*.pem; do attributes $file && openssl x509 -in $file -noout -subject -issuer -ext subjectAltName,basicConstraints | sed "s|^|$file |"; done
+  for file in /srv/t/*.pem; do attributes $file && openssl x509 -in $file -noout -subject -issuer -ext subjectAltName,basicConstraints | grep -v "^issuer=CN = [^c]" | sed "s|^|$file |"; done
 EOT
 bystanders = "cksum /srv/t/foreign.key"
 spoil      = ["rm /srv/t/a.pem"]
 
 # A private key is data. A certificate is left in place while its key is still declared.
 kept = [".key", ".pem"]
+
+# The resource has then returned to such a certificate, or to a key of its earlier owner.
+refusals = ["no run of this node created it", "who knows this key"]
 
 step "own" {
   resource "certificate" "a" {

@@ -15,8 +15,8 @@ bystanders = <<-EOT
 EOT
 spoil      = ["mariadb -e 'grant all on *.* to one@localhost'"]
 
-# An account that was there before is left in place.
-kept = ["`old`"]
+# An account that was there before keeps its password, and each run says so.
+refusals = ["may still give access"]
 
 step "new" {
   resource "mysql_user" "a" {

@@ -10,8 +10,8 @@ bystanders = <<-EOT
 EOT
 spoil      = ["psql -c 'alter role three nologin'"]
 
-# A role that was there before is left in place.
-kept = ["old|rolpassword"]
+# A role that was there before keeps its password, and each run says so.
+refusals = ["may still give access"]
 
 step "new" {
   resource "postgres_role" "a" {

@@ -157,7 +157,8 @@ pub trait Simple: Resource {
     const VOLATILE: &[&str] = &[];
 
     /// Optional attributes that give rights, as `true`, a list or a map. If a manifest drops one, the next run sets it to
-    /// `false` or empty. After that it is not managed, like any omitted attribute.
+    /// `false` or empty. After that it is not managed, like any omitted attribute. If an object that was there before leaves
+    /// its manifest with such a right or with a secret, its removal is stuck.
     const RIGHTS: &[&str] = &[];
 
     /// True if a wrong change can lock the operator out. `--on` then confirms the run with a new login.

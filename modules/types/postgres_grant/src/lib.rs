@@ -196,6 +196,7 @@ impl Grant {
 
 impl Simple for Grant {
     const NEEDS: &[Need] = &[PSQL.need()];
+    const RIGHTS: &[&str] = &["privileges"];
 
     fn normalize(attribute: &str, value: Value) -> Value {
         match (attribute, value) {

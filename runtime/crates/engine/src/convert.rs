@@ -331,6 +331,14 @@ fn uses(type_name: &TypeName, more: &[(String, String)]) -> Result<Vec<Effect>, 
     Ok(crate::footprint::normalise(type_name, Vec::new(), effects, Vec::new())?.effects)
 }
 
+fn rights(more: &[(String, String)]) -> Result<Vec<String>, String> {
+    let Some((_, json)) = more.iter().find(|(key, _)| key == "rights") else {
+        return Ok(Vec::new());
+    };
+    check_size("the rights", std::iter::once(json))?;
+    serde_json::from_str(json).map_err(|_| "`rights` must be a list of names".to_owned())
+}
+
 fn facilities(from: wit::Facilities) -> std::collections::BTreeSet<Facility> {
     let all = [
         (wit::Facilities::DEVICE, Facility::Device),
@@ -529,6 +537,7 @@ pub(super) fn description(from: wit::Description) -> Result<Description, String>
         },
         has_providers: from.has_providers,
         holds_data: from.holds_data,
+        rights: rights(&from.more)?,
     })
 }
 

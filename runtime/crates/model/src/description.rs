@@ -43,6 +43,9 @@ pub struct Description {
     /// True if only `ensure = "absent"` deletes an object, because it holds data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub holds_data: bool,
+    /// Attributes that give access, such as `superuser`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rights: Vec<String>,
 }
 
 /// Value of `ensure` for an object that does not exist.

@@ -120,6 +120,13 @@ impl Store {
             Ok(())
         };
         restore_addresses().map_err(&failed)?;
+        // Such a run may also have taken an object over under a new address. The undo changes that object, which is no drift.
+        let taken_over = "UPDATE recorded SET observed = NULL \
+                          WHERE run IN (SELECT run FROM runs WHERE sequence > (SELECT sequence FROM runs WHERE run = ?1)) \
+                          AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
+                          AND EXISTS (SELECT 1 FROM claims, inverse WHERE inverse.run = ?1 AND instr(statement, quote(key)) \
+                          AND (claims.owner, claims.resource) = (recorded.owner, recorded.resource))";
+        batch.connection().execute(taken_over, [run.as_str()]).map_err(&failed)?;
         let read = || {
             let mut query = batch.connection().prepare(
                 "SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC",

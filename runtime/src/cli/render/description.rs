@@ -242,6 +242,7 @@ mod tests {
             selectors: Selectors::default(),
             has_providers: false,
             holds_data: false,
+            rights: Vec::new(),
         }
     }
 

@@ -130,6 +130,7 @@ mod tests {
             selectors: Selectors::default(),
             has_providers: false,
             holds_data: false,
+            rights: Vec::new(),
         }
     }
 

@@ -15,6 +15,8 @@ pub(crate) struct Departure {
     pub account: Option<Account>,
     /// A membership that only this resource has declared, and that still exists.
     pub membership: Option<Membership>,
+    /// An attribute with which the resource has given access to a server.
+    pub right: Option<String>,
     pub heir: Option<Heir>,
     /// True if the type has no way to delete the object.
     pub is_permanent: bool,
@@ -99,6 +101,10 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
                 way_out: format!("end that with `gpasswd --delete {user} {group}`"),
             }
         }
+        (None, _) if !should_go && let Some(right) = &departure.right => Fate::Stuck {
+            why: format!("it was there before, so its `{right}` may still give access"),
+            way_out: "end that with `ensure = \"absent\"`".to_owned(),
+        },
         _ if !should_go => Fate::LeaveInPlace(None),
         (Some(Heir::Inside(path)), _) => leave(format!("`{path}` lies in it")),
         (Some(Heir::Possible(heir)), _) => leave(format!("`{heir}` may declare it now")),

@@ -6,13 +6,16 @@ use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::retire::Retirement;
 use runtime_model::catalog::{CatalogState, Claim, DIRECTORY_QUALIFIER, REST_QUALIFIER, Resource};
+use runtime_model::description::ABSENT;
 use runtime_model::description::CONFIGURATION_BLOCK;
+use runtime_model::description::Description;
 use runtime_model::description::Role;
 use runtime_model::ids::ResourceId;
 use runtime_model::properties::Properties;
 use runtime_model::secret::has_slot;
 use runtime_state::ClaimHolding;
 use runtime_state::journal::ResourceRecord;
+use serde_json::Value as Json;
 
 use super::commands;
 use super::decide::{Account, Departure, Heir, Membership};
@@ -108,6 +111,7 @@ impl<'r> Survey<'r> {
                 .is_some_and(|user| self.node.is_own_login(user.id))
                 .then_some(Account::OwnLogin),
             membership: self.remaining_membership(object, &properties),
+            right: description.and_then(|description| declared_right(description, object.recorded)),
             heir: self.heir(object, &properties),
             is_permanent: description.is_some_and(|description| !description.can_delete())
                 || (object.claims.is_empty() && !commands::has_undo(removal)),
@@ -406,4 +410,25 @@ pub(super) fn memberships(object: Option<&Claim>, properties: &Properties) -> Ve
             .collect(),
         _ => Vec::new(),
     }
+}
+
+/// Returns an attribute with which a resource has given access: a right, or the secret of a type that has rights.
+pub(super) fn declared_right(
+    description: &Description,
+    recorded: &ResourceRecord,
+) -> Option<String> {
+    if description.rights.is_empty() {
+        return None;
+    }
+    let declared = recorded.inputs.json();
+    let gives_access = |name: &&String| match &declared[name] {
+        secret if has_slot(secret) => true,
+        _ if !description.rights.contains(name) => false,
+        Json::Array(rights) => !rights.is_empty(),
+        Json::Object(rights) => !rights.is_empty(),
+        flag => *flag == true,
+    };
+    let right =
+        description.attributes.iter().map(|attribute| &attribute.name).find(gives_access)?;
+    (declared["ensure"] != ABSENT).then(|| right.clone())
 }

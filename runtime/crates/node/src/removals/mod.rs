@@ -628,14 +628,15 @@ fn separate_old_objects(
     parts: Vec<DroppedPart>,
     left_to_rules: BTreeSet<ResourceId>,
 ) -> KeptObjects {
-    let has_memberships = |id: &ResourceId, recorded: &ResourceRecord| {
+    let has_given_rights = |id: &ResourceId, recorded: &ResourceRecord| {
         let description = admitted.modules[&id.type_name].module.description();
         let properties = Properties::of_desired(&recorded.inputs.json(), description);
         !gather::memberships(own_claim(id, &own[id]), &properties).is_empty()
+            || gather::declared_right(description, recorded).is_some()
     };
     let is_deletable = |id: &ResourceId, recorded: &ResourceRecord| {
         recorded.removal.deletes
-            && (recorded.removal.is_created || has_memberships(id, recorded))
+            && (recorded.removal.is_created || has_given_rights(id, recorded))
             && !unresolved.contains_key(id)
             && !left_to_rules.contains(id)
     };
