@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::bindings::exports::runtime::module::definition::Description;
+use crate::parameters::{Values, with_parameters};
 use crate::processes::Command;
 use crate::{
     AssetRef, AssetRequest, AssetSource, Attribute, Attributes, Block, Capability, Catalog, Claim,
@@ -175,7 +176,7 @@ pub trait Definition: 'static {
     /// Checks a desired state and returns its properties. Must reject any state that
     /// [`compile`](Self::compile) cannot produce. The footprint must equal the result of
     /// [`footprint`](Self::footprint). The node calls this function with the state from a bundle,
-    /// so the input is not trusted.
+    /// so the input is not trusted. [`Semantics::of`] does these checks.
     fn validate(desired: &Self::Desired) -> DefinitionResult<Semantics>;
 
     /// Returns the value of an exported attribute, or null if it is unmanaged. The value must equal
@@ -188,9 +189,7 @@ pub trait Definition: 'static {
     /// Returns the desired state as tests of manifests see it. By default, each attribute has the
     /// value of the field with its name, or null.
     fn test_view(desired: &Self::Desired) -> DefinitionResult<TestedState> {
-        let (fields, attributes) = (json::value(desired)?, Self::attributes());
-        let view = attributes.iter().map(|attribute| (attribute.name(), &fields[attribute.name()]));
-        TestedState::new(&view.collect::<BTreeMap<_, _>>())
+        TestedState::of::<Self>(desired, [])
     }
 
     /// Returns the orders that follow from this resource and its peers. `desired` is `None` while
@@ -394,7 +393,32 @@ impl Effect {
     }
 }
 
+/// Returns the footprint of a declaration. Fails unless it compiles to `desired`.
+pub(crate) fn recompile<T: Definition<Desired: PartialEq>>(
+    declared: &Values,
+    desired: &T::Desired,
+) -> DefinitionResult<Footprint> {
+    if with_parameters(declared, T::compile)?.desired != *desired {
+        return Err(Diagnostic::new("no declaration has this desired state").into());
+    }
+    with_parameters(declared, T::footprint)
+}
+
 impl Semantics {
+    /// Returns the properties of `desired`, with the footprint of its declaration. With this in
+    /// [`Definition::validate`], a type states its rules only in `compile`, which must not call `validate`.
+    ///
+    /// # Errors
+    /// Unless the attributes of [`Definition::test_view`] compile to the same state.
+    pub fn of<T: Definition<Desired: PartialEq>>(
+        desired: &T::Desired,
+        timeout: Duration,
+    ) -> DefinitionResult<Self> {
+        let mut declared: Values = json::parse(&T::test_view(desired)?.attributes)?;
+        declared.retain(|_, value| !value.is_null());
+        Ok(Self::new(recompile::<T>(&declared, desired)?, timeout))
+    }
+
     /// Creates the properties of a state with this footprint. The state must be reached within
     /// `timeout` (1 ms to 24 hours). It has no assets and no capabilities, is not sensitive and
     /// does not accept refreshes. It may end a login if it changes sshd, keys or rules of sudo.
@@ -473,6 +497,22 @@ impl Semantics {
 }
 
 impl TestedState {
+    /// Creates the view in which each attribute has the value of the field with its name, or null. `others` has the
+    /// attributes that the state stores in another form.
+    pub fn of<T: Definition + ?Sized>(
+        desired: &T::Desired,
+        others: impl IntoIterator<Item = (&'static str, Value)>,
+    ) -> DefinitionResult<Self> {
+        let (fields, attributes) = (json::value(desired)?, T::attributes());
+        let mut view = BTreeMap::from_iter(
+            attributes.iter().map(|attribute| (attribute.name(), fields[attribute.name()].clone())),
+        );
+        for (name, value) in others {
+            view.insert(name, value);
+        }
+        Self::new(&view)
+    }
+
     /// Creates the view for tests. `attributes` is a struct or map with each declared attribute by
     /// canonical name, and null for unmanaged ones.
     pub fn new<T: Serialize + ?Sized>(attributes: &T) -> DefinitionResult<Self> {

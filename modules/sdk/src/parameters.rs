@@ -247,3 +247,25 @@ fn to_definition_error(error: ParameterError) -> DefinitionError {
 
 #[cfg(test)]
 mod tests;
+
+/// The attributes of a declaration that have a value.
+pub(crate) type Values = std::collections::BTreeMap<String, Value>;
+
+/// Reads a desired state like a declaration.
+impl Source for Values {
+    fn has(&self, name: &str) -> Result<bool, ParameterError> {
+        Ok(self.contains_key(name))
+    }
+
+    fn read(&self, name: &str) -> Result<Option<String>, ParameterError> {
+        Ok(self.get(name).map(Value::to_string))
+    }
+
+    fn children<'a>(&'a self, block: &str) -> Result<Vec<SourceChild<'a>>, ParameterError> {
+        Err(ParameterError::Unknown(block.to_owned()))
+    }
+}
+
+pub(crate) fn with_parameters<R>(desired: &Values, read: impl FnOnce(&Parameters) -> R) -> R {
+    read(&Parameters::new(&ResourceId { type_name: String::new(), name: String::new() }, desired))
+}

@@ -73,7 +73,7 @@ impl Progress {
 
 /// Server that a query may connect to: the absolute path of a local socket or of a directory of
 /// sockets, or `tcp:HOST:PORT`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Server(pub String);
 
 impl Server {

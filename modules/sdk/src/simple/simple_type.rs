@@ -1,13 +1,14 @@
 //! Derives the two halves of a resource type from a [`Simple`] one.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use super::order::claim_key;
 use super::{Error, Need, Result, Simple, host, require};
 use crate::bindings::exports::runtime::module::definition::Description;
-use crate::parameters::{ParameterError, Source, SourceChild};
+use crate::definition::recompile;
+use crate::parameters::{Values, with_parameters};
 use crate::values::{masked, secret_slot};
 use crate::{
     Action, Attribute, Capability, Catalog, Change, CheckResult, Claim, Compiled, Context,
@@ -23,28 +24,6 @@ pub struct SimpleType<T>(PhantomData<T>);
 
 /// Maximum length of the key of a claim, in bytes.
 const MAX_KEY_BYTES: usize = 4096;
-
-/// A desired state: `ensure`, and each attribute that has a value.
-type Values = BTreeMap<String, Value>;
-
-/// Reads a desired state like a declaration.
-impl Source for Values {
-    fn has(&self, name: &str) -> Result<bool, ParameterError> {
-        Ok(self.contains_key(name))
-    }
-
-    fn read(&self, name: &str) -> Result<Option<String>, ParameterError> {
-        Ok(self.get(name).map(Value::to_string))
-    }
-
-    fn children<'a>(&'a self, block: &str) -> Result<Vec<SourceChild<'a>>, ParameterError> {
-        Err(ParameterError::Unknown(block.to_owned()))
-    }
-}
-
-fn with_parameters<R>(desired: &Values, read: impl FnOnce(&Parameters) -> R) -> R {
-    read(&Parameters::new(&ResourceId { type_name: String::new(), name: String::new() }, desired))
-}
 
 impl<T: Simple> Definition for SimpleType<T> {
     const TYPE: &'static str = T::TYPE;
@@ -79,6 +58,9 @@ impl<T: Simple> Definition for SimpleType<T> {
     }
 
     fn amend(description: &mut Description) {
+        if !T::RIGHTS.is_empty() {
+            description.more.push(("rights".to_owned(), Value::from(T::RIGHTS).to_string()));
+        }
         T::amend(description);
     }
 
@@ -123,10 +105,7 @@ impl<T: Simple> Definition for SimpleType<T> {
     }
 
     fn validate(desired: &Values) -> DefinitionResult<Semantics> {
-        if with_parameters(desired, Self::compile)?.desired != *desired {
-            return Err(Diagnostic::new("no declaration has this desired state").into());
-        }
-        let mut semantics = Semantics::new(with_parameters(desired, Self::footprint)?, T::TIMEOUT);
+        let mut semantics = Semantics::new(recompile::<Self>(desired, desired)?, T::TIMEOUT);
         let flags: BTreeSet<&str> = T::needs().iter().flat_map(Need::flags).copied().collect();
         semantics.accepts_refresh = T::ACCEPTS_REFRESH;
         semantics.may_end_login |= T::MAY_END_LOGIN;

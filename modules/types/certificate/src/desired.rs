@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use runtime_sdk::path::{self, AbsolutePath};
+use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
     Compiled, DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Presence, Principal,
     Semantics, TestedState,
@@ -57,17 +57,12 @@ pub struct Issuer {
 
 pub fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
     let issuer = Attributes::issuer(parameters)?;
-    Ok(footprint_of(
-        &Attributes::path(parameters)?.0,
-        &Attributes::key(parameters)?.0,
-        issuer.as_ref().map(|path| &*path.0),
-    ))
-}
-
-fn footprint_of(path: &str, key: &str, issuer: Option<&str>) -> Footprint {
-    let files = Footprint::empty().effect(Effect::write_path(path)).effect(Effect::write_path(key));
-    let files = issuer.into_iter().map(Effect::read_path).fold(files, Footprint::effect);
-    files.effect(Effect::program(OPENSSL, &["query"]))
+    let written = [Attributes::path(parameters)?, Attributes::key(parameters)?]
+        .map(|path| Effect::write_path(path.0));
+    let effects = written.into_iter().chain(issuer.map(|path| Effect::read_path(path.0)));
+    Ok(effects
+        .fold(Footprint::empty(), Footprint::effect)
+        .effect(Effect::program(OPENSSL, &["query"])))
 }
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -97,42 +92,18 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         owner: Attributes::owner(parameters)?,
         group: Attributes::group(parameters)?,
     };
-    validate(&desired)?;
+    check(&desired)?;
     Ok(Compiled::new(desired))
 }
 
-/// Checks a complete desired state and returns its semantics.
-pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-    let Desired {
-        path,
-        key,
-        ensure,
-        names,
-        common_name,
-        days,
-        renew_before,
-        issuer,
-        owner,
-        group,
-        ..
-    } = desired;
-    let issuer_paths =
-        issuer.iter().flat_map(|issuer| [("issuer", &issuer.path), ("issuer_key", &issuer.key)]);
-    for (attribute, path) in [("path", path), ("key", key)].into_iter().chain(issuer_paths) {
-        path::check(path).map_err(|error| error.at(attribute))?;
-    }
+fn check(desired: &Desired) -> DefinitionResult<()> {
+    let Desired { path, key, ensure, names, days, renew_before, .. } = desired;
     if path == key {
         return Err(Diagnostic::at("key", "`key` and `path` are the same file").into());
     }
     let names: Vec<&Name> = names.iter().flatten().collect();
-    if names.iter().any(|name| Name::parse(&name.0).as_ref() != Some(name)) {
-        return Err(Name::refusal("names").into());
-    }
     if (1..names.len()).any(|index| names[..index].contains(&names[index])) {
         return Err(Diagnostic::at("names", "`names` contains a name twice").into());
-    }
-    if common_name.as_ref().is_some_and(|name| !name.is_valid()) {
-        return Err(CommonName::refusal("common_name").into());
     }
     match desired.subject() {
         None if *ensure == Presence::Present => {
@@ -151,51 +122,25 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
             "`renew_before` must be less than `days`, or every run renews the certificate";
         return Err(Diagnostic::at("renew_before", message).into());
     }
-    Principal::check("owner", owner.as_ref())?;
-    Principal::check("group", group.as_ref())?;
-    let semantics = Semantics::new(
-        footprint_of(path, key, issuer.as_ref().map(|issuer| &*issuer.path)),
-        TIMEOUT,
-    );
+    Ok(())
+}
+
+pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
+    let semantics = Semantics::of::<crate::Certificate>(desired, TIMEOUT)?;
     let semantics =
         ["accounts.read", "files.read", "files.write", "files.secrets", "processes.query"]
             .into_iter()
             .fold(semantics, Semantics::capability)
-            .file_attributes(owner.as_ref(), group.as_ref(), None);
+            .file_attributes(desired.owner.as_ref(), desired.group.as_ref(), None);
     Ok(openssl::all_commands(desired).into_iter().fold(semantics, Semantics::query))
 }
 
-/// Returns the desired state as manifest tests see it.
 pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-    let Desired {
-        path,
-        key,
-        ensure,
-        names,
-        common_name,
-        days,
-        renew_before,
-        key_type,
-        authority,
-        issuer,
-        owner,
-        group,
-    } = desired;
-    TestedState::new(&serde_json::json!({
-        "path": path,
-        "key": key,
-        "ensure": ensure,
-        "names": names,
-        "common_name": common_name,
-        "days": days,
-        "renew_before": renew_before,
-        "key_type": key_type,
-        "authority": authority,
-        "issuer": issuer.as_ref().map(|issuer| &issuer.path),
-        "issuer_key": issuer.as_ref().map(|issuer| &issuer.key),
-        "owner": owner,
-        "group": group,
-    }))
+    let issuer = desired
+        .issuer
+        .clone()
+        .map(|Issuer { path, key }| [("issuer", path.into()), ("issuer_key", key.into())]);
+    TestedState::of::<crate::Certificate>(desired, issuer.into_iter().flatten())
 }
 
 #[cfg(test)]

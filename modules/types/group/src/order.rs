@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 
 use runtime_sdk::{
-    AccountId, Catalog, Conflict, DefinitionError, DefinitionResult, Diagnostic, Edge, Effect,
-    Peer, ResourceId,
+    Catalog, Conflict, DefinitionResult, Diagnostic, Edge, Effect, Peer, ResourceId,
 };
 
 use crate::Desired;
@@ -17,78 +16,70 @@ const MEMBER_ORDER_REASON: &str = "a group is applied after the users that it li
 
 /// Returns the order of one group relative to its members.
 pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-    let own = catalog
-        .find(id)
-        .ok_or_else(|| DefinitionError::Other(format!("the catalog does not contain `{id}`")))?;
-    let members: Vec<&[u8]> = own
-        .effects
-        .iter()
-        .filter(|effect| effect.domain == "user")
-        .map(|effect| &effect.key[..])
-        .collect();
+    let effects = catalog.find(id).map(|own| own.effects).unwrap_or_default();
+    let (members, group): (Vec<_>, _) =
+        effects.into_iter().partition(|effect| effect.domain == "user");
+    let mut edges = Vec::new();
+    // Reading the users would make this answer depend on each of them.
     if members.is_empty() {
-        return Ok(Vec::new());
+        return Ok(edges);
     }
-    let name = own
-        .effects
-        .iter()
-        .find(|effect| effect.domain == "group")
-        .map(|effect| effect.key.clone())
-        .unwrap_or_default();
-    let users = catalog.of_type("user");
-    let listed = users
-        .iter()
-        .filter(|peer| managed_user(peer).is_some_and(|user| members.contains(&&user.key[..])));
-    listed.map(|peer| edge(id, &name, peer)).collect()
+    for user in catalog.of_type("user") {
+        let refuse = |why, hint| {
+            Err(Diagnostic::at("members", format!("`{}` is listed in `members` {why}", user.id))
+                .hint(hint)
+                .into())
+        };
+        if may(&user, "delete", &members) {
+            return refuse(
+                "but declared absent",
+                "remove the user from `members`, or declare the user present",
+            );
+        }
+        if may(&user, "create", &members) {
+            if may(&user, "join", &group) {
+                return refuse(
+                    "and also joins this group itself",
+                    "declare the membership only once: remove the user from `members`",
+                );
+            }
+            edges.push(Edge::after(id, &user.id, MEMBER_ORDER_REASON));
+        }
+    }
+    Ok(edges)
 }
 
-/// Returns the effect on the user that `peer` manages, if it manages one.
-fn managed_user(peer: &Peer) -> Option<&Effect> {
-    peer.effects.iter().find(|effect| {
-        effect.domain == "user" && (has_action(effect, "create") || has_action(effect, "delete"))
+/// Returns true if `peer` may perform `action` on one of the `objects`.
+fn may(peer: &Peer, action: &str, objects: &[Effect]) -> bool {
+    peer.effects.iter().any(|effect| {
+        effect.actions.iter().any(|own| own == action)
+            && objects
+                .iter()
+                .any(|object| object.domain == effect.domain && object.key == effect.key)
     })
-}
-
-fn has_action(effect: &Effect, action: &str) -> bool {
-    effect.actions.iter().any(|own| own == action)
-}
-
-fn edge(id: &ResourceId, name: &[u8], user: &Peer) -> DefinitionResult<Edge> {
-    if managed_user(user).is_some_and(|effect| has_action(effect, "delete")) {
-        let message = format!("`{}` is listed in `members` but declared absent", user.id);
-        return Err(Diagnostic::at("members", message)
-            .hint("remove the user from `members`, or declare the user present")
-            .into());
-    }
-    if user
-        .effects
-        .iter()
-        .any(|effect| effect.domain == "group" && effect.key == name && has_action(effect, "join"))
-    {
-        let message =
-            format!("`{}` is listed in `members` and also joins this group itself", user.id);
-        return Err(Diagnostic::at("members", message)
-            .hint("declare the membership only once: remove the user from `members`")
-            .into());
-    }
-    Ok(Edge::after(id, &user.id, MEMBER_ORDER_REASON))
 }
 
 /// Finds groups that declare the same id.
 pub fn conflicts(group: &[(ResourceId, Desired)]) -> Vec<Conflict> {
-    let mut by_id: BTreeMap<AccountId, Vec<ResourceId>> = BTreeMap::new();
+    let mut by_id = BTreeMap::<_, Vec<_>>::new();
     for (id, desired) in group {
         if let Some(gid) = desired.gid {
-            by_id.entry(gid).or_default().push(id.clone());
+            by_id.entry(gid.0).or_default().push(id.clone());
         }
     }
-    let message = |gid: AccountId| format!("more than one group has the id {}", gid.0);
-    let shared = by_id.into_iter().filter(|(_, resources)| resources.len() > 1);
-    shared.map(|(gid, resources)| Conflict { resources, message: message(gid) }).collect()
+    by_id.retain(|_, resources| resources.len() > 1);
+    by_id
+        .into_iter()
+        .map(|(gid, resources)| Conflict {
+            resources,
+            message: format!("more than one group has the id {gid}"),
+        })
+        .collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::DefinitionError;
     use runtime_sdk::testing::{Declaration, Peers, foreign};
     use serde_json::json;
 

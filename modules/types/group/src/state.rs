@@ -1,156 +1,192 @@
-//! Observed state of the group, and its comparison with the desired state.
+//! Reads a group on the node, compares it with its declaration, and changes it.
 
 use std::collections::BTreeSet;
 
+use runtime_sdk::accounts::{self, GroupChange, NewGroup};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
-    AccountName, Change, Diagnostic, HostCall as _, NodeResult, Presence, Value, accounts,
+    Action, Change, Conflict, Context, Diagnostic, HostCall as _, InterruptedOperation, NodeResult,
+    Outcome, Presence, Progress, ResourceId, StateType,
 };
 use serde::Serialize;
-use serde_json::json;
 
-use crate::Desired;
+use crate::{Desired, Group};
 
 /// State that was read from the node for one resource.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct State {
     /// Group with the declared name, or `None` if it does not exist.
-    pub group: Option<ObservedGroup>,
+    group: Option<ObservedGroup>,
 }
 
 /// Group on the node.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct ObservedGroup {
-    pub gid: u32,
+#[derive(Serialize)]
+struct ObservedGroup {
+    gid: u32,
     /// Users that the group lists, sorted. `None` if the members are not managed.
-    pub members: Option<Vec<String>>,
+    members: Option<Vec<String>>,
     /// True if the group is in the node's own account files, and can be changed there.
     #[serde(skip)]
-    pub local: bool,
+    local: bool,
 }
 
-impl State {
-    /// Returns true if both states are equal, ignoring the members.
-    pub fn matches_except_members(&self, other: &State) -> bool {
-        let without = |state: &State| {
-            state.group.clone().map(|group| ObservedGroup { members: None, ..group })
+impl StateType for Group {
+    type State = State;
+
+    fn conflicts(groups: &[(ResourceId, Desired)], _: &Context) -> NodeResult<Vec<Conflict>> {
+        Ok(crate::order::conflicts(groups))
+    }
+
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
+        let declared = members(desired);
+        let had_members = |last: Desired| {
+            last.name == desired.name && last.members.is_some_and(|members| !members.is_empty())
         };
-        without(self) == without(other)
-    }
-}
-
-/// Reads the group from the node.
-pub fn read(desired: &Desired) -> NodeResult<State> {
-    let group = accounts::read_group(&desired.name.0).before_change("read the group")?;
-    let found = |group: accounts::Group| ObservedGroup {
-        gid: group.id,
-        members: desired.members.as_ref().map(|declared| {
-            let unwanted = group
-                .hidden_members
-                .into_iter()
-                .filter(|member| declared.iter().all(|declared| declared.0 != *member));
-            group.members.into_iter().chain(unwanted).collect::<BTreeSet<_>>().into_iter().collect()
-        }),
-        local: group.local,
-    };
-    Ok(State { group: group.map(found) })
-}
-
-/// Returns the differences, or an empty list if the node is as desired.
-///
-/// # Errors
-/// If a difference cannot be changed: the group exists only in a directory service, or it has the
-/// id 0 and would be removed or get another id.
-pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-    if state.group.as_ref().is_some_and(|found| found.gid == 0) {
-        protect_root_group(desired)?;
-    }
-    let changes = match (desired.ensure, &state.group) {
-        (Presence::Absent, None) => Vec::new(),
-        (Presence::Absent, Some(_)) => vec![desired.ensure.change("exists")?],
-        (Presence::Present, None) => {
-            let mut changes = vec![desired.ensure.change("does not exist")?];
-            changes.extend(differences(desired, None)?);
-            changes
+        // Only `members` has the claim and the right to change memberships.
+        if declared.is_none()
+            && desired.ensure == Presence::Present
+            && context.last_desired().is_some_and(had_members)
+        {
+            return refuse(
+                "members",
+                "without `members`, the users that it has listed would stay in the group",
+                "apply once with `members = []`; to keep them, run `runtime disown` for the group",
+            );
         }
-        (Presence::Present, Some(found)) => differences(desired, Some(found))?,
-    };
-    match &state.group {
-        Some(found) if !found.local && !changes.is_empty() => Err(unchanged(
-            Diagnostic::at("name", "the group exists only in a directory service, so it cannot be changed on this node")
-                .hint("change it in the directory service, or use another name"),
-        )),
-        _ => Ok(changes),
+        let group = accounts::read_group(&desired.name.0).before_change("read the group")?;
+        let group = group.map(|group| ObservedGroup {
+            gid: group.id,
+            members: declared.map(|declared| {
+                let unwanted =
+                    group.hidden_members.into_iter().filter(|member| !declared.contains(member));
+                Vec::from_iter(BTreeSet::from_iter(unwanted.chain(group.members)))
+            }),
+            local: group.local,
+        });
+        Ok(State { group })
+    }
+
+    fn expected_changes(desired: &Desired, State { group }: &State) -> NodeResult<Vec<Change>> {
+        let changes = match (desired.ensure, group) {
+            (Presence::Absent, None) => Vec::new(),
+            (Presence::Absent, _) => vec![desired.ensure.change("exists")?],
+            _ => differences(desired, group.as_ref())?,
+        };
+        let (Some(found), Some(Change { attribute, .. })) = (group, changes.first()) else {
+            return Ok(changes);
+        };
+        // The host never does this, so a plan must not promise it.
+        if found.gid == 0 && attribute != "members" {
+            let what = if attribute == "gid" { "renumbered" } else { "removed" };
+            return refuse(
+                attribute,
+                &format!("the group `{}` has the id 0, so it cannot be {what}", desired.name.0),
+                &format!("remove `{attribute}`, or use another group"),
+            );
+        }
+        if !found.local {
+            return refuse(
+                "name",
+                "the group exists only in a directory service, so it cannot be changed on this node",
+                "change it in the directory service, or use another name",
+            );
+        }
+        Ok(changes)
+    }
+
+    fn action(desired: &Desired, state: &State) -> Action {
+        match (desired.ensure, &state.group) {
+            (Presence::Absent, _) => Action::Delete,
+            (_, None) => Action::Create,
+            _ => Action::Update,
+        }
+    }
+
+    fn apply(desired: &Desired, checked: &State, context: &Context) -> NodeResult<Outcome> {
+        // Another resource may have changed the members since the check, but nothing else.
+        let now = Self::read(desired, context)?;
+        let identity = |state: &State| state.group.as_ref().map(|group| (group.gid, group.local));
+        if identity(&now) != identity(checked) {
+            return refuse("name", "the group changed after the check", "apply again");
+        }
+        let (name, id, members) = (&desired.name.0, desired.gid.map(|gid| gid.0), members(desired));
+        let (step, result) = match (desired.ensure, now.group) {
+            (Presence::Absent, _) => ("remove the group", accounts::delete_group(name)),
+            (_, None) => {
+                let group =
+                    NewGroup { id, system: desired.system, members: members.unwrap_or_default() };
+                ("create the group", accounts::create_group(name, &group))
+            }
+            (_, Some(found)) => {
+                let id = id.filter(|id| *id != found.gid);
+                let members = if members == found.members { None } else { members };
+                if let Some(id) = id {
+                    runtime_sdk::log::warning(&format!(
+                        "files keep the old id, also in homes; `chown -R --from=:{} :{id} DIRECTORY` moves them",
+                        found.gid
+                    ));
+                } else if members.is_none() {
+                    return Ok(Outcome::changed());
+                }
+                ("change the group", accounts::change_group(name, &GroupChange { id, members }))
+            }
+        };
+        Progress::new().whole(step, result)?;
+        Ok(Outcome::changed())
+    }
+
+    /// The account tools change their files completely or not at all, so the resource can safely be
+    /// checked and applied again.
+    fn recover(_: &Desired, _: &InterruptedOperation, _: &Context) -> NodeResult<()> {
+        Ok(())
     }
 }
 
-/// Rejects removing the group with the id 0 or changing its id. The host never does this, so a
-/// plan must not promise it.
-fn protect_root_group(desired: &Desired) -> NodeResult<()> {
-    let (attribute, what) = match (desired.ensure, desired.gid) {
-        (Presence::Absent, _) => ("ensure", "removed"),
-        (Presence::Present, Some(_)) => ("gid", "renumbered"),
-        (Presence::Present, None) => return Ok(()),
-    };
-    let message = format!("the group `{}` has the id 0, so it cannot be {what}", desired.name.0);
-    Err(unchanged(
-        Diagnostic::at(attribute, message)
-            .hint(format!("remove `{attribute}`, or use another group")),
-    ))
+fn members(desired: &Desired) -> Option<Vec<String>> {
+    Some(desired.members.as_ref()?.iter().map(|member| member.0.clone()).collect())
 }
 
-const CREATION_REASON: &str = "set on creation";
+fn refuse<T>(attribute: &str, message: &str, hint: &str) -> NodeResult<T> {
+    Err(unchanged(Diagnostic::at(attribute, message).hint(hint)))
+}
 
 /// Returns each managed attribute that differs from `found`, or all of them for a new group.
 fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<Vec<Change>> {
-    let mut changes = Vec::new();
+    let mut changes =
+        Vec::from_iter(found.is_none().then(|| desired.ensure.change("does not exist")));
+    let mut add = |attribute, before, after, reason: &str| {
+        let reason = if found.is_some() { reason } else { "set on creation" };
+        changes.push(Change::new(attribute, before, Some(after), reason));
+    };
+    let gid = found.map(|found| found.gid);
     if let Some(declared) = desired.gid
-        && found.is_none_or(|found| found.gid != declared.0)
+        && gid != Some(declared.0)
     {
-        let reason = if found.is_some() {
-            "the id differs; files keep the old one"
-        } else {
-            CREATION_REASON
-        };
-        changes.push(Change::new(
+        add(
             "gid",
-            found.map(|found| json!(found.gid)),
-            Some(json!(declared)),
-            reason,
-        )?);
-    }
-    if let Some(declared) = &desired.members {
-        let own = found.map(|found| found.members.clone().unwrap_or_default());
-        let reason = members_reason(declared, own.as_deref());
-        changes.extend(
-            reason
-                .map(|reason| {
-                    Change::new("members", own.map(Value::from), Some(json!(declared)), reason)
-                })
-                .transpose()?,
+            gid.map(Into::into),
+            declared.0.into(),
+            "the id differs; files keep the old one",
         );
     }
-    Ok(changes)
-}
-
-/// Describes how the members differ, or returns `None` if they do not. A new group has no members
-/// yet.
-fn members_reason(declared: &[AccountName], own: Option<&[String]>) -> Option<String> {
-    let Some(own) = own else { return (!declared.is_empty()).then(|| CREATION_REASON.to_owned()) };
-    let missing = declared.iter().filter(|member| !own.contains(&member.0)).count();
-    let more =
-        own.iter().filter(|member| !declared.iter().any(|declared| declared.0 == **member)).count();
-    match (missing, more) {
-        (0, 0) => None,
-        (missing, 0) => Some(format!("{missing} missing")),
-        (0, more) => Some(format!("{more} not declared")),
-        (missing, more) => Some(format!("{missing} missing, {more} not declared")),
+    let present = found.and_then(|found| found.members.clone()).unwrap_or_default();
+    if let Some(declared) = members(desired)
+        && declared != present
+    {
+        let shared = declared.iter().filter(|member| present.contains(member)).count();
+        let reason = match (declared.len() - shared, present.len() - shared) {
+            (missing, 0) => format!("{missing} missing"),
+            (0, more) => format!("{more} not declared"),
+            (missing, more) => format!("{missing} missing, {more} not declared"),
+        };
+        add("members", found.map(|_| present.into()), declared.into(), &reason);
     }
+    changes.into_iter().collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use runtime_sdk::{AccountId, EffectClass, LifecycleError};
+    use runtime_sdk::{AccountId, AccountName, EffectClass, LifecycleError};
 
     use super::*;
 
@@ -158,7 +194,7 @@ mod tests {
         Desired { name: AccountName("web".into()), ensure, gid: None, system: false, members: None }
     }
 
-    fn members(names: &[&str]) -> Option<Vec<AccountName>> {
+    fn members(names: &[&str]) -> Option<BTreeSet<AccountName>> {
         Some(names.iter().map(|name| AccountName((*name).into())).collect())
     }
 
@@ -168,7 +204,7 @@ mod tests {
     }
 
     fn reasons(desired: &Desired, state: &State) -> Vec<(String, String)> {
-        changes(desired, state)
+        Group::expected_changes(desired, state)
             .unwrap()
             .into_iter()
             .map(|change| (change.attribute, change.reason))
@@ -226,7 +262,8 @@ mod tests {
         let renumbered = Desired { gid: Some(AccountId(7)), ..desired(Presence::Present) };
         for (declared, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "gid")]
         {
-            let LifecycleError::Failed(failure) = changes(declared, &found(0, &[])).unwrap_err()
+            let LifecycleError::Failed(failure) =
+                Group::expected_changes(declared, &found(0, &[])).unwrap_err()
             else {
                 panic!("{attribute}")
             };
@@ -244,7 +281,7 @@ mod tests {
         }
         assert_eq!(reasons(&desired(Presence::Present), &state), []);
         let LifecycleError::Failed(failure) =
-            changes(&desired(Presence::Absent), &state).unwrap_err()
+            Group::expected_changes(&desired(Presence::Absent), &state).unwrap_err()
         else {
             panic!()
         };

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use runtime_sdk::Attributes;
 use runtime_sdk::processes::Command;
 use runtime_sdk::text_file::Lines;
-use runtime_sdk::{DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Semantics};
+use runtime_sdk::{DefinitionResult, Diagnostic, Effect, Footprint, Semantics};
 use serde::{Deserialize, Serialize};
-
-use crate::Attributes;
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -40,19 +39,30 @@ pub fn list_locales() -> Command {
 /// Files that may contain the locale. The first that exists is used.
 pub const LOCALE_FILES: [&str; 2] = ["/etc/locale.conf", "/etc/default/locale"];
 
-/// Desired state of the machine. What is `None` stays as it is.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// The attributes of a declaration, which are also its desired state. What is `None` stays as it is.
+#[derive(Debug, Clone, PartialEq, Attributes, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
+    /// Name of the machine.
+    #[attribute(identity, exported)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
+    /// Time zone, such as `Europe/Berlin` or `UTC`.
+    #[attribute(identity, exported)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timezone: Option<String>,
+    /// Locale of logins and of services, such as `en_US.UTF-8`. The node must have it: see
+    /// `locale -a`.
+    #[attribute(identity, exported)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub locale: Option<String>,
-    /// Names by address.
+    /// Names for addresses in `/etc/hosts`, such as `{ "10.0.0.5" = ["db1"] }`. Other lines stay.
+    #[attribute(identity)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub entries: Option<BTreeMap<String, Vec<String>>>,
+    /// Name for these `entries`. Several resources can have entries if their sections differ, such
+    /// as one in each role.
+    #[attribute(identity)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub section: Option<String>,
 }
@@ -90,18 +100,6 @@ fn is_host_name(name: &str) -> bool {
 }
 
 impl Desired {
-    pub fn new(parameters: &Parameters) -> DefinitionResult<Self> {
-        let desired = Self {
-            hostname: Attributes::hostname(parameters)?,
-            timezone: Attributes::timezone(parameters)?,
-            locale: Attributes::locale(parameters)?,
-            entries: Attributes::entries(parameters)?,
-            section: Attributes::section(parameters)?,
-        };
-        desired.check()?;
-        Ok(desired)
-    }
-
     pub fn check(&self) -> Result<(), Diagnostic> {
         // Linux limits the name of the machine to 64 bytes.
         if self.hostname.as_ref().is_some_and(|name| !is_host_name(name) || name.len() > 64) {

@@ -2,8 +2,6 @@
 
 mod desired;
 
-use std::collections::BTreeMap;
-
 use desired::{Desired, HOSTNAME_SYSCTL, HostFile, LOCALE_FILES, LOCALTIME, ZONEINFO_DIRECTORY};
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
@@ -20,34 +18,12 @@ pub struct Host;
 
 runtime_sdk::export_resource_type!(Host);
 
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
-    /// Name of the machine.
-    #[attribute(identity, exported)]
-    pub hostname: Option<String>,
-    /// Time zone, such as `Europe/Berlin` or `UTC`.
-    #[attribute(identity, exported)]
-    pub timezone: Option<String>,
-    /// Locale of logins and of services, such as `en_US.UTF-8`. The node must have it: see
-    /// `locale -a`.
-    #[attribute(identity, exported)]
-    pub locale: Option<String>,
-    /// Names for addresses in `/etc/hosts`, such as `{ "10.0.0.5" = ["db1"] }`. Other lines stay.
-    #[attribute(identity)]
-    pub entries: Option<BTreeMap<String, Vec<String>>>,
-    /// Name for these `entries`. Several resources can have entries if their sections differ, such
-    /// as one in each role.
-    #[attribute(identity)]
-    pub section: Option<String>,
-}
-
 impl Definition for Host {
     const TYPE: &'static str = "host";
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "Name, time zone, locale and known addresses of the machine.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -84,11 +60,11 @@ impl Definition for Host {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(Desired::new(parameters)?.footprint())
+        Ok(Self::compile(parameters)?.desired.footprint())
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        Ok(Compiled::new(Desired::new(parameters)?))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use runtime_sdk::processes::Command;
 use runtime_sdk::{
     DefinitionResult, Diagnostic, Effect, Facilities, Footprint, Presence, Semantics, TestedState,
-    TextFile, path,
+    TextFile,
 };
 use serde::{Deserialize, Serialize};
 
@@ -266,7 +266,6 @@ pub fn footprint(path: &str) -> Footprint {
 
 impl Desired {
     pub fn check(&self) -> Result<(), Diagnostic> {
-        path::check(&self.path).map_err(|error| error.at("path"))?;
         if self.path.contains(|c: char| {
             c.is_control() || (c.is_whitespace() && c != ' ') || matches!(c, '#' | '\\' | '*')
         }) {
@@ -344,8 +343,7 @@ impl Desired {
     }
 
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
-        self.check()?;
-        let semantics = Semantics::new(footprint(&self.path), TIMEOUT)
+        let semantics = Semantics::of::<crate::Mount>(self, TIMEOUT)?
             .capability("files.read")
             .capability("files.write");
         // The next boot runs the same commands, so policy decides on them without `live` too.

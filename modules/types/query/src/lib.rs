@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use runtime_sdk::Attributes;
 use runtime_sdk::files::{Kind, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
@@ -28,9 +29,10 @@ pub struct Query;
 
 runtime_sdk::export_resource_type!(Query);
 
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
+/// The question: the attributes of a declaration, which are also its desired state.
+#[derive(Debug, Clone, PartialEq, Attributes, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Desired {
     /// Program, by its absolute path, and its arguments. It runs on a private copy of the node,
     /// like a guard of `exec`, and must exit with 0.
     #[attribute(identity)]
@@ -54,19 +56,6 @@ pub struct Attributes {
     /// If true, the text is in the output `secret` instead of `text` and `lines`. Required for a
     /// file that not everybody can read.
     #[attribute(identity, default = false)]
-    pub sensitive: bool,
-}
-
-/// The question.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Desired {
-    pub command: Option<Vec<String>>,
-    pub file: Option<String>,
-    pub directory: Option<String>,
-    pub account: Option<AccountName>,
-    pub user: Option<AccountName>,
-    pub sockets: Option<Vec<String>>,
     pub sensitive: bool,
 }
 
@@ -97,16 +86,7 @@ type QueryResult = Result<QueryOutputs, String>;
 
 impl Desired {
     fn new(parameters: &Parameters) -> DefinitionResult<Self> {
-        let desired = Self {
-            command: Attributes::command(parameters)?,
-            file: Attributes::file(parameters)?.map(|path| path.0),
-            directory: Attributes::directory(parameters)?.map(|path| path.0),
-            account: Attributes::account(parameters)?,
-            user: Attributes::user(parameters)?,
-            sockets: Attributes::sockets(parameters)?
-                .map(|paths| paths.into_iter().map(|path| path.0).collect()),
-            sensitive: Attributes::sensitive(parameters)?,
-        };
+        let desired = <Self as Attributes>::read(parameters)?;
         desired.check().map(|()| desired)
     }
 
@@ -124,22 +104,7 @@ impl Desired {
             .into());
         }
         let program = self.command.as_ref().map(|words| words.first().map_or("", String::as_str));
-        for server in self.sockets.iter().flatten() {
-            processes::Server::check("sockets", server)?;
-        }
-        let paths = [
-            ("command", program),
-            ("file", self.file.as_deref()),
-            ("directory", self.directory.as_deref()),
-        ];
-        for (attribute, value) in paths {
-            value.map_or(Ok(()), path::check).map_err(|error| error.at(attribute))?;
-        }
-        for (attribute, name) in [("account", &self.account), ("user", &self.user)] {
-            if name.as_ref().is_some_and(|name| !name.is_valid()) {
-                return Err(AccountName::refusal(attribute).into());
-            }
-        }
+        program.map_or(Ok(()), path::check).map_err(|error| error.at("command"))?;
         let unused = [
             ("user", self.user.is_some() && program.is_none()),
             ("sockets", self.sockets.is_some() && program.is_none()),
@@ -154,16 +119,18 @@ impl Desired {
     }
 
     fn path(&self) -> Option<&str> {
-        self.file.as_deref().or(self.directory.as_deref())
+        Some(self.file.as_ref().or(self.directory.as_ref())?)
     }
 
-    fn command(&self) -> Option<Command> {
+    fn program(&self) -> Option<Command> {
         let (program, arguments) = self.command.as_ref()?.split_first()?;
         let command = arguments
             .iter()
             .fold(Command::new(program), |command, word| command.argument(word.as_str()));
-        let (sockets, timeout_ms) =
-            (self.sockets.clone().unwrap_or_default(), Some(TIMEOUT.as_secs() * 1000));
+        let (sockets, timeout_ms) = (
+            self.sockets.iter().flatten().map(|socket| socket.0.clone()).collect(),
+            Some(TIMEOUT.as_secs() * 1000),
+        );
         Some(Command {
             sockets,
             timeout_ms,
@@ -174,9 +141,9 @@ impl Desired {
     }
 
     fn footprint(&self) -> Footprint {
-        let program = self.command().map(|command| Effect::program(&command.program, &["query"]));
+        let program = self.program().map(|command| Effect::program(&command.program, &["query"]));
         let sockets =
-            self.sockets.iter().flatten().map(|socket| Effect::program(socket, &["connect"]));
+            self.sockets.iter().flatten().map(|socket| Effect::program(&socket.0, &["connect"]));
         let users =
             self.account.iter().chain(&self.user).map(|name| Effect::user(&name.0, &["read"]));
         let paths =
@@ -306,7 +273,7 @@ impl Definition for Query {
     const SUMMARY: &'static str =
         "A value from the node: a command's output, a file, a directory or an account.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -353,7 +320,6 @@ impl Definition for Query {
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-        desired.check()?;
         let needs = [
             ("processes.query", desired.command.is_some()),
             ("processes.connect", desired.sockets.is_some()),
@@ -362,9 +328,9 @@ impl Definition for Query {
         ];
         let needed = needs.into_iter().filter_map(|(name, is_needed)| is_needed.then_some(name));
         let semantics =
-            needed.fold(Semantics::new(desired.footprint(), 2 * TIMEOUT), Semantics::capability);
+            needed.fold(Semantics::of::<Self>(desired, 2 * TIMEOUT)?, Semantics::capability);
         let user = desired.user.clone().map(|user| user.0);
-        let program = desired.command().map(|command| Command { user, ..command });
+        let program = desired.program().map(|command| Command { user, ..command });
         Ok(program.into_iter().fold(semantics, Semantics::query))
     }
 
@@ -402,7 +368,7 @@ impl ResourceType for Query {
     type Applied = ();
 
     fn check(desired: &Desired, _context: &Context) -> NodeResult<CheckResult<Self::Work>> {
-        let asked = match (desired.command(), desired.path()) {
+        let asked = match (desired.program(), desired.path()) {
             (Some(command), _) => desired.run(command)?,
             (_, Some(path)) => desired.read(path)?,
             _ => read_account(desired.account.as_ref().map_or("", |name| &name.0))?,

@@ -76,12 +76,6 @@ impl Desired {
     }
 
     fn check(&self) -> Result<(), Diagnostic> {
-        if !self.user.is_valid() {
-            return Err(AccountName::refusal("user"));
-        }
-        if self.in_home && self.path != usual_path(&self.user) {
-            return Err(Diagnostic::at("path", "`path` is not that of the user"));
-        }
         self.keys.iter().try_for_each(Key::check)?;
         if self.keys.is_empty() && !self.exclusive {
             return Err(Diagnostic::at("keys", "`keys` is empty")
@@ -220,23 +214,22 @@ impl Definition for SshKey {
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-        desired.check()?;
+        let Semantics { footprint, .. } = Semantics::of::<Self>(desired, Default::default())?;
         let semantics = key_file(&desired.path).semantics(desired.parts())?;
         let semantics = if desired.directory().is_some() && desired.user.0 != "root" {
             semantics.capability("files.chown")
         } else {
             semantics
         };
-        let (footprint, access) = (desired.footprint(), desired.access());
-        Ok(Semantics { footprint, access, ..semantics }.capability("accounts.read"))
+        Ok(Semantics { footprint, access: desired.access(), ..semantics }
+            .capability("accounts.read"))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { user, keys, exclusive, ensure, path, in_home } = desired;
-        let path = (!in_home).then_some(path);
-        TestedState::new(&serde_json::json!({
-            "user": user, "keys": keys, "exclusive": exclusive, "ensure": ensure, "path": path,
-        }))
+        TestedState::of::<Self>(
+            desired,
+            desired.in_home.then_some(("path", serde_json::Value::Null)),
+        )
     }
 
     /// The user is created first.

@@ -3,12 +3,10 @@
 
 use std::time::Duration;
 
-use runtime_sdk::{AccountId, AccountName, DefinitionResult, Diagnostic, Presence, Semantics};
+use runtime_sdk::{DefinitionResult, Diagnostic, Presence, Semantics};
 
 use crate::attributes::Membership;
 use crate::desired::Desired;
-use crate::home::{self, is_path};
-use crate::primary::PrimaryGroup;
 
 /// Time limit. Account tools wait for each other's locks, and a home directory to remove may be
 /// large.
@@ -43,9 +41,11 @@ pub fn membership_without_groups() -> Diagnostic {
 
 /// Checks a complete desired state and returns its semantics.
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-    check(desired)?;
+    check_meaning(desired)?;
+    // No declaration can give the name of an asset.
+    let declared = Desired { password_hash: None, ..desired.clone() };
     let mut semantics =
-        Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");
+        Semantics::of::<crate::User>(&declared, TIMEOUT)?.capability("accounts.read");
     for right in required_permissions(desired) {
         semantics = semantics.capability(right);
     }
@@ -74,47 +74,13 @@ fn required_permissions(desired: &Desired) -> Vec<&'static str> {
     rights
 }
 
-/// Checks everything but the name of the password hash, which is assigned after compiling.
+/// Checks the rules that the types of the attributes do not have.
 pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_meaning(desired)?;
-    let errors = [
-        (!desired.name.is_valid()).then(|| AccountName::refusal("name")),
-        desired.uid.filter(|uid| !uid.is_valid()).map(|_| AccountId::refusal("uid")),
-        desired
-            .group
-            .as_ref()
-            .filter(|group| !group.is_valid())
-            .map(|_| PrimaryGroup::refusal("group")),
-        desired.groups.as_deref().and_then(check_groups),
-        desired
-            .groups
-            .iter()
-            .flatten()
-            .any(|group| {
-                group.0 == desired.group.as_ref().map_or(desired.name.0.clone(), PrimaryGroup::text)
-            })
-            .then(|| Diagnostic::at("groups", "`groups` contains the primary group")),
-        desired
-            .comment
-            .as_deref()
-            .filter(|comment| !is_comment(comment))
-            .map(|_| invalid_comment_error()),
-        desired
-            .home
-            .as_ref()
-            .filter(|home| !is_path(&home.0))
-            .map(|_| home::invalid_path_error("home")),
-        desired
-            .shell
-            .as_ref()
-            .filter(|shell| !is_path(&shell.0))
-            .map(|_| home::invalid_path_error("shell")),
-        desired.password_ages.refusal(),
-    ];
-    match errors.into_iter().flatten().next() {
-        Some(diagnostic) => Err(diagnostic.into()),
-        None => Ok(()),
+    if !desired.comment.as_deref().is_none_or(is_comment) {
+        return Err(invalid_comment_error().into());
     }
+    desired.password_ages.refusal().map_or(Ok(()), |error| Err(error.into()))
 }
 
 fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
@@ -182,15 +148,6 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
         }
         _ => Ok(()),
     }
-}
-
-fn check_groups(groups: &[AccountName]) -> Option<Diagnostic> {
-    if groups.iter().any(|group| !group.is_valid()) {
-        return Some(AccountName::refusal("groups"));
-    }
-    let is_sorted = groups.windows(2).all(|pair| pair[0] < pair[1]);
-    (!is_sorted)
-        .then(|| Diagnostic::at("groups", "`groups` is not sorted, or contains a duplicate"))
 }
 
 fn is_comment(comment: &str) -> bool {
