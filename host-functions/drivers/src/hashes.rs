@@ -145,14 +145,9 @@ fn scram(password: &[u8], model: &str) -> Hashed {
     let hmac = |key: &[u8], data: &[u8]| {
         Some(Hmac::<Sha256>::new_from_slice(key).ok()?.chain_update(data).finalize().into_bytes())
     };
-    let mut block = hmac(password, &[&salt[..], &[0, 0, 0, 1]].concat())?;
-    let mut salted = Zeroizing::new(block.to_vec());
-    for _ in 1..rounds {
-        block = hmac(password, &block)?;
-        salted.iter_mut().zip(&block).for_each(|(sum, byte)| *sum ^= byte);
-    }
-    let stored_key = STANDARD.encode(Sha256::digest(hmac(&salted, b"Client Key")?));
-    let server_key = STANDARD.encode(hmac(&salted, b"Server Key")?);
+    let salted = Zeroizing::new(pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password, &salt, rounds));
+    let stored_key = STANDARD.encode(Sha256::digest(hmac(&*salted, b"Client Key")?));
+    let server_key = STANDARD.encode(hmac(&*salted, b"Server Key")?);
     Some(Ok(format!("SCRAM-SHA-256${rounds}:{salt_text}${stored_key}:{server_key}").into()))
 }
 

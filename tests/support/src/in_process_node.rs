@@ -10,7 +10,7 @@ use runtime_controller::sources::NoProgress;
 use runtime_controller::{CompileRequest, CompileSummary, ControllerError, TargetFacts};
 use runtime_engine::SharedEngine;
 use runtime_model::digest::ComponentDigest;
-use runtime_model::error_kind::ErrorKind;
+use runtime_model::error::ErrorKind;
 use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
 use runtime_node::{NodeError, NodeRequest, RunObserver};
 

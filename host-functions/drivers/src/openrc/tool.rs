@@ -2,18 +2,15 @@
 
 use std::io;
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, ChildStderr, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Output, Stdio};
+use std::time::Instant;
 
-use host_base::system_tool;
+use host_base::system_tool::{self, AtDeadline, SYSTEM_PATH, StartedTool};
 
 use super::OpenrcError;
 
 /// Maximum size of the error output kept from a tool, in bytes.
 const MAX_STDERR_BYTES: usize = 2_048;
-
-/// Interval between checks if the tool has exited.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs a tool and waits for it. Returns `None` if it exits with 0, or else the end of its error
 /// output.
@@ -25,30 +22,9 @@ pub fn run(
     arguments: &[&str],
     deadline: Instant,
 ) -> Result<Option<String>, OpenrcError> {
-    let failed =
-        |source| OpenrcError::System { failed_step: "running a program of OpenRC", source };
-    let mut child = start(program, arguments).map_err(failed)?;
-    let mut stderr = StderrTail::new(child.stderr.take()).map_err(failed)?;
-    let Some(status) =
-        system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || stderr.read())
-            .map_err(failed)?
-    else {
-        // Not the process group: it may contain the service.
-        let _ = child.kill();
-        let _ = child.wait();
-        return Err(OpenrcError::Deadline);
-    };
-    if status.success() {
-        return Ok(None);
-    }
-    stderr.read();
-    Ok(Some(stderr.message().unwrap_or_else(|| status.to_string())))
-}
-
-fn start(program: &str, arguments: &[&str]) -> io::Result<Child> {
     let mut command = system_tool::command(
         program,
-        "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        &format!("/usr/local/sbin:/usr/local/bin:{SYSTEM_PATH}"),
         "C",
     );
     command
@@ -56,50 +32,27 @@ fn start(program: &str, arguments: &[&str]) -> io::Result<Child> {
         .current_dir("/")
         .process_group(0)
         .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-}
-
-/// Last part of a tool's error output.
-struct StderrTail {
-    stream: Option<ChildStderr>,
-    end: Vec<u8>,
-}
-
-impl StderrTail {
-    fn new(stream: Option<ChildStderr>) -> io::Result<Self> {
-        stream.iter().try_for_each(system_tool::set_nonblocking)?;
-        Ok(Self { stream, end: Vec::new() })
-    }
-
-    /// Reads the available output without blocking, and keeps its last part.
-    fn read(&mut self) {
-        let Some(stream) = &self.stream else { return };
-        let mut buffer = [0; 4_096];
-        // Reads at most the capacity of a pipe, so that an endless writer cannot block this loop.
-        for _ in 0..16 {
-            match rustix::io::read(stream, &mut buffer) {
-                Ok(length) if length > 0 => self.end.extend_from_slice(&buffer[..length]),
-                _ => break,
-            }
-        }
-        let surplus = self.end.len().saturating_sub(MAX_STDERR_BYTES);
-        self.end.drain(..surplus);
-    }
-
-    fn message(&self) -> Option<String> {
-        let text = String::from_utf8_lossy(&self.end);
-        let lines: Vec<&str> = text
-            .lines()
+        .stderr(Stdio::piped());
+    let output =
+        StartedTool::new(&mut command).and_then(|tool| tool.wait(deadline, AtDeadline::KillTool));
+    let Output { status, stderr, .. } = output.map_err(|source| match source.kind() {
+        io::ErrorKind::TimedOut => OpenrcError::Deadline,
+        _ => OpenrcError::System { failed_step: "running a program of OpenRC", source },
+    })?;
+    let text = String::from_utf8_lossy(&stderr[stderr.len().saturating_sub(MAX_STDERR_BYTES)..]);
+    let lines = Vec::from_iter(
+        text.lines()
             .map(|line| line.trim().trim_start_matches("* "))
-            .filter(|line| !line.is_empty())
-            .collect();
-        (!lines.is_empty()).then(|| lines.join("; "))
-    }
+            .filter(|line| !line.is_empty()),
+    );
+    Ok((!status.success())
+        .then(|| if lines.is_empty() { status.to_string() } else { lines.join("; ") }))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn soon() -> Instant {
@@ -145,7 +98,7 @@ mod tests {
         let deadline = soon();
         while !done.exists() {
             assert!(Instant::now() < deadline, "the background process has ended");
-            std::thread::sleep(POLL_INTERVAL);
+            std::thread::sleep(Duration::from_millis(10));
         }
     }
 

@@ -13,7 +13,7 @@ use runtime_controller::{HostsFile, manifest_directory};
 use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::author::{Commit, RunAuthor};
 use runtime_model::confirm::ConfirmMode;
-use runtime_model::error_kind::ErrorKind;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
 use runtime_model::report::{LEFT_IN_PLACE, NoteKind, Outcome, Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
@@ -486,10 +486,7 @@ impl AgentRun<'_> {
                 let _ = std::fs::remove_file(self.directory.path_of(revision));
                 return self.log.error(&error);
             }
-            NodeError::OlderSerial { .. } | NodeError::OlderModule { .. } => "--allow-older",
-            NodeError::TooManyRemovals { .. }
-            | NodeError::OtherProject { .. }
-            | NodeError::LastWayIn { .. } => "--allow-removals",
+            NodeError::NeedsOption { option, .. } => option,
             _ => return self.log.error(&error),
         };
         let command = if matches!(revision, Revision::Bundle { .. }) {

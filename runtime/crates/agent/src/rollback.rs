@@ -1,6 +1,6 @@
 //! Undoes the runs of the releases that an operator has rolled back.
 
-use runtime_model::error_kind::ErrorKind;
+use runtime_model::error::ErrorKind;
 use runtime_model::report::{Outcome, Report};
 use runtime_node::NodeError;
 

@@ -10,6 +10,7 @@ use runtime_command::error::CommandError;
 use runtime_distribution::{Assignment, AssignmentDigest, ReleaseId};
 use runtime_fleet::Pause;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::Summary;
 use runtime_node::NodeError;
@@ -352,7 +353,11 @@ impl AgentDirectory {
                 Err(fs::TryLockError::WouldBlock) if Instant::now() < deadline => {
                     std::thread::sleep(LOCK_RETRY_INTERVAL)
                 }
-                Err(fs::TryLockError::WouldBlock) => return Err(CommandError::OtherAgentRun),
+                Err(fs::TryLockError::WouldBlock) => {
+                    return Err(ErrorKind::Locked
+                        .error("another run of the agent has not ended")
+                        .into());
+                }
                 Err(fs::TryLockError::Error(error)) => return Err(failed(error)),
             }
         }

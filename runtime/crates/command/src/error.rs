@@ -7,6 +7,7 @@ use component_build::{BuildError, ToolchainError};
 use runtime_controller::ControllerError;
 use runtime_controller::manifest::SelectorError;
 use runtime_controller::remote::RemoteError;
+use runtime_model::error::UserError;
 #[cfg(target_os = "linux")]
 use runtime_node::NodeError;
 
@@ -18,6 +19,9 @@ pub const MAX_COMPONENT_BYTES: u64 = 64 << 20;
 /// Reason why a command returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
+    /// Every error that no code tells apart from others.
+    #[error(transparent)]
+    User(#[from] UserError),
     #[error(transparent)]
     Controller(#[from] ControllerError),
     #[cfg(target_os = "linux")]
@@ -53,10 +57,6 @@ pub enum CommandError {
     },
     #[error("cannot write to standard output")]
     Output(#[source] io::Error),
-    #[error("`{}` exceeds the limit of {MAX_COMPONENT_BYTES} bytes for components", path.display())]
-    TooLarge { path: PathBuf },
-    #[error("`{}` is not a plan for hosts of this version", path.display())]
-    InvalidPlan { path: PathBuf, source: serde_json::Error },
     #[error(transparent)]
     Distribution(#[from] runtime_distribution::DistributionError),
     #[error("cannot use the key `{}`", path.display())]
@@ -67,12 +67,8 @@ pub enum CommandError {
     /// A check of the controller keeps a host from changing.
     #[error("{0}")]
     Refused(String),
-    #[error("another run of the agent has not ended")]
-    OtherAgentRun,
     #[error("cannot ask for a password")]
     Password(#[source] io::Error),
-    #[error("nothing was changed, because the answer was not yes")]
-    Declined,
     #[error(transparent)]
     Remote(#[from] RemoteError),
     /// The tools to build components are missing.
@@ -147,15 +143,12 @@ impl CommandError {
             | Self::Output(_)
             | Self::Password(_)
             | Self::Remote(RemoteError::Read { .. }) => Exit::Io,
-            Self::OtherAgentRun | Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
+            Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
             Self::Remote(RemoteError::Interrupted) => Exit::Interrupted,
             Self::Remote(_) => Exit::Failed,
             Self::Distribution(error) => error.kind().into(),
-            Self::Declined => Exit::Refused,
-            Self::TooLarge { .. }
-            | Self::InvalidPlan { .. }
-            | Self::Key { .. }
-            | Self::InvalidFile { .. } => Exit::BadData,
+            Self::User(error) => error.kind.into(),
+            Self::Key { .. } | Self::InvalidFile { .. } => Exit::BadData,
             Self::Toolchain(_) | Self::Build(_) => Exit::Failed,
         }
     }
@@ -174,18 +167,9 @@ impl CommandError {
             Self::Toolchain(error) => error.hint(),
             Self::Build(error) => error.hint(),
             Self::Distribution(error) => error.hint(),
-            Self::Declined => Some("`--yes` skips the question".to_owned()),
+            Self::User(error) => error.hint.clone(),
             Self::Password(_) => Some("run the command in a terminal".to_owned()),
-            Self::Read { .. }
-            | Self::Write { .. }
-            | Self::Output(_)
-            | Self::TooLarge { .. }
-            | Self::InvalidPlan { .. }
-            | Self::OtherAgentRun
-            | Self::Key { .. }
-            | Self::InvalidFile { .. }
-            | Self::Refused(_)
-            | Self::Remote(_) => None,
+            _ => None,
         }
     }
 }

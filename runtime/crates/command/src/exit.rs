@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use runtime_model::error_kind::ErrorKind;
+use runtime_model::error::ErrorKind;
 use runtime_model::rehearsal::FindingKind;
 use runtime_model::report::Report;
 

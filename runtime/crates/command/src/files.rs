@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{CommandError, MAX_COMPONENT_BYTES};
 use private_directory::Durability;
+use runtime_model::error::ErrorKind;
 
 /// Returns the bytes of a component file.
 ///
@@ -20,7 +21,12 @@ pub fn read_component(path: &Path) -> Result<Vec<u8>, CommandError> {
     let mut bytes = Vec::new();
     file.take(MAX_COMPONENT_BYTES + 1).read_to_end(&mut bytes).map_err(read_error)?;
     if bytes.len() as u64 > MAX_COMPONENT_BYTES {
-        return Err(CommandError::TooLarge { path: path.to_owned() });
+        return Err(ErrorKind::BadData
+            .error(format!(
+                "`{}` exceeds the limit of {MAX_COMPONENT_BYTES} bytes for components",
+                path.display()
+            ))
+            .into());
     }
     Ok(bytes)
 }

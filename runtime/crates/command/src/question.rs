@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal as _, Write as _};
 
+use runtime_model::error::ErrorKind;
 use runtime_model::report::{Action, Outcome, Report};
 
 use crate::environment::Environment;
@@ -31,5 +32,12 @@ pub fn ask(plan: &str, question: &str) -> Result<(), CommandError> {
     let asked = write!(stderr, "{plan}\n{question} [y/N] ")
         .and_then(|()| std::io::stdin().read_line(&mut answer));
     let is_yes = asked.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());
-    if is_yes { Ok(()) } else { Err(CommandError::Declined) }
+    if is_yes {
+        Ok(())
+    } else {
+        Err(ErrorKind::Refused
+            .error("nothing was changed, because the answer was not yes")
+            .hint("`--yes` skips the question")
+            .into())
+    }
 }

@@ -6,13 +6,16 @@ use runtime_bundle::catalog::CatalogError;
 use runtime_bundle::{BundleError, WriteError};
 use runtime_engine::EngineError;
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_model::error_kind::ErrorKind;
+use runtime_model::error::{ErrorKind, UserError};
 
 use crate::sources::AcquireError;
 
 /// Reason why a command of the controller returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
+    /// Every error that no code tells apart from others.
+    #[error(transparent)]
+    User(#[from] UserError),
     /// The manifest is invalid. The text shows every error with its location.
     #[error("{0}")]
     Manifest(Diagnostics),
@@ -36,33 +39,6 @@ pub enum ControllerError {
     Decrypt { path: PathBuf, program: &'static str, reason: String },
     #[error("cannot decrypt the vault in `{}`: {reason}", path.display())]
     Vault { path: PathBuf, reason: String },
-    /// Hosts in JSON, from a file or a command, cannot be used.
-    #[error("cannot read the hosts from `{}`: {reason}", path.display())]
-    JsonHosts { path: PathBuf, reason: String },
-    /// The repository of a role cannot be copied.
-    #[error("cannot fetch `{repository}`: {reason}")]
-    Fetch { repository: String, reason: String },
-    #[error("cannot read `{}` with `ansible-inventory`: {reason}", path.display())]
-    Inventory { path: PathBuf, reason: String },
-    /// The manifest is a directory that cannot be used.
-    #[error("cannot read the manifest in `{}`: {reason}", path.display())]
-    Directory { path: PathBuf, reason: String },
-    /// A file from the command line is too large for its purpose.
-    #[error("`{}` exceeds the limit of {cap} bytes", path.display())]
-    InputTooLarge { path: PathBuf, cap: u64 },
-    #[error("`{}` is not UTF-8 text", path.display())]
-    InputNotText { path: PathBuf },
-    #[error("`{}` is a bundle, not a text file", path.display())]
-    InputIsBundle { path: PathBuf },
-    #[error("invalid JSON in the facts file `{}`", path.display())]
-    Facts {
-        path: PathBuf,
-        #[source]
-        source: serde_json::Error,
-    },
-    /// The file for `--target` is JSON, but does not contain facts.
-    #[error("`{}` does not contain the facts of a node", path.display())]
-    NoFacts { path: PathBuf },
     /// The catalog violates its format.
     #[error("the catalog of the manifest is invalid")]
     Catalog {
@@ -76,21 +52,6 @@ pub enum ControllerError {
         name: String,
         #[source]
         source: EngineError,
-    },
-    /// A module from the command line has another name than the command line gives to it.
-    #[error("the module passed as `{name}` is `{serves}`")]
-    OtherType {
-        /// Name on the command line.
-        name: String,
-        /// Name in the module's description.
-        serves: String,
-    },
-    /// No resource type can use the provider.
-    #[error("cannot use the provider `{name}`: {reason}")]
-    Provider {
-        /// Name of the provider's module.
-        name: String,
-        reason: String,
     },
     /// The settings for sources cannot be used.
     #[error(transparent)]
@@ -107,9 +68,6 @@ pub enum ControllerError {
     #[cfg(target_os = "linux")]
     #[error(transparent)]
     OwnFacts(#[from] host_functions::node::OpenNodeError),
-    /// The output path is a source of the bundle.
-    #[error("the output would overwrite `{}`, which is a source of the bundle", path.display())]
-    OutputIsSource { path: PathBuf },
 }
 
 impl ControllerError {
@@ -119,25 +77,16 @@ impl ControllerError {
             Self::Module { source, .. } | Self::Engine(source) if source.is_refusal() => {
                 ErrorKind::Refused
             }
-            Self::OtherType { .. } | Self::OutputIsSource { .. } => ErrorKind::Usage,
-            Self::Input { .. } | Self::Sources(_) | Self::Fetch { .. } => ErrorKind::Io,
+            Self::User(error) => error.kind,
+            Self::Input { .. } | Self::Sources(_) => ErrorKind::Io,
             Self::Manifest(_)
             | Self::OutsideProject { .. }
             | Self::ForeignOwner { .. }
             | Self::PartlyValidated
             | Self::Decrypt { .. }
             | Self::Vault { .. }
-            | Self::JsonHosts { .. }
-            | Self::Inventory { .. }
-            | Self::InputTooLarge { .. }
-            | Self::InputNotText { .. }
-            | Self::InputIsBundle { .. }
-            | Self::Facts { .. }
-            | Self::NoFacts { .. }
-            | Self::Directory { .. }
             | Self::Catalog { .. }
             | Self::Module { .. }
-            | Self::Provider { .. }
             | Self::Engine(_) => ErrorKind::BadData,
             Self::Bundle(error) if error.is_io() => ErrorKind::Io,
             Self::Write(error) if error.is_io() => ErrorKind::Io,
@@ -153,24 +102,13 @@ impl ControllerError {
             Self::Bundle(error) => error.hint(),
             Self::Write(error) => error.hint(),
             Self::Distribution(error) => error.hint(),
-            Self::InputIsBundle { .. } => Some(
-                "use a bundle with `runtime inspect`, `runtime plan` or `runtime apply`".into(),
-            ),
-            Self::Inventory { .. } => {
-                Some("name a file that ends in `.hcl` or `.json`, or an inventory of Ansible".into())
-            }
+            Self::User(error) => error.hint.clone(),
             Self::OutsideProject { .. } => Some("move the file into the project, or name its real path on the command line".into()),
             Self::ForeignOwner { .. } => Some("that user could run commands as you; work in your own clone, or take the files over with `chown`".into()),
             Self::Vault { .. } => Some("set $ANSIBLE_VAULT_PASSWORD_FILE to the file with its password".into()),
-            Self::JsonHosts { .. } => Some(r#"expected {"web1": "10.0.0.5"} or {"web1": {"address": "10.0.0.5", "labels": ["web"]}}"#.into()),
             Self::Decrypt { .. } => {
                 Some("set $SOPS_AGE_KEY_FILE to the file with your keys for `age`".into())
             }
-            Self::OutputIsSource { .. } => Some("choose another file with `--output`".into()),
-            Self::Facts { .. } | Self::NoFacts { .. } => {
-                Some("create the file on the node: `runtime facts > FACTS.json`".into())
-            }
-            Self::OtherType { serves, .. } => Some(format!("write `--module {serves}=…`")),
             _ => None,
         }
     }
@@ -178,4 +116,8 @@ impl ControllerError {
 
 pub(super) fn manifest_error(diagnostic: Diagnostic) -> ControllerError {
     ControllerError::Manifest(Diagnostics { list: vec![diagnostic], ..Diagnostics::default() })
+}
+
+pub(super) fn fetch_error(source: &str, reason: &str) -> ControllerError {
+    ErrorKind::Io.error(format!("cannot fetch `{source}`: {reason}")).into()
 }

@@ -16,6 +16,7 @@ use runtime_model::digest::AssetDigest;
 
 use crate::encrypted::spawn_error_message;
 use crate::error::ControllerError;
+use crate::error::fetch_error;
 use crate::manifest::{
     COPIES_DIRECTORY, LOCK_FILE, Lock, Locked, ManifestDirectory, Repository, digest, repositories,
 };
@@ -76,8 +77,7 @@ pub fn fetch(
                 }))
             };
         };
-        let failed =
-            |reason: String| ControllerError::Fetch { repository: repository.source(), reason };
+        let failed = |reason: String| fetch_error(&repository.source(), &reason);
         if done.len() >= MAX_REPOSITORIES {
             return Err(failed(format!("the roles use more than {MAX_REPOSITORIES} repositories")));
         }
@@ -125,9 +125,8 @@ pub fn pin(
     let acquirer = on_large_stack(|| Preparation::new(request)?.find_downloads(progress))?;
     let files = open_directory(&directory)?;
     let pin = |address: String| {
-        let failed = |reason: String| ControllerError::Fetch {
-            repository: address.split(['?', '#']).next().unwrap_or_default().to_owned(),
-            reason,
+        let failed = |reason: String| {
+            fetch_error(address.split(['?', '#']).next().unwrap_or_default(), &reason)
         };
         let mut lock = Lock::read(&files).map_err(failed)?;
         let known = lock.downloads.get(&address).copied();

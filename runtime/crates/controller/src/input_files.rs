@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::error::ControllerError;
+use runtime_model::error::ErrorKind;
 
 /// Maximum size of a component, a manifest or a file of facts from the command line, in bytes.
 const MAX_INPUT_BYTES: u64 = 64 << 20;
@@ -23,7 +24,9 @@ pub(super) fn read_opened(
     let file = file.map_err(failed)?;
     file.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > MAX_INPUT_BYTES {
-        return Err(ControllerError::InputTooLarge { path: path.to_owned(), cap: MAX_INPUT_BYTES });
+        return Err(ErrorKind::BadData
+            .error(format!("`{}` exceeds the limit of {MAX_INPUT_BYTES} bytes", path.display()))
+            .into());
     }
     Ok(bytes)
 }
@@ -34,11 +37,15 @@ pub fn read_text(path: &Path) -> Result<String, ControllerError> {
 }
 
 pub(super) fn into_text(path: &Path, bytes: Vec<u8>) -> Result<String, ControllerError> {
-    let path_of = || path.to_owned();
     String::from_utf8(bytes).map_err(|error| {
         match runtime_bundle::looks_like_bundle(error.as_bytes()) {
-            true => ControllerError::InputIsBundle { path: path_of() },
-            false => ControllerError::InputNotText { path: path_of() },
+            true => ErrorKind::BadData
+                .error(format!("`{}` is a bundle, not a text file", path.display()))
+                .hint("use a bundle with `runtime inspect`, `runtime plan` or `runtime apply`")
+                .into(),
+            false => {
+                ErrorKind::BadData.error(format!("`{}` is not UTF-8 text", path.display())).into()
+            }
         }
     })
 }

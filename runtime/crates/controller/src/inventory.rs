@@ -11,6 +11,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
 use runtime_language::diagnostic::Diagnostic;
+use runtime_model::error::ErrorKind;
 
 use crate::encrypted::Decryption;
 use crate::encrypted::{self, DecryptionKeys, spawn_error_message};
@@ -121,10 +122,7 @@ impl HostsFile {
         if !streams.contains_key(&self.path) {
             let text =
                 self.command().map_or_else(|| std::fs::read_to_string(&self.path), output_of);
-            let failed = |error: io::Error| ControllerError::JsonHosts {
-                path: self.path.clone(),
-                reason: error.to_string(),
-            };
+            let failed = |error: io::Error| invalid_json(&self.path, error.to_string());
             streams.insert(self.path.clone(), text.map_err(failed)?);
         }
         Ok(streams[&self.path].clone())
@@ -152,7 +150,7 @@ impl HostsFile {
         decrypt_for: &[Host],
         keys: &DecryptionKeys,
     ) -> Result<Inventory, ControllerError> {
-        let failed = |reason| ControllerError::JsonHosts { path: self.path.clone(), reason };
+        let failed = |reason| invalid_json(&self.path, reason);
         let project = self.project();
         project.check_named(&self.path)?;
         let listed = match self.is_json() {
@@ -190,8 +188,16 @@ impl HostsFile {
     }
 
     fn read_with_ansible(&self) -> Result<Vec<Host>, ControllerError> {
-        let failed =
-            |reason: String| ControllerError::Inventory { path: self.path.clone(), reason };
+        let failed = |reason: String| {
+            ControllerError::from(
+                ErrorKind::BadData
+                    .error(format!(
+                        "cannot read `{}` with `ansible-inventory`: {reason}",
+                        self.path.display()
+                    ))
+                    .hint("name a file that ends in `.hcl` or `.json`, or an inventory of Ansible"),
+            )
+        };
         if Project::is_untrusted() {
             return Err(failed("Ansible can run scripts of the checkout, so `--untrusted` needs `hosts.hcl`, or a list of hosts in JSON".to_owned()));
         }
@@ -300,4 +306,13 @@ fn entries(project: &Project, directory: &Path) -> Result<Vec<PathBuf>, Controll
     let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
     paths.sort();
     Ok(paths)
+}
+
+fn invalid_json(path: &Path, reason: String) -> ControllerError {
+    let hint =
+        r#"expected {"web1": "10.0.0.5"} or {"web1": {"address": "10.0.0.5", "labels": ["web"]}}"#;
+    ErrorKind::BadData
+        .error(format!("cannot read the hosts from `{}`: {reason}", path.display()))
+        .hint(hint)
+        .into()
 }

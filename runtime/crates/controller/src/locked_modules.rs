@@ -11,6 +11,7 @@ use runtime_model::ids::TypeName;
 use runtime_signing::ModuleMetadata;
 
 use crate::error::ControllerError;
+use crate::error::fetch_error;
 use crate::fetch::{create_copies_directory, open_directory, write_lock};
 use crate::manifest::{
     LOCK_FILE, Lock, LockedModule, MODULES_DIRECTORY, ManifestDirectory, ModuleBlock, ModuleSource,
@@ -99,8 +100,7 @@ pub fn fetch_modules(
     options: &ModuleFetchOptions<'_>,
 ) -> Result<Vec<FetchedModule>, ControllerError> {
     let ParsedManifest { manifest, directory, .. } = ParsedManifest::new(request)?;
-    let failed =
-        |reason: String| ControllerError::Fetch { repository: LOCK_FILE.to_owned(), reason };
+    let failed = |reason: String| fetch_error(LOCK_FILE, &reason);
     let files = open_directory(&directory)?;
     let mut lock = Lock::read(&files).map_err(failed)?;
     let mut fetched: BTreeMap<&TypeName, (FetchedModule, Vec<u8>)> = BTreeMap::new();

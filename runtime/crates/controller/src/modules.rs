@@ -13,6 +13,7 @@ use runtime_language::suggest::did_you_mean;
 use runtime_model::builtins::{Builtins, ModuleContent};
 use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
+use runtime_model::error::ErrorKind;
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::TypeName;
 use runtime_signing::ModuleMetadata;
@@ -129,7 +130,10 @@ impl LoadedModules {
                 .map_err(|source| ControllerError::Module { name: name.clone(), source })?;
             let serves = loaded.name().to_string();
             if serves != *name {
-                return Err(ControllerError::OtherType { name: name.clone(), serves });
+                return Err(ErrorKind::Usage
+                    .error(format!("the module passed as `{name}` is `{serves}`"))
+                    .hint(format!("write `--module {serves}=…`"))
+                    .into());
             }
             let digest = modules.add(loaded, ModuleContent::Foreign(bytes.into()));
             let path = path.display().to_string();
@@ -348,6 +352,8 @@ impl LoadedModules {
                 }
             }
         };
-        Err(ControllerError::Provider { name: provider.module_name().to_string(), reason })
+        Err(ErrorKind::BadData
+            .error(format!("cannot use the provider `{}`: {reason}", provider.module_name()))
+            .into())
     }
 }

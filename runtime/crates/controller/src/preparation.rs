@@ -17,6 +17,7 @@ use runtime_model::builtins::ModuleContent;
 use runtime_model::cache::{Cache, CacheSource};
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
+use runtime_model::error::ErrorKind;
 use runtime_model::expression::SourceSpan;
 use serde_json::Value as Json;
 
@@ -86,7 +87,11 @@ impl ParsedManifest {
             .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
         let texts = match is_directory {
             true => manifest::texts_of("", &*files).map_err(|error| {
-                ControllerError::Directory { path: directory.clone(), reason: error.describe() }
+                ErrorKind::BadData.error(format!(
+                    "cannot read the manifest in `{}`: {}",
+                    directory.display(),
+                    error.describe()
+                ))
             })?,
             false => match request.unsaved.get(&request.manifest) {
                 Some(text) => vec![(name.clone(), text.clone())],
@@ -550,14 +555,22 @@ fn random_salt() -> [u8; SALT_BYTES] {
 
 /// Reads the output of `runtime facts`, with or without `--json`.
 fn read_facts(path: &Path) -> Result<Json, ControllerError> {
+    let invalid = |message| {
+        ErrorKind::BadData
+            .error(message)
+            .hint("create the file on the node: `runtime facts > FACTS.json`")
+    };
     let text = without_byte_order_mark(read_text(path)?);
-    let json: Json = serde_json::from_str(&text)
-        .map_err(|error| ControllerError::Facts { path: path.to_owned(), source: error })?;
+    let json: Json = serde_json::from_str(&text).map_err(|error| {
+        invalid(format!("invalid JSON in the facts file `{}`", path.display())).cause(error)
+    })?;
     let facts = match json.get("record") {
         Some(_) => json.pointer("/data/facts").cloned(),
         None => Some(json),
     };
-    facts.filter(Json::is_object).ok_or_else(|| ControllerError::NoFacts { path: path.to_owned() })
+    facts.filter(Json::is_object).ok_or_else(|| {
+        invalid(format!("`{}` does not contain the facts of a node", path.display())).into()
+    })
 }
 
 impl BundleContents {
@@ -587,7 +600,13 @@ impl BundleContents {
             .filter(may_be_output)
             .find(|path| path.canonicalize().is_ok_and(|path| path == output))
         {
-            Some(path) => Err(ControllerError::OutputIsSource { path: path.clone() }),
+            Some(path) => Err(ErrorKind::Usage
+                .error(format!(
+                    "the output would overwrite `{}`, which is a source of the bundle",
+                    path.display()
+                ))
+                .hint("choose another file with `--output`")
+                .into()),
             None => Ok(()),
         }
     }

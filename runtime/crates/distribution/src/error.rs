@@ -1,7 +1,7 @@
 //! Errors of publishing and fetching.
 
 use runtime_bundle::BundleError;
-use runtime_model::error_kind::ErrorKind;
+use runtime_model::error::ErrorKind;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DistributionError {

@@ -14,7 +14,7 @@ pub mod confirm;
 pub mod description;
 pub mod desired_state;
 pub mod digest;
-pub mod error_kind;
+pub mod error;
 pub mod expression;
 pub mod health;
 pub mod ids;

@@ -13,6 +13,7 @@ use runtime_bundle::Bundle;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed, Resource};
 use runtime_model::confirm::ConfirmMode;
+use runtime_model::error::ErrorKind;
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::parallel::join;
@@ -37,6 +38,7 @@ use crate::cache_files::CacheFile;
 use crate::claims::RunClaims;
 use crate::context::RunContext;
 use crate::error::NodeError;
+use crate::error::quoted_list;
 use crate::migration::{self, MigratedRecords};
 use crate::removals::{self, GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
 use crate::request::NodeRequest;
@@ -512,7 +514,18 @@ impl<'r> Convergence<'r> {
         let names: Vec<String> = ["hostname", "fqdn"].into_iter().filter_map(fact).collect();
         if !catalog.audience.is_empty() && !catalog.audience.iter().any(|name| names.contains(name))
         {
-            return Err(NodeError::OtherAudience { audience: catalog.audience.clone(), names });
+            let node = if names.is_empty() {
+                "has no hostname".to_owned()
+            } else {
+                format!("is {}", quoted_list(&names))
+            };
+            return Err(ErrorKind::Refused
+                .error(format!(
+                    "the manifest is for {}, and this node {node}",
+                    quoted_list(&catalog.audience)
+                ))
+                .hint("add a name of this node to `audience` in the `manifest` block")
+                .into());
         }
         let os = |name| {
             context.node.facts().get(["os", name]).and_then(|fact| Some(fact.as_str()?.to_owned()))
@@ -526,19 +539,27 @@ impl<'r> Convergence<'r> {
         if let Some((part, supported)) =
             catalog.systems.iter().find(|(_, listed)| !listed.iter().any(matches))
         {
-            return Err(NodeError::OtherSystem {
-                part: part.clone(),
-                supported: supported.clone(),
-                system,
-            });
+            return Err(ErrorKind::Refused
+                .error(format!(
+                    "`{part}` supports {}, and this node runs `{system}`",
+                    quoted_list(supported)
+                ))
+                .hint(
+                    "adapt it, and add the system to `systems` in its `manifest` block; \
+             `runtime role copy NAME` copies a built-in role",
+                )
+                .into());
         }
         let newest = view.newest_receipt(&catalog.owner)?.map_or(0, |receipt| receipt.serial);
         if catalog.serial < newest && !self.request.allow_older {
-            return Err(NodeError::OlderSerial {
-                owner: catalog.owner.clone(),
-                serial: catalog.serial,
-                newest,
-            });
+            return Err(NodeError::needs_option(
+                "--allow-older",
+                format!(
+                    "`{}` has the serial {}, but this node has already accepted {newest}",
+                    catalog.owner, catalog.serial
+                ),
+                "to go back to the older release,",
+            ));
         }
         self.admitted.signed.check_versions(self.request, &context.policy)
     }
@@ -570,8 +591,10 @@ impl<'r> Convergence<'r> {
         let Some(&selector) = self.request.selection.unmatched(catalog).first() else {
             return Ok(());
         };
-        let hint = suggest::one_of(selector, selectors(catalog).iter().map(String::as_str));
-        Err(NodeError::UnknownSelector { selector: selector.clone(), hint })
+        let mut error = ErrorKind::Usage
+            .error(format!("`{selector}` is neither the address of a resource or role, nor a tag"));
+        error.hint = suggest::one_of(selector, selectors(catalog).iter().map(String::as_str));
+        Err(error.into())
     }
 
     /// Fails if the policy file of earlier runs is missing. Adds notes about the state and the

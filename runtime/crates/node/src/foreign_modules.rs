@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::ComponentDigest;
+use runtime_model::error::ErrorKind;
 use runtime_state::StateView;
 
 use crate::admission::{AdmittedBundle, AdmittedModule};
@@ -68,7 +69,15 @@ impl ForeignModules {
                 && !self.may_inherit(module, earlier)
             {
                 let (owner, was_builtin) = (owner.clone(), !module.grant.builtin);
-                return Err(NodeError::RecordOfOtherModule { owner, resource, was_builtin });
+                let origin =
+                    if was_builtin { "the built-in type" } else { "a module that is not built in" };
+                let message = format!(
+                    "`{resource}` is on record from {origin}, and this bundle has another module of that name"
+                );
+                let hint = format!(
+                    "apply once without resources of this type, or keep their objects with `runtime disown {owner}`"
+                );
+                return Err(ErrorKind::Refused.error(message).hint(hint).into());
             }
         }
         Ok(())

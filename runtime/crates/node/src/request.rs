@@ -15,6 +15,7 @@ use runtime_model::builtins::Builtins;
 use runtime_model::cache::CacheSource;
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::ComponentDigest;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, TypeName};
 use runtime_model::report::RunMode;
 use runtime_model::saved_plan::SavedPlan;
@@ -122,7 +123,15 @@ impl NodeRequest {
                 self.start_engine()?;
                 manifest.compile(&self.engine, &cache).map_err(NodeError::Compile)
             }
-            None => Ok(self.bundle.as_ref().ok_or(NodeError::NoBundle)?.open()?),
+            None => Ok(self
+                .bundle
+                .as_ref()
+                .ok_or(
+                    ErrorKind::Usage
+                        .error("a bundle is required")
+                        .hint("pass the path of a bundle"),
+                )?
+                .open()?),
         }
     }
 
@@ -157,7 +166,13 @@ impl NodeRequest {
     pub(crate) fn require_policy(&self, view: &StateView) -> Result<(), NodeError> {
         let is_missing = self.policy.is_none() && !self.without_policy && self.is_for_system();
         if is_missing && view.origin(&self.root)?.had_policy {
-            Err(NodeError::PolicyMissing)
+            Err(ErrorKind::Refused
+                .error("the policy file of earlier runs is missing")
+                .hint(
+                    "restore it, name it with `--policy FILE`, \
+ or pass `--policy=none` once to run without a policy from now on",
+                )
+                .into())
         } else {
             Ok(())
         }

@@ -21,30 +21,39 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
 
     // Refusals come first, so a refused run has no record. An apply also completes an interrupted
     // undo here.
-    work.check(session, id.as_ref())?;
+    step("check", || work.check(session, id.as_ref()))?;
 
     // The run is on disk before any intent refers to it.
     record_start(session, &work, id.as_ref())?;
 
     // Programs and staged files of a killed run must be gone before anything reads the node.
-    let settled = recovery::settle(session, id.as_ref(), work.owner(), work.admitted())?;
+    let settled =
+        step("recover", || recovery::settle(session, id.as_ref(), work.owner(), work.admitted()))?;
 
     // All claims are taken, and the log for an undo is set up, before the first change. So a
     // conflict ends the run while the node is as it was.
-    let prepared = work.prepare(session, id.as_ref(), settled);
+    let prepared = step("prepare", || work.prepare(session, id.as_ref(), settled));
     let prepared = prepared.map_err(|error| record_early_end(session, id.as_ref(), error))?;
 
     // This step makes the run's own changes. From here on, a failure is an outcome in the report.
-    let mut report = work.execute(session, id.as_ref(), prepared)?;
+    let mut report = step("execute", || work.execute(session, id.as_ref(), prepared))?;
     note_reboot(session.request, &mut report);
     note_container(session.request, &mut report);
     note_weak_sandbox(session, &mut report);
     note_conversion(session.state.view(), &mut report);
 
     // The run ends on disk before an undo may roll it back.
-    record_end(session, id.as_ref(), &report)?;
-    work.follow_up(session, &mut report)?;
+    step("record", || record_end(session, id.as_ref(), &report))?;
+    step("follow up", || work.follow_up(session, &mut report))?;
     Ok(report)
+}
+
+/// Runs `work` in a span, and logs its duration for `RUNTIME_LOG`.
+pub(crate) fn step<T>(name: &str, work: impl FnOnce() -> T) -> T {
+    let (_span, began) = (tracing::debug_span!("step", name).entered(), std::time::Instant::now());
+    let result = work();
+    tracing::debug!(elapsed = ?began.elapsed(), "the step `{name}` has ended");
+    result
 }
 
 /// The parts of a run that depend on its purpose: [converging](crate::converge) or

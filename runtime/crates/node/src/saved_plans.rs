@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use private_directory::Durability;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::Report;
 use runtime_model::saved_plan::{PLAN_VERSION, Premises, ReleaseIdentity, SavedPlan};
@@ -17,6 +18,8 @@ use crate::request::NodeRequest;
 
 /// Maximum size of a plan file, in bytes.
 const MAX_PLAN_BYTES: u64 = 256 << 20;
+
+const PLAN_AGAIN: &str = "plan again: `runtime plan SITE.hcl --out FILE`";
 
 /// Writes the plan in `report` to the file that the request names.
 #[expect(clippy::disallowed_methods, reason = "writes the file that the user named")]
@@ -61,7 +64,12 @@ pub(crate) fn write(
             .and_then(|mut device| device.write_all(text.as_bytes())),
         false => replace(),
     };
-    written.map_err(|source| NodeError::SavePlan { path: path.clone(), source })
+    written.map_err(|source| {
+        ErrorKind::Io
+            .error(format!("cannot write the plan `{}`", path.display()))
+            .cause(source)
+            .into()
+    })
 }
 
 fn last_undo(view: &StateView, owner: &OwnerName) -> Result<Option<RunId>, NodeError> {
@@ -86,11 +94,24 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
         .read_to_end(&mut text)
         .map_err(failed)?;
     if text.len() as u64 > MAX_PLAN_BYTES {
-        return Err(NodeError::PlanTooLarge { path: path.to_owned(), cap: MAX_PLAN_BYTES });
+        return Err(ErrorKind::BadData
+            .error(format!("`{}` exceeds the limit of {MAX_PLAN_BYTES} bytes", path.display()))
+            .into());
     }
     match serde_json::from_slice::<SavedPlan>(&text) {
         Ok(plan) if plan.plan_version == PLAN_VERSION => Ok(Arc::new(plan)),
-        other => Err(NodeError::InvalidPlanFile { path: path.to_owned(), source: other.err() }),
+        other => {
+            let error = ErrorKind::BadData
+                .error(format!(
+                    "`{}` is not a plan that this version of `runtime` has saved",
+                    path.display()
+                ))
+                .hint(PLAN_AGAIN);
+            Err(match other {
+                Err(cause) => error.cause(cause).into(),
+                Ok(_) => error.into(),
+            })
+        }
     }
 }
 
@@ -98,14 +119,19 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
 /// changed its resources since.
 ///
 /// # Errors
-/// [`NodeError::StalePlan`] if not. Also if the state cannot be read.
+/// If not. Also if the state cannot be read.
 pub(crate) fn check(
     request: &NodeRequest,
     view: &StateView,
     release: &ReleaseIdentity,
 ) -> Result<(), NodeError> {
     let Some(plan) = &request.approved else { return Ok(()) };
-    let stale = |reason: &str| Err(NodeError::StalePlan { reason: reason.to_owned() });
+    let stale = |reason: &str| {
+        Err(ErrorKind::Refused
+            .error(format!("the saved plan cannot be applied: {reason}"))
+            .hint(PLAN_AGAIN)
+            .into())
+    };
     if !plan.is_for_release(release) {
         return stale("it was made for another manifest, or for another version of it");
     }

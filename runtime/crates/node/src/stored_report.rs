@@ -10,6 +10,7 @@ use base64::write::EncoderStringWriter;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
 use runtime_model::report::{REPORT_VERSION, Report};
 
@@ -47,7 +48,11 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
     struct Version {
         report_version: u32,
     }
-    let unreadable = |source| NodeError::UnreadableReport { run: run.clone(), source };
+    let unreadable = |source| {
+        NodeError::from(
+            ErrorKind::Io.error(format!("cannot read the report of run `{run}`")).cause(source),
+        )
+    };
     let decompress = || {
         io::read_to_string(
             GzDecoder::new(DecoderReader::new(text.as_bytes(), &STANDARD))
@@ -63,7 +68,13 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
     let json = json.as_deref().unwrap_or(text);
     let version = serde_json::from_str::<Version>(json).map_err(unreadable)?.report_version;
     if version != REPORT_VERSION {
-        return Err(NodeError::ReportVersionMismatch { run: run.clone(), version });
+        let message = format!(
+            "the report of run `{run}` has version {version}, but this program reads only version {REPORT_VERSION}"
+        );
+        return Err(ErrorKind::Io
+            .error(message)
+            .hint("use the version of `runtime` that wrote the report")
+            .into());
     }
     serde_json::from_str(json).map_err(unreadable)
 }
@@ -87,6 +98,6 @@ mod tests {
         insta::assert_snapshot!(error, @"the report of run `00112233445566778899aabbccddeeff` has version 1, but this program reads only version 2");
         assert!(error.hint().is_some());
         let unreadable = decode(&run(), r#"{"report_version":2}"#).unwrap_err();
-        assert!(matches!(unreadable, NodeError::UnreadableReport { .. }), "{unreadable}");
+        assert!(unreadable.to_string().starts_with("cannot read the report"), "{unreadable}");
     }
 }

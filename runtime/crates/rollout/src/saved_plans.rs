@@ -10,6 +10,7 @@ use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_model::author::RunAuthor;
+use runtime_model::error::ErrorKind;
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
 use serde::{Deserialize, Serialize};
@@ -58,8 +59,12 @@ impl HostPlans {
         if read.is_err() || !String::from_utf8_lossy(&start).contains("\"hosts_plan_version\"") {
             return Ok(None);
         }
-        serde_json::from_reader(start.as_slice().chain(file))
-            .map_err(|source| CommandError::InvalidPlan { path: path.to_owned(), source })
+        serde_json::from_reader(start.as_slice().chain(file)).map_err(|source| {
+            ErrorKind::BadData
+                .error(format!("`{}` is not a plan for hosts of this version", path.display()))
+                .cause(source)
+                .into()
+        })
     }
 
     /// Writes a new file that only its owner can read.

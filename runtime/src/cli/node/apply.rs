@@ -15,7 +15,7 @@ use runtime_command::signals::Interruptions;
 use runtime_command::{files, markdown, question};
 use runtime_controller::HostsFile;
 use runtime_model::confirm::ConfirmMode;
-use runtime_model::error_kind::ErrorKind;
+use runtime_model::error::ErrorKind;
 use runtime_model::report::{Note, RunMode};
 use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;

@@ -7,13 +7,13 @@ use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use host_access::text::with_output;
 use host_base::error::HostCallError;
 use host_base::native::own_root;
-use host_base::system_tool::{self, SYSTEM_PATH};
+use host_base::system_tool::{self, AtDeadline, SYSTEM_PATH, StartedTool};
 use host_base::tree::resolve::{self, PathTarget};
 use host_base::tree::root::Root;
 use rustix::fd::{AsFd as _, OwnedFd};
@@ -25,12 +25,6 @@ use super::{NO_PASSWORD, TOOL_DIRECTORIES, ToolCommand, ToolFamily};
 
 /// Maximum size of the error output kept from a tool, in bytes.
 const MAX_STDERR_BYTES: usize = 4096;
-
-/// Maximum size of the output kept from a tool, in bytes. A group can have thousands of members.
-const MAX_STDOUT_BYTES: usize = 1 << 20;
-
-/// Time between two checks for the exit of a tool.
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns the path of a tool beneath the root, or `None` if it does not exist.
 pub(super) fn find(root: &Root, tool: &str) -> Result<Option<String>, HostCallError> {
@@ -71,7 +65,7 @@ pub(super) fn step(
     let finished = run(command, step.tool, input.as_ref().map(|input| input.as_slice()), deadline)?;
     match finished.status.success() {
         true => Ok(()),
-        false => Err(finished.failure(step)),
+        false => Err(failure(&finished, step)),
     }
 }
 
@@ -117,83 +111,50 @@ fn chroot_before_exec(command: &mut Command, directory: OwnedFd) {
     unsafe { command.pre_exec(enter) };
 }
 
-struct AccountToolOutput {
-    status: ExitStatus,
-    stdout: Vec<u8>,
-    stderr: Vec<u8>,
-}
-
 fn run(
     mut command: Command,
     tool: &str,
     input: Option<&[u8]>,
     deadline: Instant,
-) -> Result<AccountToolOutput, HostCallError> {
+) -> Result<Output, HostCallError> {
     let failed = |error: std::io::Error| match error.raw_os_error() {
         Some(errno) => HostCallError::system(
             rustix::io::Errno::from_raw_os_error(errno),
             &format!("running `{tool}`"),
         ),
+        None if error.kind() == std::io::ErrorKind::TimedOut => HostCallError::Deadline,
         None => HostCallError::Other(format!("running `{tool}`: {}", error.kind())),
     };
-    // The tool writes to files in memory. A background process that it leaves behind would keep a
-    // pipe open, and reading the pipe would wait for that process.
-    let output = |name| {
-        rustix::fs::memfd_create(name, MemfdFlags::CLOEXEC)
-            .map(File::from)
-            .map_err(|errno| failed(errno.into()))
-    };
-    let (stdout, stderr) = (output("stdout")?, output("stderr")?);
-    command.stdout(stdout.try_clone().map_err(failed)?).stderr(stderr.try_clone().map_err(failed)?);
     command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::null() });
-    let mut child = command.spawn().map_err(failed)?;
-    if let (Some(mut stdin), Some(input)) = (child.stdin.take(), input) {
+    let mut started = StartedTool::with_output_files(&mut command).map_err(failed)?;
+    if let (Some(mut stdin), Some(input)) = (started.child.stdin.take(), input) {
         // The line fits into the buffer of the pipe, so this does not block. A tool that does not
         // read it reports its own error.
         let _ = stdin.write_all(input);
     }
-    let Some(status) =
-        system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || ()).map_err(failed)?
-    else {
-        system_tool::signal_group(&child, Signal::KILL);
-        child.wait().map_err(failed)?;
-        return Err(HostCallError::Deadline);
-    };
-    let read = |file: &File, limit| read_head(file, limit).map_err(failed);
-    Ok(AccountToolOutput {
-        status,
-        stdout: read(&stdout, MAX_STDOUT_BYTES)?,
-        stderr: read(&stderr, MAX_STDERR_BYTES)?,
-    })
+    let mut output =
+        started.wait(deadline, AtDeadline::KillGroup(Duration::ZERO)).map_err(failed)?;
+    output.stderr.truncate(MAX_STDERR_BYTES);
+    Ok(output)
 }
 
-/// Returns at most `limit` bytes from the beginning of a file.
-fn read_head(file: &File, limit: usize) -> std::io::Result<Vec<u8>> {
-    let mut bytes = vec![0; limit];
-    let size = file.read_at(&mut bytes, 0)?;
-    bytes.truncate(size);
-    Ok(bytes)
-}
-
-impl AccountToolOutput {
-    /// Converts the result of a failed tool to an error, by the exit codes of the shadow suite.
-    /// A code that means "nothing changed" gives an error that [`is_refusal`](super::is_refusal)
-    /// recognises.
-    fn failure(&self, step: &ToolCommand) -> HostCallError {
-        let text = match (self.status.code(), self.status.signal()) {
-            (Some(code), _) => format!("`{}` exited with code {code}", step.tool),
-            (None, signal) => {
-                format!("`{}` was killed by signal {}", step.tool, signal.unwrap_or_default())
-            }
-        };
-        // The output could quote the password.
-        let text = if step.password.is_some() { text } else { with_output(&text, &self.stderr) };
-        match (step.tool, self.status.code()) {
-            ("useradd" | "usermod" | "groupadd" | "groupmod", Some(2 | 3 | 4 | 6 | 9))
-            | ("groupdel", Some(8)) => HostCallError::InvalidArgument(text),
-            ("usermod" | "userdel", Some(8)) => HostCallError::Busy(text),
-            _ => HostCallError::Other(text),
+/// Converts the result of a failed tool to an error, by the exit codes of the shadow suite.
+/// A code that means "nothing changed" gives an error that [`is_refusal`](super::is_refusal)
+/// recognises.
+fn failure(output: &Output, step: &ToolCommand) -> HostCallError {
+    let text = match (output.status.code(), output.status.signal()) {
+        (Some(code), _) => format!("`{}` exited with code {code}", step.tool),
+        (None, signal) => {
+            format!("`{}` was killed by signal {}", step.tool, signal.unwrap_or_default())
         }
+    };
+    // The output could quote the password.
+    let text = if step.password.is_some() { text } else { with_output(&text, &output.stderr) };
+    match (step.tool, output.status.code()) {
+        ("useradd" | "usermod" | "groupadd" | "groupmod", Some(2 | 3 | 4 | 6 | 9))
+        | ("groupdel", Some(8)) => HostCallError::InvalidArgument(text),
+        ("usermod" | "userdel", Some(8)) => HostCallError::Busy(text),
+        _ => HostCallError::Other(text),
     }
 }
 
@@ -254,11 +215,11 @@ mod tests {
     fn failure_includes_tool_and_output() {
         let finished =
             run(shell("echo \"usermod: no 'x'\" >&2; exit 6"), "usermod", None, soon()).unwrap();
-        let error = finished.failure(&ToolCommand::new("usermod", ["x"]));
+        let error = failure(&finished, &ToolCommand::new("usermod", ["x"]));
         assert!(matches!(error, HostCallError::InvalidArgument(_)));
         assert_eq!(error.to_string(), "`usermod` exited with code 6: usermod: no 'x'");
         let finished = run(shell("kill -9 $$"), "useradd", None, soon()).unwrap();
-        let error = finished.failure(&ToolCommand::new("useradd", ["x"]));
+        let error = failure(&finished, &ToolCommand::new("useradd", ["x"]));
         assert!(
             matches!(error, HostCallError::Other(_))
                 && error.to_string() == "`useradd` was killed by signal 9"
@@ -270,7 +231,7 @@ mod tests {
         let finished =
             run(shell("cat >&2; exit 1"), "chpasswd", Some(b"web:$6$abc$0123456789\n"), soon())
                 .unwrap();
-        let error = finished.failure(&ToolCommand::password("web", false));
+        let error = failure(&finished, &ToolCommand::password("web", false));
         assert_eq!(error.to_string(), "`chpasswd` exited with code 1");
     }
 }

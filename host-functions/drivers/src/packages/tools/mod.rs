@@ -11,13 +11,14 @@
 mod mount_flags;
 mod phase;
 mod sandbox;
-mod watch;
 
 pub use phase::current_phase;
 
 use std::fs::File;
+use std::io::ErrorKind;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::Output;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -25,15 +26,12 @@ use host_access::text::with_output;
 use host_base::error::HostCallError;
 use host_base::interrupt::Interrupt;
 use host_base::system_tool::{self, SYSTEM_PATH};
+use host_base::system_tool::{AtDeadline, MAX_OUTPUT_BYTES, StartedTool};
 use host_base::tree::root::Root;
 use rustix::process::Signal;
 use sandbox::ToolSandbox;
-use watch::ChildWatcher;
 
 use crate::systemd::Systemd;
-
-/// Maximum size of a program's output on one stream, in bytes.
-pub const MAX_OUTPUT_BYTES: usize = 64 * 1024 * 1024;
 
 /// Time that a program gets to remove its lock file after SIGTERM.
 const SIGTERM_GRACE: Duration = Duration::from_secs(5);
@@ -160,15 +158,9 @@ pub struct NodeTools<'n> {
 
 impl Tools for NodeTools<'_> {
     fn run(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
-        let failed = |errno| HostCallError::system(errno, "creating a file for a program's output");
-        let files = if invocation.mode == ToolMode::Change {
-            Some(OutputFiles::new().map_err(failed)?)
-        } else {
-            None
-        };
         for program in invocation.programs {
-            match self.start(program, invocation, files.as_ref()) {
-                Ok(child) => return self.wait_for_output(child, invocation, files),
+            match self.start(program, invocation) {
+                Ok(tool) => return self.wait_for_output(tool, invocation),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 Err(error) => {
                     return Err(HostCallError::Other(format!("cannot start `{program}`: {error}")));
@@ -191,12 +183,7 @@ impl Tools for NodeTools<'_> {
 }
 
 impl NodeTools<'_> {
-    fn start(
-        &self,
-        program: &str,
-        invocation: &ToolInvocation,
-        files: Option<&OutputFiles>,
-    ) -> std::io::Result<Child> {
+    fn start(&self, program: &str, invocation: &ToolInvocation) -> std::io::Result<StartedTool> {
         let mut command = system_tool::command(program, SYSTEM_PATH, "C.UTF-8");
         command.args(&invocation.arguments).env("HOME", "/root").env("COLUMNS", "250");
         command.envs(invocation.environment.iter().copied());
@@ -204,12 +191,6 @@ impl NodeTools<'_> {
         if let Some(input) = self.input {
             command.stdin(input.try_clone()?);
         }
-        match files {
-            Some(files) => {
-                command.stdout(files.stdout.try_clone()?).stderr(files.stderr.try_clone()?)
-            }
-            None => command.stdout(Stdio::piped()).stderr(Stdio::piped()),
-        };
         let sandbox = ToolSandbox::of(self.root, invocation)?;
         #[allow(
             unsafe_code,
@@ -219,71 +200,46 @@ impl NodeTools<'_> {
         unsafe {
             command.pre_exec(move || sandbox.enter().map_err(Into::into));
         }
-        command.spawn()
+        match invocation.mode {
+            ToolMode::Change => StartedTool::with_output_files(&mut command),
+            _ => StartedTool::new(command.stdout(Stdio::piped()).stderr(Stdio::piped())),
+        }
     }
 
     /// Reads the output of a program until it exits. At the deadline, leaves a program alone that
     /// changes packages, and kills any other.
     fn wait_for_output(
         &self,
-        mut child: Child,
+        tool: StartedTool,
         invocation: &ToolInvocation,
-        files: Option<OutputFiles>,
     ) -> Result<ToolOutput, HostCallError> {
-        let must_finish = invocation.mode == ToolMode::Change;
-        if must_finish {
-            self.move_to_scope(&child);
-        }
-        let _running = (must_finish || invocation.mode == ToolMode::Fetch).then(|| {
-            phase::RunningTool::new(invocation.name(), files.as_ref().map(|files| &files.stdout))
-        });
-        let watcher = ChildWatcher::of(&mut child)
-            .map_err(|errno| HostCallError::system(errno, "watching a program"));
-        let mut watcher = match watcher {
-            Ok(watcher) => watcher,
-            Err(error) => {
-                if !must_finish {
-                    terminate(&mut child, Duration::ZERO);
-                }
-                return Err(error);
+        let (name, process, gives_up) =
+            (invocation.name(), tool.child.id(), || self.interrupt.is_urgent());
+        let at_deadline = match invocation.mode {
+            ToolMode::Read => AtDeadline::KillGroup(Duration::ZERO),
+            ToolMode::Fetch => AtDeadline::KillGroup(SIGTERM_GRACE),
+            ToolMode::Change => {
+                self.move_to_scope(&tool.child);
+                AtDeadline::LetFinish(&gives_up)
             }
         };
-        if !watcher.wait_for_exit(self.deadline, || must_finish && self.interrupt.is_urgent()) {
-            if must_finish {
-                let message = format!(
-                    "`{}` is still at work (process {}); the next run waits for it",
-                    invocation.name(),
-                    child.id()
-                );
-                return Err(HostCallError::StillAtWork(message));
+        let _running = (invocation.mode != ToolMode::Read)
+            .then(|| phase::RunningTool::new(name, tool.files.as_ref().map(|[stdout, _]| stdout)));
+        let failed = |error: std::io::Error| match error.kind() {
+            ErrorKind::TimedOut if invocation.mode == ToolMode::Change => {
+                HostCallError::StillAtWork(format!(
+                    "`{name}` is still at work (process {process}); the next run waits for it"
+                ))
             }
-            terminate(
-                &mut child,
-                if invocation.mode == ToolMode::Fetch { SIGTERM_GRACE } else { Duration::ZERO },
-            );
-            return Err(HostCallError::Deadline);
-        }
-        let status = child.wait().map_err(|error| {
-            HostCallError::Other(format!("waiting for `{}`: {error}", invocation.name()))
-        })?;
-        // A daemon that a package has started may keep the streams open, so this only reads the
-        // available output.
-        watcher.drain();
-        let ChildWatcher { stdout, stderr, .. } = watcher;
-        if stdout.is_truncated || stderr.is_truncated {
-            let message = format!(
-                "the output of `{}` exceeds the limit of {MAX_OUTPUT_BYTES} bytes",
-                invocation.name()
-            );
-            return Err(HostCallError::TooLarge(message));
-        }
-        tracing::debug!(program = invocation.name(), code = ?status.code(), signal = ?status.signal(), "a package manager's program ended");
-        let (stdout, stderr) = match files {
-            Some(files) => files.read().map_err(|error| {
-                HostCallError::Other(format!("reading the output of a program: {error}"))
-            })?,
-            None => (stdout.bytes, stderr.bytes),
+            ErrorKind::TimedOut => HostCallError::Deadline,
+            ErrorKind::FileTooLarge => HostCallError::TooLarge(format!(
+                "the output of `{name}` exceeds the limit of {MAX_OUTPUT_BYTES} bytes"
+            )),
+            _ => HostCallError::Other(format!("waiting for `{name}`: {error}")),
         };
+        let Output { status, stdout, stderr } =
+            tool.wait(self.deadline, at_deadline).map_err(failed)?;
+        tracing::debug!(program = name, %status, "a package manager's program ended");
         Ok(ToolOutput { code: status.code(), stdout, stderr })
     }
 
@@ -299,40 +255,4 @@ impl NodeTools<'_> {
             }
         }
     }
-}
-
-/// Output files of a program. Unlike a pipe, they exist as long as the program.
-struct OutputFiles {
-    stdout: File,
-    stderr: File,
-}
-
-impl OutputFiles {
-    fn new() -> Result<Self, rustix::io::Errno> {
-        let file =
-            || rustix::fs::memfd_create(c"output", rustix::fs::MemfdFlags::CLOEXEC).map(File::from);
-        Ok(Self { stdout: file()?, stderr: file()? })
-    }
-
-    /// Returns the last `MAX_OUTPUT_BYTES` bytes of each.
-    fn read(self) -> std::io::Result<(Vec<u8>, Vec<u8>)> {
-        let last = |mut file: File| {
-            let end = file.metadata()?.len();
-            file.seek(SeekFrom::Start(end.saturating_sub(MAX_OUTPUT_BYTES as u64)))?;
-            let mut bytes = Vec::new();
-            file.take(MAX_OUTPUT_BYTES as u64).read_to_end(&mut bytes).map(|_| bytes)
-        };
-        Ok((last(self.stdout)?, last(self.stderr)?))
-    }
-}
-
-/// Terminates a program and its process group, and waits for it. After `grace`, kills them.
-fn terminate(child: &mut Child, grace: Duration) {
-    let until = Instant::now() + grace;
-    system_tool::signal_group(child, Signal::TERM);
-    while Instant::now() < until && matches!(child.try_wait(), Ok(None)) {
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    system_tool::signal_group(child, Signal::KILL);
-    let _ = child.wait();
 }

@@ -1,6 +1,8 @@
 //! The filters `ipaddr`, `ipv4`, `ipv6` and `ipwrap`, with their usual queries.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 
 use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 
@@ -32,23 +34,15 @@ fn apply_to_address(name: &str, input: &JinjaValue, query: &str) -> JinjaResult 
             (false, _) => Ok(false.into()),
         };
     };
-    let (bits, value) = match address {
-        IpAddr::V4(address) => (32, u128::from(address.to_bits())),
-        IpAddr::V6(address) => (128, address.to_bits()),
-    };
-    let prefix = length
-        .map_or(Some(bits), |length| length.parse::<u32>().ok().filter(|length| *length <= bits));
-    let prefix = prefix.ok_or("this form of a prefix is not supported")?;
-    let host_mask = u128::MAX.checked_shr(128 - (bits - prefix)).unwrap_or(0);
-    let format_address = |value: u128| {
-        if bits == 32 {
-            Ipv4Addr::from_bits(value as u32).to_string()
-        } else {
-            Ipv6Addr::from_bits(value).to_string()
-        }
-    };
+    let bits = if address.is_ipv4() { 32 } else { 128 };
+    let network = length
+        .map_or(Ok(bits), str::parse)
+        .ok()
+        .and_then(|prefix| IpNet::new(address, prefix).ok());
+    let network = network.ok_or("this form of a prefix is not supported")?;
+    let prefix = network.prefix_len();
     let suffix = length.map(|length| format!("/{length}")).unwrap_or_default();
-    let (is_network, is_large) = (value & host_mask == 0 && host_mask > 0, host_mask > 1);
+    let (is_network, is_large) = (network.network() == address && prefix < bits, prefix + 1 < bits);
     Ok(match (name, query) {
         ("ipv4" | "ipv6", _) if (name == "ipv4") != (bits == 32) => false.into(),
         ("ipwrap", "") if bits == 128 => format!("[{address}]{suffix}").into(),
@@ -57,16 +51,14 @@ fn apply_to_address(name: &str, input: &JinjaValue, query: &str) -> JinjaResult 
         (_, "bool") => true.into(),
         (_, "address") if is_network && is_large && bits == 32 => JinjaValue::None,
         (_, "address") => address.to_string().into(),
-        (_, "net") if is_network => format!("{address}/{prefix}").into(),
-        (_, "host") if !(is_network && is_large) => format!("{address}/{prefix}").into(),
+        (_, "net") if is_network => network.to_string().into(),
+        (_, "host") if !(is_network && is_large) => network.to_string().into(),
         (_, "net" | "host") => JinjaValue::None,
-        (_, "network") => format_address(value & !host_mask).into(),
-        (_, "netmask") => format_address(!host_mask).into(),
-        (_, "broadcast") if is_large => format_address(value | host_mask).into(),
+        (_, "network") => network.network().to_string().into(),
+        (_, "netmask") => network.netmask().to_string().into(),
+        (_, "broadcast") if is_large => network.broadcast().to_string().into(),
         (_, "prefix") => i64::from(prefix).into(),
-        (_, "subnet" | "network/prefix") => {
-            format!("{}/{prefix}", format_address(value & !host_mask)).into()
-        }
+        (_, "subnet" | "network/prefix") => network.trunc().to_string().into(),
         _ => return Err(format!("the query `{query}` is not supported")),
     })
 }

@@ -84,11 +84,14 @@ impl SignedModules {
                     .remove(&identity(module))
                     .filter(|version| *version > module.version)
                 {
-                    return Err(NodeError::OlderModule {
-                        name: module.name.clone(),
-                        version: module.version.to_string(),
-                        highest: highest.to_string(),
-                    });
+                    return Err(NodeError::needs_option(
+                        "--allow-older",
+                        format!(
+                            "the module `{}` has the version {}, but this node has already run {highest}",
+                            module.name, module.version
+                        ),
+                        "to go back to the older release,",
+                    ));
                 }
             }
         }

@@ -5,7 +5,11 @@
 
 use std::path::PathBuf;
 
+use host_access::text::escape;
+use runtime_language::suggest;
+use runtime_model::catalog::Claim;
 use runtime_model::catalog::ClaimedObject;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Outcome, Report};
 use runtime_state::journal::{JournalEntry, random_run_id};
@@ -99,7 +103,7 @@ pub fn history(
 /// `None` if there is no run.
 ///
 /// # Errors
-/// [`NodeError::NoRun`] or [`NodeError::SeveralRuns`]. Also if the state or the report cannot be
+/// Unless exactly one run matches. Also if the state or the report cannot be
 /// used.
 pub fn show(
     request: &StateRequest,
@@ -126,11 +130,14 @@ fn find(view: &StateView, prefix: Option<&str>) -> Result<Option<RunRecord>, Nod
     let mut found = view.runs_with_prefix(prefix, 4)?;
     if found.len() > 1 {
         let runs = found.into_iter().map(|record| record.run).collect();
-        return Err(NodeError::SeveralRuns { prefix: prefix.to_owned(), runs });
+        return Err(NodeError::several_runs(prefix, runs));
     }
     match found.pop() {
         Some(record) => Ok(Some(record)),
-        None => Err(NodeError::NoRun { prefix: prefix.to_owned() }),
+        None => Err(ErrorKind::Usage
+            .error(format!("no run id starts with `{prefix}`"))
+            .hint("`runtime history` lists the runs")
+            .into()),
     }
 }
 
@@ -199,7 +206,36 @@ fn summary(
             .into_iter()
             .map(|holding| holding.held.claim)
             .collect();
-        return Err(NodeError::UnknownObject { owner, object, holds, held_by });
+        return Err(unknown_object(&owner, &object, holds, held_by));
     }
     Ok(DisownSummary { run, disowned, held_by })
+}
+
+/// Returns the error for an object that `owner` does not hold, and has not disowned before.
+fn unknown_object(
+    owner: &OwnerName,
+    ClaimedObject { domain, key, .. }: &ClaimedObject,
+    holds: Vec<Claim>,
+    held_by: Vec<ClaimHolding>,
+) -> NodeError {
+    let holders = Vec::from_iter(
+        held_by.iter().map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner)),
+    );
+    let mut message = format!("`{owner}` has no claim on the {} `{key}`", escape(domain));
+    if !holders.is_empty() {
+        message += &format!(", which is claimed by {}", holders.join(", "));
+    }
+    let mut names = Vec::from_iter(
+        holds.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)),
+    );
+    names.dedup();
+    let hint = suggest::one_of_addresses(
+        &format!("{domain}:{key}"),
+        ':',
+        names.iter().map(String::as_str),
+    );
+    ErrorKind::Usage
+        .error(message)
+        .hint(hint.as_deref().unwrap_or("the owner has no claims on this node"))
+        .into()
 }

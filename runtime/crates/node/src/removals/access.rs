@@ -105,7 +105,13 @@ pub(super) fn keep_way_in(
         if let Some(&resource) = revokers.unwrap_or_default().first()
             && !admitted.catalog.resources.iter().any(gives_new_way)
         {
-            return Err(NodeError::LastWayIn { resource: resource.clone(), way, login });
+            return Err(NodeError::needs_option(
+                "--allow-removals",
+                format!(
+                    "deleting `{resource}` would take the last {way} from `{login}`, the login of this run"
+                ),
+                "if there is another way in,",
+            ));
         }
     }
     Ok(())

@@ -24,6 +24,7 @@ use host_functions::retire::Retirement;
 use runtime_engine::on_large_stack;
 use runtime_model::catalog::{BUILTIN_ROLE_PREFIX, Catalog, CatalogModule, Claim, Resource};
 use runtime_model::description::ABSENT;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
 use runtime_model::properties::Properties;
 use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
@@ -279,11 +280,13 @@ impl Planner<'_> {
                     }
                 }
                 Fate::Refuse(rest) => {
-                    return Err(NodeError::PartlyDeclared {
-                        owner: owner.clone(),
-                        resource: id.clone(),
-                        rest,
-                    });
+                    let message = format!(
+                        "`{id}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay"
+                    );
+                    let hint = format!(
+                        "apply once without the new resource, or keep the file with `runtime disown {owner} path:{rest}`"
+                    );
+                    return Err(ErrorKind::Refused.error(message).hint(hint).into());
                 }
             }
         }
@@ -380,18 +383,24 @@ impl Planner<'_> {
             &mut gone.into_iter().filter(|id| whole.get(id).is_none_or(|of| !has_other_parts(of))),
         );
         let objects = count(&mut inventory.recorded.keys());
+        let owner = &self.admitted.catalog.owner;
         if removals * 2 > objects {
-            return Err(NodeError::TooManyRemovals {
-                owner: self.admitted.catalog.owner.clone(),
-                removals,
-                objects,
-            });
+            return Err(NodeError::needs_option(
+                "--allow-removals",
+                format!(
+                    "{removals} of the {objects} objects of `{owner}` are no longer declared and would be deleted"
+                ),
+                "check the plan, and then",
+            ));
         }
         if removals > 0 && !self.shares_object(inventory) {
-            return Err(NodeError::OtherProject {
-                owner: self.admitted.catalog.owner.clone(),
-                removals,
-            });
+            return Err(NodeError::needs_option(
+                "--allow-removals",
+                format!(
+                    "this manifest has no object in common with the last manifest named `{owner}`, and would delete {removals} of its objects"
+                ),
+                "give each project its own `name` in the `manifest` block; if this is the same project,",
+            ));
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use runtime_model::confirm::ConfirmMode;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
 use runtime_model::report::{Note, Report, Severity};
 use runtime_state::StoreError;
@@ -71,7 +72,7 @@ impl Confirmation {
     /// Makes the node roll the run back unless it is confirmed `within` this time after its end.
     /// The first time counts.
     pub(crate) fn request(&self, within: Duration) -> Result<(), NodeError> {
-        let (request, run) = self.run.as_ref().ok_or(NodeError::UndoDisabled)?;
+        let (request, run) = self.run.as_ref().ok_or_else(NodeError::undo_disabled)?;
         let mut armed = self.time_limit.lock().unwrap_or_else(PoisonError::into_inner);
         if armed.is_none() {
             arm(request, run, within)?;
@@ -258,7 +259,9 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
         named(EXPIRED_FILE).or_else(|| named(UNDONE_FILE)),
         read_json::<PendingConfirmation>(&logs.file(PENDING_FILE)),
     ) {
-        (Some(run), _) => Err(NodeError::TooLateToConfirm { run }),
+        (Some(run), _) => Err(ErrorKind::Refused
+            .error(format!("the time to confirm run {run} is over, so the node rolls it back"))
+            .into()),
         (None, Some(other)) => Err(StoreError::AwaitsConfirmation { run: other.run }.into()),
         (None, None) => Ok(None),
     }

@@ -17,6 +17,7 @@ use host_functions::undo::{Log, StepEffect, Undo, UndoStep};
 use runtime_model::author::RunAuthor;
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::BundleDigest;
+use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
     Action, Change, EffectClass, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport,
@@ -57,8 +58,7 @@ pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Rep
     let state = match request.mode {
         RunMode::Noop => LockedState::open(request, None)?,
         RunMode::Apply => {
-            let store =
-                Store::open_existing(&request.location())?.ok_or(NodeError::NothingToUndo)?;
+            let store = Store::open_existing(&request.location())?.ok_or_else(nothing_to_undo)?;
             request.require_policy(store.view())?;
             LockedState::Exclusive(Some(store))
         }
@@ -195,7 +195,13 @@ impl Work for Undoing<'_> {
                 let _ = directory.set_held(owner, &held);
                 return error.into();
             }
-            NodeError::UndoUnfinished { run: target.clone(), source: error }
+            let hint = "remove the cause, and run `runtime undo`; an `apply` also completes this undo first";
+            NodeError::from(
+                ErrorKind::Io
+                    .error(format!("the undo of run {target} has begun, and is not complete"))
+                    .cause(error)
+                    .hint(hint),
+            )
         };
         begin().map_err(unfinished)?;
         let restored: BTreeSet<&String> =
@@ -232,9 +238,7 @@ pub(crate) fn complete_interrupted(session: &mut Session<'_>) -> Result<Option<R
 pub(crate) fn refuse_interrupted(request: &NodeRequest) -> Result<(), NodeError> {
     let interrupted =
         UndoLogs::of(&request.state_dir)?.list().into_iter().find(StoredLog::is_interrupted_undo);
-    interrupted
-        .and_then(|log| log.header.undo)
-        .map_or(Ok(()), |undo| Err(NodeError::UndoInterrupted { run: undo.of }))
+    interrupted.and_then(|log| log.header.undo).map_or(Ok(()), |undo| Err(interrupted(&undo.of)))
 }
 
 /// Erases all logs with their old contents, and returns the number of applies among them.
@@ -329,7 +333,7 @@ pub(crate) fn start_log(
     if limits.runs == 0 {
         let needs_log = request.undo_on_failure
             || matches!(request.confirm, ConfirmMode::Within(_) | ConfirmMode::ByController);
-        return if needs_log { Err(NodeError::UndoDisabled) } else { Ok(()) };
+        return if needs_log { Err(NodeError::undo_disabled()) } else { Ok(()) };
     }
     store.record_inverse(&header.run)?;
     context.node.recorder().start(move || {
@@ -440,14 +444,14 @@ impl<'l> Selection<'l> {
         if let (Some(undo), Some(run)) = (unfinished, &what.run)
             && !undo.of.as_str().starts_with(run)
         {
-            return Err(NodeError::UndoInterrupted { run: undo.of.clone() });
+            return Err(interrupted(&undo.of));
         }
         let target = match unfinished.map(|undo| undo.of.as_str()).or(what.run.as_deref()) {
             None => logs
                 .iter()
                 .filter(|log| log.header.undo.is_none() && !is_undone(logs, log))
                 .rfind(|log| !log.read().is_ok_and(|log| log.is_without_effect()))
-                .ok_or(NodeError::NothingToUndo)?,
+                .ok_or_else(nothing_to_undo)?,
             Some(start) => match logs
                 .iter()
                 .filter(|log| log.header.run.as_str().starts_with(start))
@@ -461,10 +465,10 @@ impl<'l> Selection<'l> {
                 }
                 [log] => log,
                 ref several => {
-                    return Err(NodeError::SeveralRuns {
-                        prefix: start.to_owned(),
-                        runs: several.iter().map(|log| log.header.run.clone()).collect(),
-                    });
+                    return Err(NodeError::several_runs(
+                        start,
+                        several.iter().map(|log| log.header.run.clone()).collect(),
+                    ));
                 }
             },
         };
@@ -667,4 +671,20 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
         log,
         ..ResourceReport::untouched(id)
     }
+}
+
+fn nothing_to_undo() -> NodeError {
+    ErrorKind::Usage
+        .error("no run has changes that can be rolled back")
+        .hint("`runtime history` lists the runs; `runtime undo RUN` also rolls back an undo")
+        .into()
+}
+
+fn interrupted(run: &RunId) -> NodeError {
+    ErrorKind::Unresolved
+        .error(format!(
+            "the undo of run {run} was interrupted, so the node is partly in its earlier state"
+        ))
+        .hint("run `runtime undo` to complete it")
+        .into()
 }
