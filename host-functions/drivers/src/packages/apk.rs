@@ -33,6 +33,10 @@ const MAX_DATABASE_BYTES: u64 = 256 * 1024 * 1024;
 pub struct Apk;
 
 impl Driver for Apk {
+    fn files_query(&self) -> ToolInvocation {
+        ToolInvocation::new(ToolMode::Read, APK, &["info", "--quiet", "--contents", "--"])
+    }
+
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         for path in DATABASE_PATHS {
             if let Some(content) = tools.root().read_file(path, MAX_DATABASE_BYTES)? {

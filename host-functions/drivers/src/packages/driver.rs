@@ -5,6 +5,7 @@ use host_base::error::HostCallError;
 
 use super::index::PackageIndex;
 use super::table::PackageTable;
+use super::tools::ToolInvocation;
 use super::tools::Tools;
 use super::transaction::changes_versions;
 use super::verify_transaction::TransactionStep;
@@ -82,6 +83,9 @@ pub trait Driver: Sync {
     fn is_dead_source(&self, _error: &HostCallError) -> bool {
         false
     }
+
+    /// Returns the query that prints the paths of the installed packages in its further arguments, one in each line.
+    fn files_query(&self) -> ToolInvocation;
 
     /// Returns the packages that provide a name that no package has.
     fn providers(&self, _tools: &dyn Tools, _name: &str) -> Result<Vec<String>, HostCallError> {

@@ -26,6 +26,10 @@ const CONFIRM_CONFLICT_REMOVAL: &str = "--ask=4";
 pub struct Pacman;
 
 impl Driver for Pacman {
+    fn files_query(&self) -> ToolInvocation {
+        ToolInvocation::new(ToolMode::Read, PACMAN, &["-Q", "--list", "--quiet", "--"])
+    }
+
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         let finished =
             tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-Q", "--info"]))?;

@@ -97,6 +97,11 @@ pub fn inspect_file(tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCa
     }
 }
 
+pub(super) fn files_query() -> ToolInvocation {
+    ToolInvocation::new(ToolMode::Read, RPM, &["--query", "--list", "--"])
+        .scratch(SCRATCH_DIRECTORIES)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

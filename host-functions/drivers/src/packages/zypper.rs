@@ -71,6 +71,10 @@ fn zypper(mode: ToolMode, arguments: &[&str]) -> ToolInvocation {
 pub struct Zypper;
 
 impl Driver for Zypper {
+    fn files_query(&self) -> ToolInvocation {
+        rpm::files_query()
+    }
+
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         let mut table = rpm::read(tools)?;
         let locks = tools.root().read_file(b"/etc/zypp/locks", 1024 * 1024)?.unwrap_or_default();

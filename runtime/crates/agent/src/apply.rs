@@ -15,7 +15,7 @@ use runtime_model::author::{Commit, RunAuthor};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
-use runtime_model::report::{LEFT_IN_PLACE, NoteKind, Outcome, Report, RunMode};
+use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
 use runtime_state::journal::random_run_id;
 
@@ -445,15 +445,10 @@ impl AgentRun<'_> {
             self.was_paused || current.is_some_and(|current| current.has_same_content(revision));
         let notes = report.notes.iter().filter(|note| note.kind == Some(NoteKind::Undeclared));
         // Data in a directory shows only at the turn of its deletion.
-        let with_data = report
-            .resources
-            .iter()
-            .filter(|resource| resource.outcome == Outcome::Skipped)
-            .filter_map(|resource| {
-                let reason =
-                    resource.reason.as_ref().filter(|reason| reason.starts_with(LEFT_IN_PLACE))?;
-                Some(format!("{} is {reason}", resource.id))
-            });
+        let with_data =
+            report.resources.iter().filter(|resource| resource.is_left_in_place).filter_map(
+                |resource| Some(format!("{} is {}", resource.id, resource.reason.as_ref()?)),
+            );
         for message in notes.map(|note| note.message.clone()).chain(with_data) {
             if is_by_hand {
                 self.state.leftovers.insert(format!(

@@ -58,8 +58,6 @@ pub(super) struct BundleSummary {
 pub(super) struct ParsedManifest {
     pub(super) manifest: Manifest,
     pub(super) directory: PathBuf,
-    /// True if the manifest may read facts. Templates cannot read them.
-    reads_facts: bool,
     /// Without encrypted variables. Empty if the manifest cannot read it.
     inventory: Inventory,
     /// They include the directories of roles beside the manifest's own.
@@ -98,23 +96,22 @@ impl ParsedManifest {
                 None => vec![(name.clone(), read_text(&request.manifest)?)],
             },
         };
-        let has = |word: &str| texts.iter().any(|(_, text)| text.contains(word));
-        // A role can read both, too.
-        let (has_roles, reads_facts) = (has("role"), has("facts") || has("role"));
-        // Many manifests mention `/etc/hosts`.
-        let mentions = |text: &str| {
-            text.match_indices("hosts").any(|(index, _)| !text[..index].ends_with('/'))
+        let parse = |texts, inventory: &Inventory| {
+            let mut manifest = manifest::read_texts(&name, texts, &inventory.hosts)
+                .map_err(ControllerError::Manifest)?;
+            manifest::add_roles(&mut manifest, &*files);
+            Ok::<_, ControllerError>(manifest)
         };
-        let reads_hosts =
-            has_roles || has("host_facts") || texts.iter().any(|(_, text)| mentions(text));
-        let inventory = match request.hosts.is_some() || request.host.is_some() {
-            false if !reads_hosts || name == HOSTS_FILE => Inventory::from(Vec::new()),
-            _ => request.hosts_file().read()?,
-        };
-        let mut manifest = manifest::read_texts(&name, texts, &inventory.hosts)
-            .map_err(ControllerError::Manifest)?;
-        manifest::add_roles(&mut manifest, &*files);
-        Ok(Self { manifest, directory, reads_facts, inventory, files })
+        let is_named = request.hosts.is_some() || request.host.is_some();
+        let mut inventory =
+            if is_named { request.hosts_file().read()? } else { Inventory::from(Vec::new()) };
+        let mut manifest = parse(texts.clone(), &inventory)?;
+        // An inventory can be a command, so it is read only for a manifest that needs it.
+        if !is_named && name != HOSTS_FILE && manifest.reads_hosts() {
+            inventory = request.hosts_file().read()?;
+            manifest = parse(texts, &inventory)?;
+        }
+        Ok(Self { manifest, directory, inventory, files })
     }
 }
 
@@ -126,8 +123,6 @@ pub struct Preparation {
     directory: PathBuf,
     /// Values from variable files.
     inputs: VariableInputs,
-    /// True if the manifest may read facts. Templates cannot read them.
-    reads_facts: bool,
     /// Hosts that `rollout` blocks and their steps can name.
     inventory: Inventory,
     /// They include the directories of roles beside the manifest's own.
@@ -145,7 +140,7 @@ impl Preparation {
     /// If an input cannot be read or is invalid.
     pub fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
         let engine = &request.engine()?;
-        let ParsedManifest { manifest, directory, reads_facts, inventory, files } =
+        let ParsedManifest { manifest, directory, inventory, files } =
             ParsedManifest::new(request)?;
         let modules = LoadedModules::from_paths(engine, &request.modules)?
             .with_blocks(engine, &manifest, &files)?
@@ -188,7 +183,6 @@ impl Preparation {
             manifest: Arc::new(manifest),
             directory,
             inputs,
-            reads_facts,
             inventory,
             files,
             compiling,
@@ -203,7 +197,7 @@ impl Preparation {
 
     /// Returns true if the manifest may read the facts of its host.
     pub fn reads_facts(&self) -> bool {
-        self.reads_facts
+        self.manifest.reads_facts()
     }
 
     /// Adds the `rollout` blocks of the inventory, and sets the source of `host_facts`.
@@ -524,7 +518,7 @@ pub(super) fn compile_request(
             TargetFacts::Given(facts) => Some(facts.clone()),
             // Some facts take time to gather, and most manifests read none.
             #[cfg(target_os = "linux")]
-            TargetFacts::Own(root) if prepared.reads_facts => {
+            TargetFacts::Own(root) if prepared.reads_facts() => {
                 Some(host_functions::Node::open(root, &[])?.facts().all())
             }
             TargetFacts::Own(_) | TargetFacts::Unknown => None,

@@ -309,6 +309,11 @@ impl<'s> Lowering<'s> {
                 Diagnostic::error(span, summary).hint(format!("usage: `{}`", function.signature())),
             );
         }
+        if name == "host_facts"
+            && let Some(names) = self.names
+        {
+            let _ = names.reads_hosts.set(());
+        }
         ExpressionKind::Call { name, arguments, expand }
     }
 

@@ -1,6 +1,7 @@
 //! Names that a manifest declares, for resolving references.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use hcl_edit::expr as hcl;
 use runtime_model::expression::SourceSpan;
@@ -65,6 +66,10 @@ pub struct DeclaredNames {
     pub hosts: Map<String, Json>,
     /// True for a role from git. It can read neither `host` nor `hosts`.
     pub is_from_git: bool,
+    /// Set once an expression with these names reads `facts`.
+    pub reads_facts: OnceLock<()>,
+    /// Set once an expression reads `hosts` or calls `host_facts`.
+    pub reads_hosts: OnceLock<()>,
 }
 
 impl DeclaredNames {

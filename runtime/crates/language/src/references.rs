@@ -108,18 +108,22 @@ impl Lowering<'_> {
                 Ok((ExpressionKind::Literal(Json::String(".".to_owned())), 1))
             }
             ("facts", _) => {
+                let _ = names.reads_facts.set(());
                 let path: Vec<String> =
                     steps.iter().map_while(attribute_step).map(str::to_owned).collect();
                 let taken = path.len();
                 Ok((ExpressionKind::Fact(path), taken))
             }
-            ("hosts", _) => match steps.first().and_then(resource_step) {
-                Some(host) => match names.hosts.get(host) {
-                    Some(entry) => Ok((ExpressionKind::Literal(entry.clone()), 1)),
-                    None => Err(Box::new(names.unknown_host(whole, host))),
-                },
-                None => Ok((ExpressionKind::Literal(names.hosts.clone().into()), 0)),
-            },
+            ("hosts", _) => {
+                let _ = names.reads_hosts.set(());
+                match steps.first().and_then(resource_step) {
+                    Some(host) => match names.hosts.get(host) {
+                        Some(entry) => Ok((ExpressionKind::Literal(entry.clone()), 1)),
+                        None => Err(Box::new(names.unknown_host(whole, host))),
+                    },
+                    None => Ok((ExpressionKind::Literal(names.hosts.clone().into()), 0)),
+                }
+            }
             ("role", _) => resolve_role(names, steps, whole),
             _ if names.resources.contains_key(name) || steps.len() >= 2 => {
                 self.export(names, name, steps, at, whole)

@@ -17,9 +17,6 @@ use super::selection::Selection;
 /// The only report version that this program writes and reads.
 pub const REPORT_VERSION: u32 = 2;
 
-/// Start of the reason of a deletion that a run has skipped.
-pub const LEFT_IN_PLACE: &str = "no longer declared, left in place";
-
 /// Mode of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -210,6 +207,9 @@ pub struct ResourceReport {
     /// True if its `control`, or the lack of its name in `--only`, keeps the resource out of the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unselected: bool,
+    /// True for an object that is no longer declared, and that the run has kept at the turn of its deletion.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_left_in_place: bool,
     /// Reason why the resource was not changed. Errors are in `failure`.
     pub reason: Option<String>,
     /// Reason why `changes` may be incomplete.
@@ -314,6 +314,7 @@ impl ResourceReport {
             changes: Vec::new(),
             drift: false,
             is_unselected: false,
+            is_left_in_place: false,
             reason: None,
             incomplete_preview: None,
             is_undecided: false,

@@ -40,6 +40,7 @@ pub fn applied(resources: Vec<ResourceReport>) -> Report {
 pub fn resource(id: &str, outcome: Outcome, action: Action) -> ResourceReport {
     ResourceReport {
         is_unselected: false,
+        is_left_in_place: false,
         irreversible: None,
         id: id.parse().unwrap(),
         source: None,

@@ -64,6 +64,10 @@ const APT_GET_OPTIONS: [&str; 9] = [
 pub struct Apt;
 
 impl Driver for Apt {
+    fn files_query(&self) -> ToolInvocation {
+        ToolInvocation::new(ToolMode::Read, DPKG_QUERY, &["--listfiles", "--"])
+    }
+
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Read, DPKG_QUERY, &["-W", QUERY_FORMAT]);
         let finished = tools.run(&invocation)?;

@@ -49,6 +49,10 @@ const ALLOW_ERASING: &str = "--allowerasing";
 pub struct Dnf;
 
 impl Driver for Dnf {
+    fn files_query(&self) -> ToolInvocation {
+        rpm::files_query()
+    }
+
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         let mut table = rpm::read(tools)?;
         let locks = tools

@@ -113,6 +113,19 @@ impl Manifest {
         std::iter::once(self).chain(self.bodies.values().map(AsRef::as_ref))
     }
 
+    /// Returns true if the manifest or one of its roles reads `facts`. Templates cannot read them.
+    pub fn reads_facts(&self) -> bool {
+        self.with_roles().any(|part| part.names.reads_facts.get().is_some())
+    }
+
+    /// Returns true if the manifest or one of its roles needs the inventory.
+    pub fn reads_hosts(&self) -> bool {
+        self.with_roles().any(|part| {
+            part.names.reads_hosts.get().is_some()
+                || part.roles.iter().any(|role| role.attributes.contains_key(roles::ON_ATTRIBUTE))
+        })
+    }
+
     /// Returns the types of all resources, including those of roles.
     pub fn types(&self) -> BTreeSet<&TypeName> {
         self.with_roles()

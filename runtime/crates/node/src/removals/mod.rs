@@ -18,9 +18,11 @@ pub(crate) mod undeclared;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use host_access::{Domain, PATH};
 use host_functions::retire::Retirement;
+use host_functions::retire::unit_at;
 use runtime_engine::on_large_stack;
 use runtime_model::catalog::{BUILTIN_ROLE_PREFIX, Catalog, CatalogModule, Claim, Resource};
 use runtime_model::description::ABSENT;
@@ -293,9 +295,18 @@ impl Planner<'_> {
         // A service whose unit goes needs no note of its own.
         let claims = deletions.iter().flat_map(|deletion| &deletion.resource.claims);
         let retirement = Retirement::new(node, "", &[]);
-        // A package usually has a unit of its own name.
+        let deadline = Instant::now() + Duration::from_secs(60);
         let units_of = |claim: &Claim| match claim.domain == Domain::Package.as_str() {
-            true => vec![format!("{}.service", claim.key)],
+            true => {
+                // Without an answer, the service keeps its note and its last refresh.
+                let files =
+                    node.files_of_package(&claim.key.to_string(), deadline).unwrap_or_default();
+                files
+                    .iter()
+                    .filter_map(|path| unit_at(path.as_bytes()))
+                    .map(str::to_owned)
+                    .collect()
+            }
             false => Vec::from_iter(retirement.units_of(&claim.key.0)),
         };
         let units = BTreeSet::from_iter(claims.flat_map(units_of));

@@ -8,7 +8,7 @@ use runtime_controller::manifest_tests::TryFile;
 use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::ids::RunId;
-use runtime_model::report::{Action, LEFT_IN_PLACE, NoteKind, Outcome, Report, ResourceReport};
+use runtime_model::report::{Action, NoteKind, Outcome, Report, ResourceReport};
 
 use super::observation::{Facts, Observation, permits};
 use super::{Event, Law, LawError, Laws, RunResult, manifest};
@@ -214,7 +214,7 @@ impl<'l, 't> Life<'l, 't> {
             self.start.files.keys().filter(is_lost),
         )?;
         self.forbid_leftovers(Law::Deletes, self.now.facts.difference(&self.start.facts))?;
-        if serde_json::json!(report).to_string().contains(LEFT_IN_PLACE) {
+        if report.resources.iter().any(|resource| resource.is_left_in_place) {
             self.excused.extend(self.now.files.keys().cloned());
         }
         self.forbid_leftovers(Law::Deletes, self.new_paths())

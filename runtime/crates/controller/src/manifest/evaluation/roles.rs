@@ -555,12 +555,12 @@ fn meta_in_role(
     let [inner_if, inner_unless] = own
         .control
         .as_ref()
-        .map(|own| gate(own, &|it| qualify_role_names(it, id)))
+        .map(|own| gate(own, &|condition| qualify_role_names(condition, id)))
         .unwrap_or_default();
     let [outer_if, outer_unless] = outer
         .control
         .as_ref()
-        .map(|outer| gate(outer, &|it| with_member(it, member)))
+        .map(|outer| gate(outer, &|condition| with_member(condition, member)))
         .unwrap_or_default();
     let if_ = join_conditions(outer_if, inner_if, Operator::And);
     let unless = join_conditions(outer_unless, inner_unless, Operator::Or);

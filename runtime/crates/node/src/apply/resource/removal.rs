@@ -11,7 +11,7 @@ use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use runtime_model::rehearsal::Facility;
-use runtime_model::report::{Action, EffectClass, LEFT_IN_PLACE, Outcome, ResourceReport, RunMode};
+use runtime_model::report::{Action, EffectClass, Outcome, ResourceReport, RunMode};
 use runtime_model::secret::has_slot;
 use runtime_state::journal::Removal;
 
@@ -134,7 +134,12 @@ impl ResourceTurn<'_> {
     }
 
     pub(super) fn leave_in_place(&mut self, why: &str) {
-        self.end(Outcome::Skipped, Action::Skip, format!("{LEFT_IN_PLACE} because {why}"));
+        self.end(
+            Outcome::Skipped,
+            Action::Skip,
+            format!("no longer declared, left in place because {why}"),
+        );
+        self.report.is_left_in_place = true;
     }
 
     /// Returns a declared resource that needs the object of this deletion.
