@@ -114,6 +114,8 @@ impl KernelModule {
 }
 
 impl Simple for KernelModule {
+    // The kernel loads modules by itself, and an undo unloads none.
+    const VOLATILE: &[&str] = &["live"];
     const NEEDS: &[Need] = &[
         Need::named_file(LOAD_FILE, "name"),
         Need::named_file(OPTIONS_FILE, "name"),
