@@ -8,13 +8,11 @@ use host_base::error::HostCallError;
 use host_drivers::systemd::SystemdError;
 use runtime_engine::CompositionConflict;
 use runtime_language::suggest;
-use runtime_model::catalog::{Claim, ClaimedObject};
 use runtime_model::error::{ErrorKind, UserError};
-use runtime_model::ids::{OwnerName, ResourceId, RunId};
-use runtime_model::report::REPORT_VERSION;
+use runtime_model::ids::{OwnerName, RunId};
 use runtime_policy::PolicyError;
 use runtime_state::journal::JournalError;
-use runtime_state::{ClaimConflicts, ClaimHolding, StoreError};
+use runtime_state::{ClaimConflicts, StoreError};
 
 use crate::admission::AdmissionError;
 use crate::secrets::SecretError;

@@ -3,9 +3,7 @@
 //! Errors include the beginning of the tool's error output. The output of a tool that receives a
 //! password hash is never shown.
 
-use std::fs::File;
 use std::io::Write as _;
-use std::os::unix::fs::FileExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -17,8 +15,7 @@ use host_base::system_tool::{self, AtDeadline, SYSTEM_PATH, StartedTool};
 use host_base::tree::resolve::{self, PathTarget};
 use host_base::tree::root::Root;
 use rustix::fd::{AsFd as _, OwnedFd};
-use rustix::fs::{MemfdFlags, Mode, OFlags};
-use rustix::process::Signal;
+use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;
 
 use super::{NO_PASSWORD, TOOL_DIRECTORIES, ToolCommand, ToolFamily};

@@ -16,8 +16,7 @@ pub use phase::current_phase;
 
 use std::fs::File;
 use std::io::ErrorKind;
-use std::io::{Read as _, Seek as _, SeekFrom};
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::process::Output;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -28,7 +27,6 @@ use host_base::interrupt::Interrupt;
 use host_base::system_tool::{self, SYSTEM_PATH};
 use host_base::system_tool::{AtDeadline, MAX_OUTPUT_BYTES, StartedTool};
 use host_base::tree::root::Root;
-use rustix::process::Signal;
 use sandbox::ToolSandbox;
 
 use crate::systemd::Systemd;
@@ -161,7 +159,7 @@ impl Tools for NodeTools<'_> {
         for program in invocation.programs {
             match self.start(program, invocation) {
                 Ok(tool) => return self.wait_for_output(tool, invocation),
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => {
                     return Err(HostCallError::Other(format!("cannot start `{program}`: {error}")));
                 }
