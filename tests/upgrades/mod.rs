@@ -148,25 +148,35 @@ fn assert_unconfirmed_run_keeps_format(node: &TestNode) {
     }
 }
 
+fn digests(node: &TestNode) -> String {
+    shell(node, &format!("find {STATE} -type f | sort | xargs sha256sum"))
+}
+
 #[test]
-#[ignore = "needs a build with one more migration: `cargo xtask prerelease package`"]
+fn only_apply_converts_state_and_names_its_copy() {
+    let upgraded = unpack(node(), &directory().join("0.2.0.tar.gz"));
+    let before = digests(&upgraded);
+    let plan =
+        stdout(&mut command(&upgraded, &format!("plan site.hcl --detailed-exitcode {ON_NODE}")));
+    assert!(plan.contains(CONVERSION), "{plan}");
+    assert_eq!(digests(&upgraded), before, "a plan migrates only a copy");
+    assert_unconfirmed_run_keeps_format(&upgraded);
+    let (report, copy) = (
+        stdout(&mut command(&upgraded, &format!("apply site.hcl {ON_NODE}"))),
+        format!("{STATE}/state.db.format-7"),
+    );
+    assert!(report.contains(&copy) && upgraded.path(&copy).exists(), "{report}");
+    assert_plan_is_empty_and_undo_works(&upgraded);
+}
+
+#[test]
+#[ignore = "needs the program of the last release: `cargo xtask prerelease package`"]
 fn killed_migration_loses_nothing() {
-    let later = std::env::var_os("RUNTIME_LATER").expect("RUNTIME_LATER is the path of that build");
+    let earlier =
+        std::env::var_os("RUNTIME_EARLIER").expect("RUNTIME_EARLIER is the path of that program");
     let archive = archives().pop().unwrap();
-    let digests =
-        |node: &TestNode| shell(node, &format!("find {STATE} -type f | sort | xargs sha256sum"));
     for last in 1.. {
-        let upgraded = unpack(TestNode::new(&later), &archive);
-        if last == 1 {
-            let before = digests(&upgraded);
-            let plan = stdout(&mut command(
-                &upgraded,
-                &format!("plan site.hcl --detailed-exitcode {ON_NODE}"),
-            ));
-            assert!(plan.contains(CONVERSION), "{plan}");
-            assert_eq!(digests(&upgraded), before, "a plan migrates only a copy");
-            assert_unconfirmed_run_keeps_format(&upgraded);
-        }
+        let upgraded = unpack(node(), &archive);
         let verdict =
             |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
         let mut apply = command(&upgraded, &format!("apply site.hcl {ON_NODE}"));
@@ -180,7 +190,7 @@ fn killed_migration_loses_nothing() {
         assert!(String::from_utf8_lossy(&report).contains(CONVERSION));
 
         let older = |line: &str| {
-            let mut older = Command::new(env!("CARGO_BIN_EXE_runtime"));
+            let mut older = Command::new(&earlier);
             older
                 .args(line.split(' '))
                 .current_dir(upgraded.path(""))
@@ -213,6 +223,8 @@ fn killed_migration_loses_nothing() {
         stdout(&mut older(&format!("undo --forget {ON_NODE}")));
         let history = stdout(&mut older(&format!("history --root root --state-dir {STATE}")));
         assert_eq!(history.matches("converged").count(), 2, "{history}");
+        stdout(&mut older(&format!("apply site.hcl --again {ON_NODE}")));
+        stdout(&mut older(&format!("plan site.hcl --detailed-exitcode {ON_NODE}")));
         return;
     }
 }

@@ -146,16 +146,17 @@ fn cargo_install() -> Result<(), Failure> {
     command::run(&[&format!("{root}/bin/runtime"), "module", "list"])
 }
 
-/// Upgrades a node to a build with one more migration.
+/// Builds the last release, upgrades a node from it, and goes back.
 fn migration() -> Result<(), Failure> {
-    let features = "--features=runtime-state/trial-migration";
-    command::run(&["cargo", "build", "--locked", "--package=runtime", features])?;
-    let later = built_directory()?.join("runtime-later");
-    copy(&later.with_file_name("runtime"), &later)?;
+    /// The commit of version 0.2.0.
+    const LAST_RELEASE: &str = "844a614e";
+    let tree = text(&built_directory()?.with_file_name("last-release"));
+    let build = r#"mkdir -p "$1"; git archive "$0" | tar -xC "$1"; cd "$1"; cargo build --locked --package=runtime --target-dir=target"#;
+    command::run(&["sh", "-ec", build, LAST_RELEASE, &tree])?;
     test::build()?;
     test::run_long(
         &["--run-ignored", "only", "--filterset", MIGRATION_FILTER],
-        &[("RUNTIME_LATER", &text(&later))],
+        &[("RUNTIME_EARLIER", &format!("{tree}/target/debug/runtime"))],
     )
 }
 

@@ -10,7 +10,6 @@ use runtime_command::error::CommandError;
 use runtime_distribution::{Assignment, AssignmentDigest, ReleaseId};
 use runtime_fleet::Pause;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
-use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::Summary;
 use runtime_node::NodeError;

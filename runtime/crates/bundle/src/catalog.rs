@@ -4,8 +4,10 @@
 //! Admission checks the content of the catalog against its modules and the node.
 
 use host_access::text::escape;
+use runtime_model::cache::{Cache, CacheKey};
 use runtime_model::canonical::{self, MAX_EXACT_INTEGER};
 use runtime_model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
+use runtime_model::digest::CatalogDigest;
 use runtime_model::parallel::join;
 use serde::Deserialize;
 
@@ -133,7 +135,7 @@ pub fn encode(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
 ///
 /// # Errors
 /// If the catalog is inconsistent, or has an integer that canonical JSON cannot hold.
-pub fn encode_for_digest(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
+fn encode_for_digest(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
     // A resource with its edges has about 1 KiB. Capacity that stays unused costs no memory.
     let expected_bytes = catalog.resources.len() << 11;
     let (checked, bytes) =
@@ -143,6 +145,24 @@ pub fn encode_for_digest(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
             |error| if error.is_io() { inexact_number_error() } else { syntax_error(error) },
         )?;
     checked.map(|()| bytes)
+}
+
+/// Returns the digest of the encoded catalog, and its size in bytes. A catalog that `cache` knows is not encoded again.
+///
+/// # Errors
+/// If the catalog breaks a rule of its format, other than the limit on nesting.
+pub fn digest_and_size(
+    catalog: &Catalog,
+    cache: Option<&Cache>,
+) -> Result<(CatalogDigest, u64), CatalogError> {
+    let key = CacheKey::of(&("catalog", catalog));
+    let found = match cache.and_then(|cache| serde_json::from_slice(cache.get(&key)?).ok()) {
+        Some(known) => known,
+        None => encode_for_digest(catalog)
+            .map(|bytes| (CatalogDigest::of(&bytes), bytes.len() as u64))?,
+    };
+    cache.inspect(|cache| cache.insert(key, serde_json::json!(found).to_string().as_bytes()));
+    Ok(found)
 }
 
 fn inexact_number_error() -> CatalogError {

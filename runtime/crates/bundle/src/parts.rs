@@ -40,7 +40,13 @@ impl PartSource {
         assets: &[BundleAsset],
         secrets: Option<&SecretLayer>,
     ) -> Result<Self, WriteError> {
-        let checked = BundleParts::of_loaded(catalog, components, assets, secrets)?;
+        let checked = BundleParts::of_loaded(
+            crate::write::catalog_reference(catalog),
+            catalog,
+            components,
+            assets,
+            secrets,
+        )?;
         let open = |blob: &BlobSource<'_>| match blob {
             BlobSource::Bytes(bytes) => in_memory(Arc::<[u8]>::from(*bytes)),
             BlobSource::Module(module) => in_memory(ModuleContent::clone(module)),

@@ -74,8 +74,8 @@ enum CatalogSource {
 /// Result of a compilation, besides components and assets.
 pub struct CompiledParts {
     pub catalog: Catalog,
-    /// Result of [`catalog::encode_for_digest`].
-    pub encoded: Vec<u8>,
+    /// Result of [`catalog::digest_and_size`].
+    pub encoded: (CatalogDigest, u64),
     pub secrets: Secrets,
     pub layer: Option<SecretLayer>,
 }
@@ -107,8 +107,15 @@ impl Bundle {
         components: &BTreeMap<ComponentDigest, ModuleContent>,
         assets: &[BundleAsset],
     ) -> Result<Self, WriteError> {
-        let CompiledParts { catalog, encoded, secrets, layer } = compiled;
-        let parts = BundleParts::of_loaded(&encoded, components, assets, layer.as_ref())?;
+        let CompiledParts { catalog, encoded: (digest, size), secrets, layer } = compiled;
+        // These parts give only the digest, so they need no text of the catalog.
+        let parts = BundleParts::of_loaded(
+            BlobReference { digest, size },
+            &[],
+            components,
+            assets,
+            layer.as_ref(),
+        )?;
         let (digest, catalog_digest) = (parts.digest(), parts.catalog_digest);
         let file = temporary_file(directory, |output| {
             assets.iter().try_for_each(|asset| write_content(output, asset))

@@ -262,7 +262,13 @@ impl<'a> BundleParts<'a> {
         secrets: Option<&'a SecretLayer>,
     ) -> Result<Self, WriteError> {
         let sources = components.iter().map(|(digest, bytes)| (*digest, BlobSource::Bytes(bytes)));
-        let parts = Self::of_sources(catalog, sources.collect(), assets, secrets)?;
+        let parts = Self::of_sources(
+            catalog_reference(catalog),
+            catalog,
+            sources.collect(),
+            assets,
+            secrets,
+        )?;
         for (digest, bytes) in components {
             if !is_module(bytes) || ComponentDigest::of(bytes) != *digest {
                 return Err(WriteError::NotComponent { digest: *digest });
@@ -273,30 +279,31 @@ impl<'a> BundleParts<'a> {
 
     /// Like `new`, but reads no module: the engine has loaded each under its digest.
     pub(super) fn of_loaded(
-        catalog: &'a [u8],
+        catalog: BlobReference<CatalogDigest>,
+        text: &'a [u8],
         modules: &'a BTreeMap<ComponentDigest, ModuleContent>,
         assets: &'a [BundleAsset],
         secrets: Option<&'a SecretLayer>,
     ) -> Result<Self, WriteError> {
         let sources = modules.iter().map(|(digest, module)| (*digest, BlobSource::Module(module)));
-        Self::of_sources(catalog, sources.collect(), assets, secrets)
+        Self::of_sources(catalog, text, sources.collect(), assets, secrets)
     }
 
     fn of_sources(
-        catalog: &'a [u8],
+        catalog: BlobReference<CatalogDigest>,
+        text: &'a [u8],
         components: BTreeMap<ComponentDigest, BlobSource<'a>>,
         assets: &'a [BundleAsset],
         secrets: Option<&'a SecretLayer>,
     ) -> Result<Self, WriteError> {
-        check_size("the catalog", catalog.len() as u64, MAX_CATALOG_BYTES)?;
-        let catalog_digest = CatalogDigest::of(catalog);
+        check_size("the catalog", catalog.size, MAX_CATALOG_BYTES)?;
+        let catalog_digest = catalog.digest;
         let mut blobs = BTreeMap::from([(
             BlobDigest::from_bytes(*catalog_digest.bytes()),
-            BlobSource::Bytes(catalog),
+            BlobSource::Bytes(text),
         )]);
         let components = add_components(&mut blobs, components)?;
         let assets = add_assets(&mut blobs, assets)?;
-        let catalog = BlobReference { digest: catalog_digest, size: catalog.len() as u64 };
         let secrets = secrets.map(|layer| add_secrets(&mut blobs, layer)).transpose()?;
         let manifest = oci::render_manifest(&OciManifest { catalog, components, assets, secrets });
         let digest = BlobDigest::of(&manifest);
@@ -470,4 +477,8 @@ fn check_size(what: impl fmt::Display, size: u64, cap: u64) -> Result<(), WriteE
 
 fn check_count(kind: &'static str, count: usize, cap: usize) -> Result<(), WriteError> {
     if count > cap { Err(WriteError::TooMany { kind, count, cap }) } else { Ok(()) }
+}
+
+pub(super) fn catalog_reference(text: &[u8]) -> BlobReference<CatalogDigest> {
+    BlobReference { digest: CatalogDigest::of(text), size: text.len() as u64 }
 }

@@ -83,8 +83,9 @@ pub fn compile_here(
     cache: CacheSource<'_>,
     progress: Arc<dyn DownloadProgress>,
 ) -> Result<(Bundle, Option<Vec<u8>>), ControllerError> {
-    let (compiled, cache_file) = preparation::compile_request(request, cache, progress)?;
-    Ok((compiled.into_bundle(&request.scratch)?, cache_file))
+    let (compiled, cache) = preparation::compile_request(request, cache, progress)?;
+    let bundle = compiled.into_bundle(&request.scratch, cache.as_deref())?;
+    Ok((bundle, cache.and_then(|cache| cache.updated_file())))
 }
 
 /// Compiles a manifest without writing a bundle.
@@ -112,6 +113,7 @@ pub fn inspect_bundle(path: &Path) -> Result<(BundleDigest, Catalog), Controller
 
 /// Description of a component.
 #[derive(Debug, Clone, PartialEq)]
+#[allow(clippy::large_enum_variant, reason = "a command has one for each module")]
 pub enum ComponentDescription {
     Type(Description),
     Provider(ProviderDescription),

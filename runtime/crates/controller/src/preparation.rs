@@ -504,12 +504,12 @@ impl Preparation {
     }
 }
 
-/// Also returns the new file of the cache, if it differs.
+/// Also returns the cache of the manifest.
 pub(super) fn compile_request(
     request: &CompileRequest,
     cache: CacheSource<'_>,
     progress: Arc<dyn DownloadProgress>,
-) -> Result<(BundleContents, Option<Vec<u8>>), ControllerError> {
+) -> Result<(BundleContents, Option<Arc<Cache>>), ControllerError> {
     // On one thread, each step reuses the memory that the step before has freed.
     on_large_stack(|| {
         let prepared = Preparation::new(request)?;
@@ -533,9 +533,7 @@ pub(super) fn compile_request(
         }
         let cache = cache(&prepared.manifest.name).map(Arc::new);
         let contents = prepared.pack(inputs, facts.as_ref(), &[], cache.as_ref(), progress)?;
-        // The new file reuses the memory of the declarations.
-        drop(prepared);
-        Ok((contents, cache.and_then(|cache| cache.updated_file())))
+        Ok((contents, cache))
     })
 }
 
@@ -626,8 +624,12 @@ impl BundleContents {
     }
 
     /// Returns the bundle for a run of this process, with a temporary file in `directory`.
-    pub(super) fn into_bundle(self, directory: &Path) -> Result<Bundle, ControllerError> {
-        let encoded = runtime_bundle::catalog::encode_for_digest(self.catalog())
+    pub(super) fn into_bundle(
+        self,
+        directory: &Path,
+        cache: Option<&Cache>,
+    ) -> Result<Bundle, ControllerError> {
+        let encoded = runtime_bundle::catalog::digest_and_size(self.catalog(), cache)
             .map_err(|source| ControllerError::Catalog { source })?;
         let assets = self.asset_list();
         let CompiledManifest { catalog, secrets, .. } = self.compiled;

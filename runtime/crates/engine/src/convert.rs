@@ -537,7 +537,7 @@ pub(super) fn description(from: wit::Description) -> Result<Description, String>
         },
         has_providers: from.has_providers,
         holds_data: from.holds_data,
-        rights: rights(&from.more)?,
+        rights: rights(&from.more)?.into(),
     })
 }
 

@@ -4,11 +4,10 @@
 //! use, so the cache never grows beyond the manifest, and nothing outlives its declaration.
 
 use std::collections::HashMap;
+use std::hash::{Hash, Hasher};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-
-use sha2::{Digest as _, Sha256};
 
 use crate::ids::OwnerName;
 
@@ -20,24 +19,46 @@ pub type CacheSource<'s> = &'s (dyn Fn(&OwnerName) -> Option<Cache> + Sync);
 pub struct CacheKey([u8; 32]);
 
 impl CacheKey {
-    pub fn of<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> Self {
-        let mut digest = Sha256::new();
-        for part in parts {
-            // The lengths ensure that different lists never give the same input.
-            digest.update((part.len() as u64).to_le_bytes());
-            digest.update(part);
-        }
-        Self(digest.finalize().into())
-    }
-
-    pub fn bytes(&self) -> &[u8] {
-        &self.0
+    /// Returns the digest of all that `Hash` reads. Another build may give another digest.
+    pub fn of(arguments: &impl Hash) -> Self {
+        let mut hasher =
+            KeyHasher { digest: blake3::Hasher::new(), pending: Vec::with_capacity(1024) };
+        arguments.hash(&mut hasher);
+        Self(hasher.digest.update(&hasher.pending).finalize().into())
     }
 
     /// Returns 128 bits of the digest, for results that list the inputs which they have read.
     pub fn short(&self) -> [u64; 2] {
         let (words, _) = self.0.as_chunks();
         [words[0], words[1]].map(u64::from_le_bytes)
+    }
+}
+
+impl From<CacheKey> for [u8; 32] {
+    fn from(key: CacheKey) -> Self {
+        key.0
+    }
+}
+
+/// Collects the small pieces of a value, since BLAKE3 is fastest with many kilobytes at once.
+struct KeyHasher {
+    digest: blake3::Hasher,
+    pending: Vec<u8>,
+}
+
+impl Hasher for KeyHasher {
+    #[inline(always)]
+    fn write(&mut self, bytes: &[u8]) {
+        if self.pending.len() + bytes.len() < 64 << 10 {
+            self.pending.extend_from_slice(bytes);
+        } else {
+            self.digest.update(&self.pending).update(bytes);
+            self.pending.clear();
+        }
+    }
+
+    fn finish(&self) -> u64 {
+        unreachable!("`Hash` only writes")
     }
 }
 
@@ -76,10 +97,11 @@ impl Cache {
 
     /// Keeps `result` for the next run.
     pub fn insert(&self, key: CacheKey, result: &[u8]) {
-        self.remove(&key);
         if self.get(&key) == Some(result) {
+            self.added().remove(&key);
             self.confirm(&key);
         } else {
+            self.remove(&key);
             self.added().insert(key, result.into());
         }
     }
@@ -108,7 +130,7 @@ impl Cache {
             bytes.extend((result.len() as u64).to_le_bytes());
             bytes.extend_from_slice(result);
         }
-        bytes.extend(CacheKey::of([self.origin.bytes(), &bytes]).0);
+        bytes.extend(CacheKey::of(&(self.origin, &bytes)).0);
         Some(bytes)
     }
 
@@ -122,7 +144,7 @@ const HEADER_BYTES: usize = 40;
 
 fn index(origin: CacheKey, stored: &[u8]) -> Option<HashMap<CacheKey, EarlierResult>> {
     let (entries, checksum) = stored.split_last_chunk()?;
-    if CacheKey::of([origin.bytes(), entries]).0 != *checksum {
+    if CacheKey::of(&(origin, entries)).0 != *checksum {
         return None;
     }
     let (mut index, mut start) = (HashMap::new(), 0);
@@ -141,7 +163,7 @@ mod tests {
     use super::*;
 
     fn key(name: &str) -> CacheKey {
-        CacheKey::of([name.as_bytes()])
+        CacheKey::of(&[name.as_bytes()])
     }
 
     fn file() -> Vec<u8> {

@@ -223,7 +223,7 @@ fn all_canonical_as_written<'j>(
 ///
 /// The text needs a fraction of the memory, and guests and the database take it as it is. Debug
 /// output shows only its size.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct CanonicalJson(Arc<str>);
 
 impl CanonicalJson {

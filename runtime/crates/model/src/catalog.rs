@@ -32,7 +32,7 @@ pub const MAX_TIMEOUT_MS: u64 = 86_400_000;
 
 /// A compiled manifest. The fields are in the order of canonical JSON, so that writing it need not
 /// move the text of all resources.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Catalog {
     /// Assets that resources refer to.
@@ -105,7 +105,7 @@ fn exact<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 }
 
 /// Component that implements a resource type or a provider.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CatalogModule {
     /// Digest of the component.
@@ -115,7 +115,7 @@ pub struct CatalogModule {
 }
 
 /// Bytes that the bundle carries for resources.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CatalogAsset {
     /// Size in bytes.
@@ -123,7 +123,7 @@ pub struct CatalogAsset {
 }
 
 /// A declared resource. Rare fields are boxed, because a catalog can have very many resources.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resource {
     /// Address, unique in the catalog.
@@ -180,7 +180,7 @@ pub struct Resource {
 }
 
 /// Fate of an object once its resource is no longer declared.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Removed {
     /// It stays.
@@ -273,7 +273,7 @@ impl Resource {
 }
 
 /// Providers that a node may select for a resource, each with its options.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProviderCandidates {
     /// Provider that the manifest requires. It is then the only candidate.
@@ -283,7 +283,7 @@ pub struct ProviderCandidates {
 }
 
 /// Options of one provider for a resource. Debug output does not show values.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ProviderOptions {
     /// Options that were compiled on the controller.
@@ -356,7 +356,7 @@ impl fmt::Debug for ProviderOptions {
 }
 
 /// Properties of provider options, derived by the provider's `validate`.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OptionsSemantics {
     /// Required permissions in the form `files.write`, sorted.
@@ -370,7 +370,7 @@ pub struct OptionsSemantics {
 }
 
 /// Claims, effects and affected paths of a resource. Each list is sorted and has no duplicates.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Footprint {
     /// Claims that the module names, and one for each effect that changes an object.
@@ -385,7 +385,7 @@ pub struct Footprint {
 }
 
 /// Desired state, compiled or deferred to the node. Debug output does not show values.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CatalogState {
     /// Compiled on the controller.
@@ -410,7 +410,7 @@ pub enum CatalogState {
 }
 
 /// A child block of a resource that is compiled on the node.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeferredBlock {
     pub name: String,
@@ -458,7 +458,7 @@ impl CatalogState {
 
 /// Properties of a desired state, derived by the module's `validate`. Claims, effects and paths
 /// are in `Resource`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Semantics {
     /// Required permissions in the form `files.write`, sorted.
@@ -496,7 +496,7 @@ pub struct Semantics {
 }
 
 /// SSH keys, rules of sudo or other access that an object gives.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Access {
     pub kind: AccessKind,
@@ -506,7 +506,7 @@ pub struct Access {
     pub entries: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AccessKind {
     Login,
@@ -516,7 +516,7 @@ pub enum AccessKind {
 
 /// What a command does. The contract describes the fields. Their texts are short digests here, so that
 /// a catalog does not repeat each command.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommandEffect {
     pub id: String,
@@ -527,7 +527,7 @@ pub struct CommandEffect {
 }
 
 /// Program that a resource may run.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredProgram {
     /// True if it may change the node.
@@ -558,7 +558,7 @@ pub struct DeclaredProgram {
 
 /// `control { if, unless }`: conditions under which the resource is managed. Otherwise it is
 /// skipped.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Control {
     /// The resource is managed only if this is true.
@@ -591,7 +591,7 @@ pub const RESOURCE_DOMAIN: &str = "resource";
 
 /// An object on the node, identified by the domain and key of its claims. Their qualifiers do not
 /// matter.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ClaimedObject {
     /// Domain, as in [`Claim`].
     pub domain: String,
@@ -745,7 +745,7 @@ pub struct Effect {
 }
 
 /// Ordering between two resources.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Edge {
     /// Resource that is applied first.
@@ -766,7 +766,7 @@ impl Edge {
 }
 
 /// Reason for the order of two resources.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum EdgeReason {
     /// `meta { require }`.
@@ -822,7 +822,7 @@ impl fmt::Display for EdgeReason {
 }
 
 /// Position in a manifest.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SourcePosition {
     /// File path relative to the manifest's directory, separated by `/`.

@@ -44,8 +44,8 @@ pub struct Description {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub holds_data: bool,
     /// Attributes that give access, such as `superuser`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub rights: Vec<String>,
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub rights: Box<[String]>,
 }
 
 /// Value of `ensure` for an object that does not exist.

@@ -22,7 +22,7 @@ pub const MAX_EXPRESSION_DEPTH: usize = 64;
 ///
 /// Its JSON form rejects unknown node kinds, a wrong number of members, and more levels than
 /// [`MAX_EXPRESSION_DEPTH`]. It also rejects variables and locals, which the controller evaluates.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub struct Expression {
     pub kind: ExpressionKind,
     pub span: SourceSpan,
@@ -48,7 +48,7 @@ impl fmt::Display for SourceSpan {
 }
 
 /// Node of an expression. Debug output shows its name and no value.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, PartialEq, Hash)]
 pub enum ExpressionKind {
     /// A constant value.
     Literal(Json),
@@ -139,7 +139,7 @@ impl fmt::Debug for ExpressionKind {
 }
 
 /// Member of `each`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum EachPart {
     Key,
     /// Value of the instance. For a list it is the same as the key.
@@ -147,7 +147,7 @@ pub enum EachPart {
 }
 
 /// A `for` expression.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub struct ForExpression {
     /// Name of the variable for the key or index.
     pub key: Option<String>,
@@ -164,7 +164,7 @@ pub struct ForExpression {
 }
 
 /// Type of the result of a `for` expression.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Hash)]
 pub enum ForForm {
     /// A list.
     List,
@@ -180,7 +180,7 @@ pub enum ForForm {
 }
 
 /// Operators with two operands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Operator {
     /// `==`. Values of different types are not equal.
     Equal,

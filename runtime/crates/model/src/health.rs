@@ -11,7 +11,7 @@ pub const MAX_TRIES: u32 = 1_000;
 pub const MAX_WORDS: usize = 256;
 
 /// `meta { health { … } }`: a program that checks the resource after it was applied.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Health {
     /// Absolute path of the program, then its arguments.
@@ -26,7 +26,7 @@ pub struct Health {
 }
 
 /// Format of a check's result.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthFormat {
     /// Exit code: 0 is healthy, any other is not.
@@ -52,7 +52,7 @@ impl HealthFormat {
 }
 
 /// Result of a health check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthStatus {
     /// The check did not run, because this is a plan.
@@ -86,7 +86,7 @@ impl HealthStatus {
 }
 
 /// Result of a health check, with details.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HealthReport {
     pub status: HealthStatus,

@@ -160,8 +160,7 @@ impl ResourceName {
 
 /// Splits a name from its escaped key. A malformed key stays in the name, which is then invalid.
 fn split_instance(text: &str) -> (&str, Option<&str>) {
-    let parts =
-        text.split_once("[\"").and_then(|(name, key)| Some((name, key.strip_suffix("\"]")?)));
+    let parts = text.strip_suffix("\"]").and_then(|text| text.split_once("[\""));
     parts.map_or((text, None), |(name, key)| (name, Some(key)))
 }
 
@@ -258,11 +257,11 @@ impl ResourceId {
     pub fn split_key(&self) -> Option<(Self, String)> {
         let name = self.name.as_str();
         let (_, own) = split_roles(name);
-        let (plain, key) = split_instance(own);
+        let (plain, Some(key)) = split_instance(own) else { return None };
         let group = name[..name.len() - own.len() + plain.len()].parse().ok()?;
         Some((
             Self { type_name: self.type_name.clone(), name: group },
-            instance_key::unescaped(key?)?,
+            instance_key::unescaped(key)?,
         ))
     }
 

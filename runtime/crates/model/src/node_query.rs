@@ -13,7 +13,7 @@ use super::ids::ResourceId;
 const MAX_NAME_BYTES: usize = 255;
 
 /// A question that only the node can answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum NodeQuery {
     PathExists,
     PackageVersion,
@@ -95,7 +95,7 @@ pub fn node_queries(catalog: &Catalog) -> NodeQueries<'_> {
 }
 
 /// State of an imaginary node, which answers the questions of a test.
-#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, serde::Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct NodeState {
     /// Paths that exist.

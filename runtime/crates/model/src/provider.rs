@@ -56,7 +56,7 @@ impl ProviderDescription {
             selectors: Selectors::default(),
             has_providers: false,
             holds_data: false,
-            rights: Vec::new(),
+            rights: Box::default(),
         }
     }
 

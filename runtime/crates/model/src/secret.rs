@@ -188,6 +188,11 @@ pub fn has_slot(value: &Json) -> bool {
     }
 }
 
+/// Adds nothing, so that the key of a cache never depends on a secret.
+impl std::hash::Hash for SecretValue {
+    fn hash<H: std::hash::Hasher>(&self, _: &mut H) {}
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

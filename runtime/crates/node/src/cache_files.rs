@@ -41,7 +41,7 @@ impl CacheFile {
             private_directory::own_file(&directory, &path).ok()??;
             fs::read(path).ok()
         };
-        Some(Cache::new(CacheKey::of([origin.as_bytes()]), stored().unwrap_or_default()))
+        Some(Cache::new(CacheKey::of(&origin), stored().unwrap_or_default()))
     }
 
     /// Replaces the file. The caller holds the lock of the state.

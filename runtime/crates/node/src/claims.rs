@@ -1,21 +1,27 @@
 //! Claims of a run, with the attributes that decide if two manifests can share an object.
 
 use host_functions::Node;
+use runtime_model::cache::CacheKey;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::description::Attribute;
 use runtime_model::ids::{ResourceId, SecretSlot};
 use runtime_model::report::Outcome;
 use runtime_state::ResourceClaims;
+use runtime_state::StoredDeclaration;
 use serde_json::{Map, Value as Json};
+use std::collections::{HashMap, HashSet};
 
 use crate::admission::AdmittedBundle;
 use crate::apply::SecretFingerprints;
 use crate::resolve::{NodeResource, RealDirectories, ResolvedCatalog, ResolvedResource};
 
 /// Claims that a run takes, and resources whose recorded claims it keeps.
+#[derive(Default)]
 pub(crate) struct RunClaims {
     pub(crate) taken: Vec<ResourceClaims>,
     pub(crate) retained: Vec<ResourceId>,
+    /// Addresses whose stored claims are known to be in the catalog.
+    pub(crate) as_in_catalog: HashSet<String>,
 }
 
 impl RunClaims {
@@ -24,34 +30,56 @@ impl RunClaims {
         plan: &ResolvedCatalog,
         fingerprints: &SecretFingerprints,
         node: &Node,
+        mut stored: HashMap<String, StoredDeclaration>,
     ) -> Self {
-        let mut claims = Self { taken: Vec::new(), retained: Vec::new() };
+        let (mut all, mut directories) = (Self::default(), RealDirectories::default());
         for (planned, resource) in plan.resources.iter().zip(&admitted.catalog.resources) {
-            match planned {
-                NodeResource::Resolved(resolved) => claims.taken.push(ResourceClaims {
-                    resource: resolved.id().clone(),
-                    claims: resolved.claims().cloned().collect(),
-                    declared: declared_attributes(resolved, fingerprints),
-                }),
+            let mut claims = match planned {
+                NodeResource::Resolved(resolved) => resolved.claims().cloned().collect(),
                 NodeResource::Ended(report)
                     if matches!(report.outcome, Outcome::Skipped | Outcome::NoProvider) =>
                 {
-                    claims.retained.push(report.id.clone());
+                    all.retained.push(report.id.clone());
+                    continue;
                 }
                 // The resource is declared, so its claims belong to this owner. That holds even if
                 // this run cannot process it, or its desired state is not known yet.
                 NodeResource::Ended(_) | NodeResource::Deferred(_) => {
-                    claims.taken.push(ResourceClaims {
-                        resource: resource.id.clone(),
-                        claims: resource.all_claims().cloned().collect(),
-                        declared: None,
-                    })
+                    resource.all_claims().cloned().collect()
                 }
+            };
+            directories.add_claims(node, &mut claims);
+            let mut taken = ResourceClaims {
+                resource: resource.id.clone(),
+                claims,
+                declared: None,
+                digest: None,
+            };
+            if let NodeResource::Resolved(resolved) = planned {
+                let modules = (
+                    resolved.module().digest(),
+                    resolved.provider.as_ref().map(|selected| selected.provider.digest()),
+                );
+                let digest = CacheKey::of(&(
+                    modules,
+                    &resolved.desired_with_provider,
+                    fingerprints.of(resolved),
+                    &taken.claims,
+                ))
+                .into();
+                taken.digest = Some(digest);
+                taken.declared = match stored.remove_entry(&resource.id.to_string()) {
+                    Some((address, stored)) if stored.digest == Some(digest) => {
+                        all.as_in_catalog
+                            .extend((taken.claims == resource.claims).then_some(address));
+                        Some(stored.attributes)
+                    }
+                    _ => declared_attributes(resolved, fingerprints),
+                };
             }
+            all.taken.push(taken);
         }
-        let mut directories = RealDirectories::default();
-        claims.taken.iter_mut().for_each(|taken| directories.add_claims(node, &mut taken.claims));
-        claims
+        all
     }
 }
 

@@ -8,10 +8,9 @@ use std::time::Instant;
 
 use host_access::objects::Domain;
 use host_base::assets::AssetSource;
-use host_functions::Node;
 use runtime_bundle::Bundle;
 use runtime_language::suggest;
-use runtime_model::catalog::{Catalog, Claim, Removed, Resource};
+use runtime_model::catalog::{Catalog, Claim, Resource};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::error::ErrorKind;
 use runtime_model::health::Health;
@@ -22,11 +21,12 @@ use runtime_model::report::{
 };
 use runtime_model::saved_plan::{Premises, ReleaseIdentity};
 use runtime_model::selection::{Exclusion, selectors};
-use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation};
+use runtime_state::journal::ResourceRecord;
+use runtime_state::journal::{Journal, JournalHandle, OpenObligation};
 use runtime_state::undo_logs::{LogHeader, UndoLogs};
 use runtime_state::{
-    Admission, FingerprintKey, OldObjects, Receipt, RunEnding, RunKind, StateOrigin, StateView,
-    Store, secret_files,
+    Admission, FingerprintKey, Receipt, RunEnding, RunKind, StateOrigin, StateView, Store,
+    secret_files,
 };
 
 use crate::admission::AdmittedBundle;
@@ -34,12 +34,13 @@ use crate::apply::{
     PlanApproval, PlannedFiles, RunObserver, SecretFingerprints, SettledIntents, SharedActions,
     Subscriptions, WalkOptions, WalkState, walk,
 };
+use crate::apply::{Row, RowJoin};
 use crate::cache_files::CacheFile;
 use crate::claims::RunClaims;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::error::quoted_list;
-use crate::migration::{self, MigratedRecords};
+use crate::migration;
 use crate::removals::{self, GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
@@ -61,8 +62,6 @@ pub(crate) struct Convergence<'r> {
     secrets: Option<RunSecrets>,
     /// Reports of the objects that are no longer declared, and cannot be deleted.
     stuck: Vec<ResourceReport>,
-    needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
-    untouched: BTreeSet<ResourceId>,
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     /// True once a module has said that a change needs a reboot.
@@ -77,20 +76,20 @@ pub(crate) struct Convergence<'r> {
 /// Everything that the walk over the resources needs.
 pub(crate) struct PreparedWalk {
     resolved: ResolvedCatalog,
-    earlier: ClaimedRecords,
-    settled: SettledIntents,
+    joined: JoinedRecords,
     claims_of_others: Vec<Claim>,
     fingerprints: SecretFingerprints,
 }
 
-/// Records of earlier runs, under the addresses of this one.
-struct ClaimedRecords {
-    records: MigratedRecords,
+/// The records of earlier runs, joined to the catalog.
+struct JoinedRecords {
+    rows: Vec<Row>,
     created_parts: BTreeSet<Claim>,
-    interrupted_creations: BTreeMap<ResourceId, IntendedState>,
-    failed_deletions: BTreeMap<ResourceId, String>,
-    failed: BTreeSet<ResourceId>,
     obligations: Vec<OpenObligation>,
+    /// Records that pass to another address.
+    renamed: Vec<(ResourceId, ResourceId)>,
+    /// Records that no later run needs.
+    gone: Vec<ResourceId>,
 }
 
 impl Work for Convergence<'_> {
@@ -180,67 +179,50 @@ impl Work for Convergence<'_> {
         let secrets = self.secrets.take().expect("`check` has read the secrets");
         let sources =
             SecretSources { of_run: &secrets, directory: &request.secrets_dir, key: key.as_ref() };
-        let mut records = migration::load_records(view, &self.admitted)?;
-        let (admitted, recorded) = (&mut self.admitted, &records.recorded);
-        let mut kept =
-            removals::add(admitted, view, recorded, context, &settled.unresolved, sources)?;
-        // A deletion can add a module, which migrates the records of its type.
-        if self.admitted.catalog.resources.last().is_some_and(|resource| resource.is_removal) {
-            records = migration::load_records(view, &self.admitted)?;
-        }
+        let mut recorded = view.recorded_of(self.owner())?;
+        migration::migrate_all(&mut recorded, &self.admitted);
+        let mut kept = removals::add(
+            &mut self.admitted,
+            view,
+            &recorded,
+            context,
+            &settled.unresolved,
+            sources,
+        )?;
+        self.stuck = undeclared::unresolved_reports(&self.admitted, &settled.unresolved);
         if request.selection.is_everything() {
             self.limit_removals(&mut kept, id.is_some())?;
-            self.stuck = take(&mut kept.stuck);
-            self.needed_by_stuck = take(&mut kept.needed_by_stuck);
-            self.untouched = take(&mut kept.untouched);
+            self.stuck.append(&mut kept.stuck);
             self.gated_access = take(&mut kept.gated_access);
         }
         key.iter().for_each(|key| context.node.set_trace_key(key.for_traces()));
 
-        // Resolution and the queries of the state do not depend on each other.
         let admitted = &self.admitted;
-        let resolve = || {
-            let resolved = resolve_catalog(admitted, request, context, secrets)?;
-            let fingerprints =
-                SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
-            let claims = RunClaims::of(admitted, &resolved, &fingerprints, &context.node);
-            Ok::<_, NodeError>((resolved, fingerprints, claims))
-        };
-        let query = || {
-            kept.outdated = removals::history::outdated_claims(view, &admitted.catalog)?;
-            undeclared::notes(view, admitted, &settled.unresolved, &kept)
-        };
-        let (resolved, queried) = join(resolve, query);
-        let (notes, (resolved, fingerprints, claims)) = (queried?, resolved?);
+        let resolve = || resolve_catalog(admitted, request, context, secrets);
+        let (resolved, stored) = join(resolve, || view.declarations(self.owner()));
+        let (stored, resolved) = (stored?, resolved?);
+        let fingerprints =
+            SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
+        let claims = RunClaims::of(&self.admitted, &resolved, &fingerprints, &context.node, stored);
+        kept.outdated = removals::history::outdated_claims(
+            view,
+            &self.admitted.catalog,
+            &claims.as_in_catalog,
+        )?;
+        let notes = undeclared::notes(view, &self.admitted, &settled.unresolved, &kept)?;
         self.admitted.notes.extend(notes);
-        let earlier = match (session.state.store(), id) {
-            (Some(store), Some(id)) => {
-                let compiled =
-                    request.manifest.as_ref().and_then(|manifest| manifest.take_cache_file());
-                if let Some(file) = compiled.or(self.admitted.cache_file.take()) {
-                    CacheFile::Compiled.write(&request.location(), self.owner(), &file);
-                }
-                let kept_claims =
-                    claims.retained.into_iter().chain(kept.retained.iter().cloned()).collect();
-                let admission = Admission {
-                    run: id.clone(),
-                    receipt: self.receipt(),
-                    resources: claims.taken,
-                    skipped: kept_claims,
-                    old: take(&mut kept.old),
-                };
-                let earlier = self.take_claims(store, &context.node, &admission, &kept, records)?;
-                context.foreign_modules.add(&self.admitted)?;
-                stored_modules::store(&self.admitted, request)?;
-                if let ConfirmMode::Within(time) = request.confirm {
-                    self.confirmation.request(time)?;
-                }
-                earlier
+        let joined = self.join_records(view, recorded, &mut kept, settled)?;
+        if let Some((store, id)) = session.state.store().zip(id) {
+            self.take_claims(store, context, id, claims, kept, &joined)?;
+        } else {
+            let conflicts =
+                session.state.view().conflicts(self.owner(), &claims.taken, &claims.retained)?;
+            if !conflicts.is_empty() {
+                return Err(NodeError::Claims(conflicts));
             }
-            _ => self.preview_claims(session, claims, kept, records)?,
-        };
+        }
         let claims_of_others = self.claims_of_others(session.state.view())?;
-        Ok(PreparedWalk { resolved, earlier, settled, claims_of_others, fingerprints })
+        Ok(PreparedWalk { resolved, joined, claims_of_others, fingerprints })
     }
 
     fn execute(
@@ -494,8 +476,6 @@ impl<'r> Convergence<'r> {
             release: ReleaseIdentity::default(),
             secrets: None,
             stuck: Vec::new(),
-            untouched: BTreeSet::new(),
-            needed_by_stuck: BTreeMap::new(),
             gated_access: Vec::new(),
             confirmation: Arc::default(),
             plans_reboot: Arc::default(),
@@ -639,88 +619,107 @@ impl<'r> Convergence<'r> {
         Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
     }
 
-    /// Returns the records as an apply would have them after taking its claims. Fails if that would
-    /// conflict.
-    fn preview_claims(
+    /// Makes the row of each resource. Old objects and renamed resources first get their new addresses.
+    fn join_records(
         &self,
-        session: &Session<'_>,
-        claims: RunClaims,
-        kept: KeptObjects,
-        mut records: MigratedRecords,
-    ) -> Result<ClaimedRecords, NodeError> {
-        let view = session.state.view();
-        let conflicts = view.conflicts(self.owner(), &claims.taken, &claims.retained)?;
-        if !conflicts.is_empty() {
-            return Err(NodeError::Claims(conflicts));
+        view: &StateView,
+        mut recorded: BTreeMap<ResourceId, ResourceRecord>,
+        kept: &mut KeptObjects,
+        settled: SettledIntents,
+    ) -> Result<JoinedRecords, NodeError> {
+        let (catalog, owner) = (&*self.admitted.catalog, self.owner());
+        let renamed = removals::renamed_records(view, &self.admitted, kept, &recorded)?;
+        removals::record_old_objects(&mut recorded, &kept.old);
+        for (from, _) in &renamed {
+            recorded.get_mut(from).into_iter().for_each(|record| record.note_rename(from));
         }
-        let renamed = removals::renamed_records(view, &self.admitted, &kept, &kept.old.moved)?;
-        removals::rename(&mut records.recorded, &kept.old.moved);
-        removals::rename(&mut records.recorded, &renamed);
-        records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
-        let is_declared = |id: &ResourceId| {
-            self.admitted.catalog.resources.iter().any(|resource| resource.id == *id)
-        };
-        let mut obligations = view.open_obligations(self.owner())?;
-        for obligation in &mut obligations {
-            if let Some((_, to)) = renamed
-                .iter()
-                .find(|(from, _)| *from == obligation.subscriber && !is_declared(from))
+        removals::rename(&mut recorded, &renamed);
+        let mut interrupted = view.interrupted_creations(owner)?;
+        removals::rename(&mut interrupted, &renamed);
+
+        let mut join = RowJoin::new(catalog);
+        // A deletion can add a module, which has not seen its records yet.
+        join.add(migration::migrate_all(&mut recorded, &self.admitted), |row, why| {
+            row.incompatibility = Some(why)
+        });
+        join.add(interrupted, |row, creation| row.interrupted_creation = Some(creation));
+        join.add(settled.unresolved, |row, intent| row.unresolved = Some(intent.reason));
+        join.add(settled.recovery_time, |row, time| row.recovery_time = time);
+        join.add(take(&mut kept.needed_by_stuck), |row, stuck| row.needed_by_stuck = Some(stuck));
+        join.add(kept.untouched.iter().map(|id| (id.clone(), ())), |row, ()| {
+            row.is_untouched = true
+        });
+        if self.request.mode == RunMode::Noop {
+            join.add(removals::history::failed_deletions(view, catalog)?, |row, why| {
+                row.failed_deletion = Some(why)
+            });
+            let failed =
+                view.open_intents(Some(owner))?.into_iter().map(|intent| (intent.resource, ()));
+            join.add(failed, |row, ()| row.follows_failure = true);
+        }
+        let (mut created_parts, mut gone) = (BTreeSet::new(), Vec::new());
+        for (id, record) in recorded {
+            created_parts.extend(record.removal.created_parts.iter().cloned());
+            if join.row(&id).is_none()
+                && !kept.retained.contains(&id)
+                && !catalog.is_in_skipped_role(&id)
             {
-                obligation.subscriber = to.clone();
+                gone.push(id);
+                continue;
+            }
+            if let Some(row) = record.removal.successor.as_ref().and_then(|new| join.row(new)) {
+                row.paths_of_old_objects.extend(record.removal.created_paths.iter().cloned());
+            }
+            if let Some(row) = join.row(&id) {
+                row.record = Some(record);
             }
         }
-        Ok(ClaimedRecords {
-            records,
-            created_parts: BTreeSet::new(),
-            interrupted_creations: view.interrupted_creations(self.owner())?,
-            failed_deletions: removals::history::failed_deletions(view, &self.admitted.catalog)?,
-            failed: view
-                .open_intents(Some(self.owner()))?
-                .into_iter()
-                .map(|intent| intent.resource)
-                .collect(),
-            obligations,
-        })
+        let mut obligations = view.open_obligations(owner)?;
+        for OpenObligation { subscriber, .. } in &mut obligations {
+            if join.row(subscriber).is_none()
+                && let Some((_, to)) = renamed.iter().find(|(from, _)| from == subscriber)
+            {
+                *subscriber = to.clone();
+            }
+        }
+        Ok(JoinedRecords { rows: join.rows, created_parts, obligations, renamed, gone })
     }
 
-    /// Records the receipt and takes the claims. Moves the records of renamed resources.
+    /// Records the receipt, takes the claims, and stores how the rows differ from the state.
     fn take_claims(
-        &self,
+        &mut self,
         store: &mut Store,
-        node: &Node,
-        admission: &Admission,
-        kept: &KeptObjects,
-        mut records: MigratedRecords,
-    ) -> Result<ClaimedRecords, NodeError> {
-        let renamed =
-            removals::renamed_records(store.view(), &self.admitted, kept, &admission.old.moved)?;
-        store.admit(admission)?;
-        secret_files::persist(&self.request.state_dir, node.secret_files())?;
-        store.move_records(&admission.run, self.owner(), &renamed)?;
-        store.hand_over(&kept.shared)?;
-        // `hand_over` changes only records of other manifests.
-        if !renamed.is_empty() || admission.old != OldObjects::default() {
-            records = migration::load_records(store.view(), &self.admitted)?;
+        context: &RunContext,
+        run: &RunId,
+        claims: RunClaims,
+        kept: KeptObjects,
+        joined: &JoinedRecords,
+    ) -> Result<(), NodeError> {
+        let request = self.request;
+        let compiled = request.manifest.as_ref().and_then(|manifest| manifest.take_cache_file());
+        if let Some(file) = compiled.or(self.admitted.cache_file.take()) {
+            CacheFile::Compiled.write(&request.location(), self.owner(), &file);
         }
-        let created_parts = records
-            .recorded
-            .values()
-            .flat_map(|recorded| &recorded.removal.created_parts)
-            .cloned()
-            .collect();
-        undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.retained)?;
-        let obligations = undeclared::open_obligations(store, &self.admitted)?;
-        let mut interrupted_creations = store.view().interrupted_creations(self.owner())?;
-        removals::rename(&mut interrupted_creations, &renamed);
-        let (failed_deletions, failed) = (BTreeMap::new(), BTreeSet::new());
-        Ok(ClaimedRecords {
-            records,
-            created_parts,
-            interrupted_creations,
-            failed_deletions,
-            failed,
-            obligations,
-        })
+        let skipped = claims.retained.into_iter().chain(kept.retained).collect();
+        // This fails after a conflict, so it comes before any record is moved or forgotten.
+        store.admit(&Admission {
+            run: run.clone(),
+            receipt: self.receipt(),
+            resources: claims.taken,
+            skipped,
+            old: kept.old,
+        })?;
+        secret_files::persist(&request.state_dir, context.node.secret_files())?;
+        store.move_records(run, self.owner(), &joined.renamed)?;
+        store.hand_over(&kept.shared)?;
+        undeclared::forget(store, &self.admitted, &joined.gone)?;
+        // A module is on disk before its first intent, so that a later run can recover without the bundle.
+        context.foreign_modules.add(&self.admitted)?;
+        stored_modules::store(&self.admitted, request)?;
+        if let ConfirmMode::Within(time) = request.confirm {
+            self.confirmation.request(time)?;
+        }
+        Ok(())
     }
 
     fn receipt(&self) -> Receipt {
@@ -744,7 +743,7 @@ impl<'r> Convergence<'r> {
     fn walk(
         &self,
         context: &RunContext,
-        PreparedWalk { mut resolved, earlier, settled, claims_of_others, fingerprints }: PreparedWalk,
+        PreparedWalk { mut resolved, joined, claims_of_others, fingerprints }: PreparedWalk,
         journal: Option<JournalHandle>,
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
         let (request, catalog, runtime) =
@@ -763,18 +762,11 @@ impl<'r> Convergence<'r> {
             assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,
             fingerprints,
             journal,
-            removed_paths: removals::removed_paths(catalog, &earlier.records.recorded),
+            removed_paths: removals::removed_paths(catalog, &joined.rows),
             controlled_units: removals::controlled_units(catalog),
-            recorded: earlier.records.recorded,
-            created_parts: earlier.created_parts,
-            unresolved: settled.unresolved,
-            failed: earlier.failed,
-            incompatible: earlier.records.incompatible,
-            interrupted_creations: earlier.interrupted_creations,
-            failed_deletions: earlier.failed_deletions,
+            rows: joined.rows,
+            created_parts: joined.created_parts,
             written_files: Default::default(),
-            untouched: self.untouched.clone(),
-            needed_by_stuck: self.needed_by_stuck.clone(),
             modules: self
                 .admitted
                 .modules
@@ -784,16 +776,9 @@ impl<'r> Convergence<'r> {
             groups: resolved.groups.clone(),
             outputs: resolved.outputs.clone(),
             preview: PlannedFiles::default(),
-            subscriptions: Subscriptions::new(&catalog.edges, &earlier.obligations),
-            subscribed_units: units::subscribed_units(catalog),
-            requirements: requirements(catalog, self.is_hotfix()),
+            subscriptions: Subscriptions::new(&catalog.edges, &joined.obligations),
             is_hotfix: self.is_hotfix(),
-            rebooting: catalog
-                .resources
-                .iter()
-                .filter(|resource| resource.needs_reboot && request.is_for_system())
-                .map(|resource| resource.id.clone())
-                .collect(),
+            is_for_system: request.is_for_system(),
             approval: request
                 .approved
                 .as_ref()
@@ -807,15 +792,12 @@ impl<'r> Convergence<'r> {
             traces,
             // A saved plan may come from `plan --full`.
             full: request.full || request.approved.is_some() || context.policy.reads_all_files(),
-            recovery_time: settled.recovery_time,
         };
         if run.full {
             run.node.read_all_files();
         }
         run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
-        let mut left_over =
-            [undeclared::unresolved_reports(&self.admitted, &run.unresolved), self.stuck.clone()]
-                .concat();
+        let mut left_over = self.stuck.clone();
         self.observer.run_started(resolved.resources.len() + left_over.len());
         let options =
             WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
@@ -910,23 +892,6 @@ fn leave_out(
             }));
         }
     }
-}
-
-/// Returns the resources that each resource requires, for those whose object is deleted once they
-/// are no longer declared.
-fn requirements(catalog: &Catalog, is_hotfix: bool) -> BTreeMap<ResourceId, BTreeSet<ResourceId>> {
-    let deletes = catalog
-        .resources
-        .iter()
-        .filter(|resource| is_hotfix || resource.removed == Removed::Delete);
-    let mut requirements: BTreeMap<_, BTreeSet<_>> =
-        deletes.map(|resource| (resource.id.clone(), BTreeSet::new())).collect();
-    for edge in &catalog.edges {
-        if let Some(required) = requirements.get_mut(&edge.dependent) {
-            required.insert(edge.prerequisite.clone());
-        }
-    }
-    requirements
 }
 
 /// Returns the desired state of each resource that the run processes, and that has an effect on a table of the firewall.

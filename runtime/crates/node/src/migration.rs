@@ -6,34 +6,23 @@ use runtime_engine::{DefinitionError, Module, RecordedState, canonical_json, on_
 use runtime_model::description::Selectors;
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::ResourceId;
-use runtime_state::StateView;
 use runtime_state::journal::ResourceRecord;
 
 use crate::admission::AdmittedBundle;
-use crate::error::NodeError;
 
-/// Records of a manifest's resources.
-pub(crate) struct MigratedRecords {
-    pub(crate) recorded: BTreeMap<ResourceId, ResourceRecord>,
-    /// Resources whose record the module cannot read, and the reason.
-    pub(crate) incompatible: BTreeMap<ResourceId, String>,
-}
-
-/// Reads all records of the manifest, and migrates those that an older version of their module
-/// wrote. The state keeps the old form until the next change of the resource.
-pub(crate) fn load_records(
-    view: &StateView,
+/// Migrates the records that an older version of their module wrote, and returns why it cannot read others. The state
+/// keeps the old form until the next change of the resource.
+pub(crate) fn migrate_all(
+    recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
     admitted: &AdmittedBundle,
-) -> Result<MigratedRecords, NodeError> {
-    let mut recorded = view.recorded_of(&admitted.catalog.owner)?;
-    let mut incompatible = BTreeMap::new();
-    for (id, record) in &mut recorded {
-        let Some(admitted) = admitted.modules.get(&id.type_name) else { continue };
-        if let Err(why) = migrate(&admitted.module, record) {
-            incompatible.insert(id.clone(), why);
-        }
-    }
-    Ok(MigratedRecords { recorded, incompatible })
+) -> Vec<(ResourceId, String)> {
+    recorded
+        .iter_mut()
+        .filter_map(|(id, record)| {
+            let why = migrate(&admitted.modules.get(&id.type_name)?.module, record).err()?;
+            Some((id.clone(), why))
+        })
+        .collect()
 }
 
 /// Converts a record to the schema version of `module`. A type without rules for its objects does

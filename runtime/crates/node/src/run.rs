@@ -128,12 +128,16 @@ fn note_weak_sandbox(session: &Session<'_>, report: &mut Report) {
 
 /// Warns that older programs cannot use the state after this run, or after the apply of this plan.
 fn note_conversion(view: &StateView, report: &mut Report) {
-    report.notes.extend(view.converted_from().map(|format| Note {
-        kind: None,
-        severity: Severity::Warning,
-        message: format!("this version converts the state from format {format} to {FORMAT_VERSION}, which older versions cannot read"),
-        hint: Some("if the node has an older `runtime` for a timer or the agent, upgrade that too: see `runtime help upgrades`".to_owned()),
-    }));
+    let Some(format) = view.converted_from() else { return };
+    let message = format!(
+        "this version converts the state from format {format} to {FORMAT_VERSION}, which older versions cannot read"
+    );
+    let hint = format!(
+        "if the node has an older `runtime` for a timer or the agent, upgrade that too: see `runtime help upgrades`\n\
+         the old state is kept in `{}`; delete that file once you will not go back to the older version",
+        view.copy_in_format(format).display()
+    );
+    report.notes.push(Note { kind: None, severity: Severity::Warning, message, hint: Some(hint) });
 }
 
 /// Adds a note if the system needs a reboot, or would need one after this plan.

@@ -75,20 +75,9 @@ impl Traces {
     /// remaining time.
     pub fn arguments_digest(&self, recorded: &ResourceRecord, remaining_ms: u64) -> [u64; 2] {
         let outputs = recorded.outputs.as_ref().map(ToString::to_string);
-        let observed = recorded.observed.as_ref().map(|observed| observed.text());
-        // None of these texts can be empty.
-        let texts = [
-            Some(recorded.inputs.text()),
-            outputs.as_deref(),
-            observed,
-            recorded.secrets.as_deref(),
-        ];
-        let texts = texts.map(|text| text.unwrap_or_default().as_bytes());
-        let remaining = remaining_ms.to_le_bytes();
-        CacheKey::of(
-            [&self.key[..], recorded.component.bytes(), &remaining].into_iter().chain(texts),
-        )
-        .short()
+        let ResourceRecord { component, inputs, observed, secrets, .. } = recorded;
+        CacheKey::of(&(self.key, component, remaining_ms, inputs, outputs, observed, secrets))
+            .short()
     }
 
     fn idle(&self) -> MutexGuard<'_, IdleContexts> {
@@ -97,13 +86,16 @@ impl Traces {
 
     /// Returns the check of the last apply.
     pub fn of(&self, id: &ResourceId) -> Option<CheckTrace> {
-        postcard::from_bytes(self.cache.as_ref()?.get(&key(id))?).ok()
+        postcard::from_bytes(self.cache.as_ref()?.get(&CacheKey::of(id))?).ok()
     }
 
     /// Adds a check that has the same arguments as the check of the next run.
     pub fn add(&self, id: &ResourceId, check: &CheckTrace) {
         if let Some(cache) = &self.cache {
-            cache.insert(key(id), &postcard::to_allocvec(check).expect("a trace is plain data"));
+            cache.insert(
+                CacheKey::of(id),
+                &postcard::to_allocvec(check).expect("a trace is plain data"),
+            );
         }
     }
 
@@ -113,13 +105,9 @@ impl Traces {
         let cache = self.cache.as_ref()?;
         for report in reports {
             if !matches!(report.outcome, Outcome::Changed | Outcome::Unchanged) {
-                cache.remove(&key(&report.id));
+                cache.remove(&CacheKey::of(&report.id));
             }
         }
         cache.updated_file()
     }
-}
-
-fn key(id: &ResourceId) -> CacheKey {
-    CacheKey::of([id.type_name.as_str().as_bytes(), id.name.as_str().as_bytes()])
 }

@@ -1,13 +1,13 @@
 //! Reloads systemd at the end of an apply, and reports the units that have failed during the run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use host_access::Domain;
 use host_drivers::systemd::is_read_at_reload;
 use host_functions::Node;
 use runtime_model::catalog::{Catalog, CatalogState, Effect, Resource};
-use runtime_model::ids::{OwnerName, ResourceId, SecretSlot};
+use runtime_model::ids::{OwnerName, SecretSlot};
 use runtime_model::key::Key;
 use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
 use runtime_state::{RunEnding, RunKind, StateView};
@@ -99,22 +99,6 @@ pub(crate) fn failure_notes(
         hint: Some(format!("run `journalctl -u {unit}` to read its log")),
     };
     others.map(note).collect()
-}
-
-/// Returns the units of the services that subscribe to each resource.
-pub(crate) fn subscribed_units(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeSet<String>> {
-    let services =
-        catalog.resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
-    let units = BTreeMap::from_iter(
-        services.filter_map(|resource| Some((&resource.id, refreshed_unit(resource)?))),
-    );
-    let mut subscribed = BTreeMap::<_, BTreeSet<_>>::new();
-    for edge in catalog.edges.iter().filter(|edge| edge.reason.is_subscription()) {
-        if let Some(unit) = units.get(&edge.dependent) {
-            subscribed.entry(edge.prerequisite.clone()).or_default().insert(unit.to_string());
-        }
-    }
-    subscribed
 }
 
 /// Returns the unit that a refresh of the resource restarts or reloads.

@@ -1,9 +1,9 @@
+use std::collections::{BTreeMap, HashSet};
 use std::collections::{BTreeSet, HashMap};
 
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
-use runtime_model::key::Key;
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use super::claims::{ClaimConflicts, ClaimIndex, OwnedClaim};
@@ -45,6 +45,15 @@ pub struct ResourceClaims {
     pub claims: Vec<Claim>,
     /// Declared attributes, as a JSON object. `None` while they wait for another resource.
     pub declared: Option<CanonicalJson>,
+    /// Digest of the claims, and of all that `declared` follows from. While it stays the same, nothing stored is decoded.
+    pub digest: Option<[u8; 32]>,
+}
+
+/// What the last admission has stored with the claims of a resource.
+pub struct StoredDeclaration {
+    pub attributes: CanonicalJson,
+    /// [`ResourceClaims::digest`]. Any other write of the resource's claims clears it.
+    pub digest: Option<[u8; 32]>,
 }
 
 impl ResourceClaims {
@@ -59,6 +68,23 @@ impl ResourceClaims {
 }
 
 impl StateView {
+    /// Returns the declarations of `owner`, by address.
+    pub fn declarations(
+        &self,
+        owner: &OwnerName,
+    ) -> Result<HashMap<String, StoredDeclaration>, StoreError> {
+        declarations(&self.connection, owner).map_err(self.failed("read claims"))
+    }
+
+    /// Returns the sorted claims of each resource of `owner` whose address is not in `skipped`.
+    pub fn claims_except(
+        &self,
+        owner: &OwnerName,
+        skipped: &HashSet<String>,
+    ) -> Result<BTreeMap<ResourceId, Vec<Claim>>, StoreError> {
+        claims_except(&self.connection, owner, skipped).map_err(self.failed("read claims"))
+    }
+
     /// Returns the conflicts that would prevent an admission. Takes no claims.
     ///
     /// `resources` may conflict with each other, and with resources of other owners if they cannot
@@ -135,8 +161,12 @@ impl Store {
             )
             .optional()
             .map_err(&failed)?;
-        let added =
-            [ResourceClaims { resource: resource.clone(), claims, declared: declared.flatten() }];
+        let added = [ResourceClaims {
+            resource: resource.clone(),
+            claims,
+            declared: declared.flatten(),
+            digest: None,
+        }];
         let own = holders(connection, owner).map_err(&failed)?;
         let found = conflicts_with(connection, owner, &added, &own).map_err(&failed)?;
         if found.is_empty() {
@@ -226,62 +256,78 @@ fn replace_claims(
     resources: &[ResourceClaims],
     retaining: &BTreeSet<ResourceId>,
 ) -> rusqlite::Result<()> {
-    let mut stored = stored_claims(connection, owner)?;
+    let mut declared = declarations(connection, owner)?;
+    let (mut unchanged, mut others) = (HashSet::with_capacity(resources.len()), Vec::new());
+    for new in resources {
+        match declared.remove_entry(&new.resource.to_string()) {
+            Some((address, old)) if old.digest.is_some() && old.digest == new.digest => {
+                unchanged.insert(address);
+            }
+            old => others.push((new, old.map(|(_, old)| old.attributes))),
+        }
+    }
+    let mut released = claims_except(connection, owner, &unchanged)?;
     // Only differences are written. Each written row also adds a statement for an undo.
     let mut changed = Vec::new();
-    for wanted in resources {
-        let (address, declared) = (wanted.resource.to_string(), wanted.declared.as_ref());
-        let is_stored = stored.get(&address).map_or(wanted.claims.is_empty(), |stored| {
-            stored.declared.as_deref() == declared.map(CanonicalJson::text)
-                && (stored.claims == wanted.claims
-                    || BTreeSet::from_iter(&stored.claims) == BTreeSet::from_iter(&wanted.claims))
+    for (new, attributes) in &others {
+        let is_stored = released.get(&new.resource).map_or(new.claims.is_empty(), |held| {
+            *attributes == new.declared
+                && BTreeSet::from_iter(held) == BTreeSet::from_iter(&new.claims)
         });
         if is_stored {
-            stored.remove(&address);
+            released.remove(&new.resource);
         } else {
-            changed.push(wanted.clone());
+            changed.push(ResourceClaims::clone(new));
         }
     }
-    retaining.iter().for_each(|resource| drop(stored.remove(&resource.to_string())));
-    if stored.is_empty() && changed.is_empty() {
-        return Ok(());
+    released.retain(|resource, _| !retaining.contains(resource));
+    if !released.is_empty() || !changed.is_empty() {
+        let mut delete =
+            connection.prepare("DELETE FROM claims WHERE owner = ?1 AND resource = ?2")?;
+        for resource in released.keys() {
+            delete.execute([owner.as_str(), &resource.to_string()])?;
+        }
+        insert_claims(connection, owner, &changed)?;
     }
-    let mut delete = connection.prepare("DELETE FROM claims WHERE owner = ?1 AND resource = ?2")?;
-    for resource in stored.keys() {
-        delete.execute([owner.as_str(), resource])?;
+    // Digests come last, since each write of a claim clears one. A retaining resource holds more than its digest covers.
+    let mut seal =
+        connection.prepare("UPDATE declared SET digest = ?3 WHERE owner = ?1 AND resource = ?2")?;
+    for (new, _) in others {
+        let digest = if retaining.contains(&new.resource) { None } else { new.digest };
+        seal.execute(params![owner.as_str(), new.resource.to_string(), digest])?;
     }
-    insert_claims(connection, owner, &changed)
+    Ok(())
 }
 
-/// Claims and declared attributes of a resource, as the last admission has left them.
-#[derive(Default)]
-struct StoredClaims {
-    claims: Vec<Claim>,
-    declared: Option<String>,
-}
-
-/// Returns the claims of `owner`, by address.
-fn stored_claims(
+fn declarations(
     connection: &Connection,
     owner: &OwnerName,
-) -> rusqlite::Result<HashMap<String, StoredClaims>> {
-    let mut stored = HashMap::<_, StoredClaims>::new();
-    let sql = "SELECT resource, domain, key, qualifier FROM claims WHERE owner = ?1";
-    let mut claims = connection.prepare(sql)?;
-    let mut rows = claims.query([owner.as_str()])?;
+) -> rusqlite::Result<HashMap<String, StoredDeclaration>> {
+    let read = |row: &Row<'_>| {
+        let attributes = CanonicalJson::from_canonical(row.get_ref(1)?.as_str()?);
+        Ok((row.get(0)?, StoredDeclaration { attributes, digest: row.get(2)? }))
+    };
+    connection
+        .prepare("SELECT resource, attributes, digest FROM declared WHERE owner = ?1")?
+        .query_map([owner.as_str()], read)?
+        .collect()
+}
+
+fn claims_except(
+    connection: &Connection,
+    owner: &OwnerName,
+    skipped: &HashSet<String>,
+) -> rusqlite::Result<BTreeMap<ResourceId, Vec<Claim>>> {
+    let sql =
+        "SELECT resource, domain, key, qualifier FROM claims WHERE owner = ?1 ORDER BY 1, 2, 3, 4";
+    let (mut query, mut claims) = (connection.prepare(sql)?, BTreeMap::<_, Vec<_>>::new());
+    let mut rows = query.query([owner.as_str()])?;
     while let Some(row) = rows.next()? {
-        let claim = Claim { domain: row.get(1)?, key: Key(row.get(2)?), qualifier: row.get(3)? };
-        stored.entry(row.get(0)?).or_default().claims.push(claim);
-    }
-    let mut declared =
-        connection.prepare("SELECT resource, attributes FROM declared WHERE owner = ?1")?;
-    let mut rows = declared.query([owner.as_str()])?;
-    while let Some(row) = rows.next()? {
-        if let Some(stored) = stored.get_mut(&row.get::<_, String>(0)?) {
-            stored.declared = row.get(1)?;
+        if !skipped.contains(row.get_ref(0)?.as_str()?) {
+            claims.entry(parsed(row, 0)?).or_default().push(claim_in(row)?);
         }
     }
-    Ok(stored)
+    Ok(claims)
 }
 
 fn insert_claims(
@@ -298,7 +344,7 @@ fn insert_claims(
     )?;
     let mut forget =
         connection.prepare("DELETE FROM declared WHERE owner = ?1 AND resource = ?2")?;
-    for ResourceClaims { resource, claims, declared } in resources {
+    for ResourceClaims { resource, claims, declared, .. } in resources {
         let resource = resource.to_string();
         for Claim { domain, key, qualifier } in claims {
             insert.execute(params![domain, key.0, qualifier, owner.as_str(), resource])?;

@@ -70,8 +70,14 @@ fn triggers(run: &RunId) -> String {
         let bodies =
             [("INSERT", delete.clone()), ("UPDATE", put.clone() + &delete), ("DELETE", put)];
         let trigger = |(event, body)| {
+            // An undo restores no digest, so the change of one needs no statement.
+            let columns = if event == "UPDATE" {
+                format!("OF {}", [key, others].concat().join(", "))
+            } else {
+                String::new()
+            };
             format!(
-                "DROP TRIGGER IF EXISTS temp.{table}_{event}; CREATE TEMP TRIGGER {table}_{event} AFTER {event} ON main.{table} BEGIN {body} END;"
+                "DROP TRIGGER IF EXISTS temp.{table}_{event}; CREATE TEMP TRIGGER {table}_{event} AFTER {event} {columns} ON main.{table} BEGIN {body} END;"
             )
         };
         bodies.map(trigger).concat()

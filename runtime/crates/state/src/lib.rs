@@ -60,7 +60,7 @@ pub(crate) mod hazard_tests;
 #[allow(clippy::disallowed_methods, reason = "tests create files and processes")]
 mod tests;
 
-pub use admission::{Admission, OldObjects, ResourceClaims};
+pub use admission::{Admission, OldObjects, ResourceClaims, StoredDeclaration};
 pub(crate) use batch::Batch;
 pub use claims::{ClaimConflict, ClaimConflicts, MAX_CONFLICTS};
 pub use database::{CheckedPages, check_format};

@@ -28,6 +28,14 @@ pub struct DroppedPart {
     pub claims: Vec<Claim>,
 }
 
+impl ResourceRecord {
+    /// Notes that the record leaves the address `from`. No manifest has had the address of an old object.
+    pub fn note_rename(&mut self, from: &ResourceId) {
+        let former = self.removal.successor.take().unwrap_or_else(|| from.clone());
+        self.removal.former_addresses.insert(former);
+    }
+}
+
 impl StateView {
     /// Returns the recorded state of one resource.
     pub fn recorded(
@@ -251,10 +259,7 @@ impl Store {
             );
         }
         for (from, to, mut record) in records {
-            record
-                .removal
-                .former_addresses
-                .insert(record.removal.successor.take().unwrap_or_else(|| from.clone()));
+            record.note_rename(from);
             batch.record(run, owner, to, &record)?;
             let sql = "UPDATE OR IGNORE obligations SET subscriber = ?3 WHERE owner = ?1 AND subscriber = ?2 AND status IN ('pending', 'owed') \
                        AND NOT EXISTS (SELECT 1 FROM claims WHERE owner = ?1 AND resource = ?2)";

@@ -35,6 +35,11 @@ impl StateView {
         (self.found_format < crate::FORMAT_VERSION).then_some(self.found_format)
     }
 
+    /// Returns the path of the copy that a conversion from this format leaves.
+    pub fn copy_in_format(&self, format: u32) -> PathBuf {
+        self.path.with_added_extension(format!("format-{format}"))
+    }
+
     /// Returns a function that converts errors of SQLite and adds the path of the database.
     pub(crate) fn failed(&self, doing: &'static str) -> impl Fn(rusqlite::Error) -> StoreError {
         error::database(self.path.clone(), doing)

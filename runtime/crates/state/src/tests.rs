@@ -61,6 +61,7 @@ pub(super) fn claimed(resource: &str, paths: &[&str], content: &str) -> Resource
     ResourceClaims {
         resource: id(resource),
         claims: paths.iter().map(claim).collect(),
+        digest: Some(runtime_model::cache::CacheKey::of(&(paths, content)).into()),
         declared: Some(CanonicalJson::from_canonical(format!("{{\"content\":\"{content}\"}}"))),
     }
 }
@@ -273,4 +274,27 @@ fn admit_rejects_oversized_serial() {
         error.to_string(),
         "serial 18446744073709551615 exceeds the limit of 9223372036854775807"
     );
+}
+
+#[test]
+fn any_other_write_of_claims_clears_digest() {
+    let writes = [
+        "DELETE FROM claims WHERE key = CAST('/b' AS BLOB)",
+        "UPDATE claims SET qualifier = 'part'",
+        "INSERT INTO claims VALUES ('path', x'2f', '', 'site', 'file.a')",
+    ];
+    let directory = tempfile::tempdir().unwrap();
+    let mut store =
+        Store::open(&StateLocation { directory: directory.path().join("state"), root: "/".into() })
+            .unwrap();
+    let declare = |store: &mut Store| {
+        admit(store, "site", vec![claimed("file.a", &["/a", "/b"], "x")], &[]).unwrap();
+        store.view().holdings(None, None).unwrap()
+    };
+    let declared = declare(&mut store);
+    for write in writes {
+        assert!(store.view().declarations(&name("site")).unwrap()["file.a"].digest.is_some());
+        store.view.connection.execute(write, []).unwrap();
+        assert_eq!(declare(&mut store), declared, "{write}");
+    }
 }

@@ -4,12 +4,11 @@
 //! have the same values, its answer is the same. The attributes are evaluated in every
 //! compilation, so a file, a fact or a variable counts through the values that depend on it.
 
-use runtime_engine::declaration::compile::{AssetNames, CompileContext as _, CompiledState};
+use runtime_engine::declaration::compile::{CompileContext as _, CompiledState};
 use runtime_engine::{AssetRequest, Module, Parameters as _, ValidatedState};
 use runtime_model::cache::{Cache, CacheKey};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Semantics;
-use runtime_model::ids::ResourceId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
@@ -32,7 +31,7 @@ impl AttributeRead {
 }
 
 fn value_digest(value: Option<&Json>) -> [u64; 2] {
-    CacheKey::of([serde_json::to_vec(&value).expect("JSON is plain data").as_slice()]).short()
+    CacheKey::of(&serde_json::to_vec(&value).expect("JSON is plain data")).short()
 }
 
 /// A declaration that its module has compiled and validated.
@@ -56,12 +55,7 @@ impl Compilation<'_> {
         let blocks = declaration.blocks.iter();
         let blocks =
             blocks.map(|block| (&block.name, block.labels.first().map(|(label, _)| label)));
-        let shape = serde_json::to_vec(&(&declaration.id, names, Vec::from_iter(blocks)));
-        CacheKey::of([
-            &b"draft"[..],
-            module.digest().bytes(),
-            &shape.expect("names are plain data"),
-        ])
+        CacheKey::of(&("draft", module.digest(), &declaration.id, names, Vec::from_iter(blocks)))
     }
 
     /// Returns the draft of the last compilation, if the module would read the same values.
@@ -110,15 +104,4 @@ impl Compilation<'_> {
         }
         draft
     }
-}
-
-/// Returns the key of the final state that a module makes of a draft and its assets.
-pub(super) fn final_state_key(
-    module: &Module,
-    id: &ResourceId,
-    unassigned: &CanonicalJson,
-    names: &AssetNames,
-) -> CacheKey {
-    let names = serde_json::to_vec(&(id, names)).expect("names are plain data");
-    CacheKey::of([&b"final"[..], module.digest().bytes(), unassigned.text().as_bytes(), &names])
 }

@@ -1,6 +1,7 @@
 //! Equal declarations of one object count as one resource, so that two roles can both ask for a
 //! package.
 
+use std::collections::HashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 use runtime_model::catalog::{CatalogState, Control, Edge, EdgeReason, ProviderOptions, Resource};
@@ -17,7 +18,7 @@ impl Duplicates {
     /// Finds declarations that claim an object and equal an earlier one. Those that the node reads
     /// must stay.
     pub(super) fn find(compiled: &[CompiledResource]) -> Self {
-        let mut firsts = BTreeMap::<_, Vec<&CompiledResource>>::new();
+        let mut firsts = HashMap::<_, Vec<&CompiledResource>>::new();
         let mut duplicates = BTreeMap::new();
         for one in compiled {
             let Some(claim) = one.resource.claims.first() else { continue };

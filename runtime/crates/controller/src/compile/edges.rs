@@ -1,6 +1,7 @@
 //! Checks the dependencies and claims of the whole catalog.
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use host_access::PATH;
 use host_access::text::escape;
@@ -273,7 +274,7 @@ impl Compiler {
 }
 
 /// Returns the resources that do not support refresh. Deferred ones may support it.
-fn resources_without_refresh(compiled: &[CompiledResource]) -> BTreeSet<&ResourceId> {
+fn resources_without_refresh(compiled: &[CompiledResource]) -> HashSet<&ResourceId> {
     let lacks_refresh = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
     compiled
         .iter()

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use runtime_engine::declaration::compile::{AssetNames, OptionsDefinition};
 use runtime_engine::{OneInstance, ValidatedState};
+use runtime_model::cache::CacheKey;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{CatalogState, Footprint, ProviderOptions};
 use runtime_model::digest::AssetDigest;
@@ -17,7 +18,6 @@ use serde_json::Value as Json;
 
 use super::Compiler;
 use super::assets::{CollectedAssets, PendingAsset};
-use super::cached::final_state_key;
 use super::compilation::{Compilation, OptionsBlock, sorted_assets};
 use super::resource::{CompiledResource, DraftState};
 
@@ -75,7 +75,13 @@ impl Compiler {
                 {
                     let (declaration, module) =
                         (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
-                    let key = final_state_key(module, &resource.id, &unassigned, &names);
+                    let key = CacheKey::of(&(
+                        "final",
+                        module.digest(),
+                        &resource.id,
+                        &unassigned,
+                        &names,
+                    ));
                     // The name of a sensitive file is the digest of its content.
                     let cache = if semantics.sensitive { None } else { self.cache.as_deref() };
                     let cached = cache.and_then(|cache| str::from_utf8(cache.get(&key)?).ok());

@@ -1,6 +1,7 @@
 //! Topological order of resources. Where edges leave a choice, the order of the manifest is kept.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use petgraph::algo::tarjan_scc;
@@ -25,7 +26,7 @@ pub(super) struct Cycle {
 /// # Errors
 /// Returns one cycle for each group of resources that depend on each other.
 pub(super) fn order(ids: &[ResourceId], edges: &[Edge]) -> Result<Vec<usize>, Vec<Cycle>> {
-    let indices: BTreeMap<&ResourceId, usize> =
+    let indices: HashMap<&ResourceId, usize> =
         ids.iter().enumerate().map(|(index, id)| (id, index)).collect();
     let mut after: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); ids.len()];
     let mut waiting = vec![0_usize; ids.len()];

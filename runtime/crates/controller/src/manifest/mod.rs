@@ -236,7 +236,7 @@ pub struct ManifestBlock {
 
 /// Part of a declaration that holds attributes.
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 pub enum DeclarationPart {
     /// The resource itself.

@@ -156,11 +156,7 @@ impl Relations {
         module: &Module,
         cache: Option<&Cache>,
     ) -> Result<Vec<DerivedEdge>, DefinitionError> {
-        let (component, address) = (module.digest(), peer.id.to_string());
-        let desired = peer.desired.as_ref().map_or("", CanonicalJson::text);
-        let key = || {
-            CacheKey::of([&b"edges"[..], component.bytes(), address.as_bytes(), desired.as_bytes()])
-        };
+        let key = || CacheKey::of(&("edges", module.digest(), &peer.id, &peer.desired));
         let cache = if self.members[&peer.id].is_sensitive { None } else { cache };
         let cache = cache.map(|cache| (cache, key()));
         if let Some((cache, key)) = cache
@@ -191,10 +187,10 @@ impl Relations {
     fn answer_digest(&self, query: &PeerQuery) -> Option<[u64; 2]> {
         let digest = |peer: &Peer| {
             let member = &self.members[&peer.id];
-            (!member.is_sensitive).then(|| member.digest.get_or_init(|| peer_digest(peer)).bytes())
+            (!member.is_sensitive).then(|| member.digest.get_or_init(|| peer_digest(peer)))
         };
         let digests: Option<Vec<_>> = self.peers.select(query).into_iter().map(digest).collect();
-        Some(CacheKey::of(digests?).short())
+        Some(CacheKey::of(&digests?).short())
     }
 
     /// Checks the edges of one resource. Returns each with the module's advice for avoiding it.
@@ -251,9 +247,7 @@ fn member(resource: &Resource) -> EdgeTarget {
 }
 
 fn peer_digest(Peer { id, desired, claims, effects, affected_paths }: &Peer) -> CacheKey {
-    let rest = serde_json::to_vec(&(id, claims, effects, affected_paths));
-    let desired = desired.as_ref().map_or("", CanonicalJson::text);
-    CacheKey::of([desired.as_bytes(), &rest.expect("a footprint is plain data")])
+    CacheKey::of(&(id, desired, claims, effects, affected_paths))
 }
 
 fn peer(resource: &Resource) -> Peer {

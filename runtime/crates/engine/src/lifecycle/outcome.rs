@@ -130,7 +130,7 @@ mod tests {
             selectors: Selectors::default(),
             has_providers: false,
             holds_data: false,
-            rights: Vec::new(),
+            rights: Box::default(),
         }
     }
 

@@ -40,7 +40,7 @@ fn description(attributes: Vec<Attribute>) -> Description {
         selectors: Selectors::default(),
         has_providers: false,
         holds_data: false,
-        rights: Vec::new(),
+        rights: Box::default(),
     }
 }
 

@@ -72,9 +72,15 @@ fn check_state(
     // The key is all that is compared below. An entry says that the module has agreed with it.
     let key = || {
         let Resource { claims, effects, affected_paths, .. } = resource;
-        let stated = serde_json::to_vec(&(claims, effects, affected_paths, semantics));
-        let stated = stated.expect("a catalog is plain data");
-        CacheKey::of([&b"agrees"[..], module.digest().bytes(), desired.text().as_bytes(), &stated])
+        CacheKey::of(&(
+            "agrees",
+            module.digest(),
+            desired,
+            claims,
+            effects,
+            affected_paths,
+            semantics,
+        ))
     };
     let cache = if semantics.sensitive { None } else { cache.map(|cache| (cache, key())) };
     if cache.is_none_or(|(cache, key)| cache.get(&key).is_none()) {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use host_base::assets::AssetSource;
 use host_functions::{HostContext, Node};
@@ -10,15 +10,14 @@ use runtime_engine::{Attempt, AttemptError, LifecycleContext};
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_model::properties::Properties;
-use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
+use runtime_model::report::{Outcome, ResourceReport, RunMode};
 use runtime_model::saved_plan::Premises;
 use runtime_policy::Refusal;
-use runtime_state::journal::{IntendedState, JournalError, JournalHandle, ResourceRecord};
+use runtime_state::journal::{JournalError, JournalHandle};
 use serde_json::Value as Json;
 
 use super::approval::PlanApproval;
 use super::preview::PlannedFiles;
-use super::recover::UnresolvedIntent;
 use super::resource::TurnResult;
 use super::secret_fingerprints::SecretFingerprints;
 use super::shared_actions::SharedActions;
@@ -42,35 +41,17 @@ pub struct WalkState {
     pub fingerprints: SecretFingerprints,
     /// Journal for the intents; `None` in a dry run (noop).
     pub journal: Option<JournalHandle>,
-    /// State that earlier runs recorded.
-    pub recorded: BTreeMap<ResourceId, ResourceRecord>,
-    /// Parts of files that any resource of the owner has added, such as SSH keys. Empty in a dry
-    /// run.
+    pub rows: Vec<super::Row>,
+    /// Parts of files that any resource of the owner has added, such as SSH keys.
     pub created_parts: BTreeSet<Claim>,
-    /// Resources whose interrupted change is not recovered yet, and the reason.
-    pub unresolved: BTreeMap<ResourceId, UnresolvedIntent>,
-    /// Resources whose last change failed, and is not recovered yet. Empty in an apply, which
-    /// recovers them first.
-    pub failed: BTreeSet<ResourceId>,
     /// Paths of the resources that are no longer declared, with those that runs have created for
     /// them.
     pub removed_paths: BTreeSet<Vec<u8>>,
-    /// Resources whose object the last apply has failed to delete, with the reason. Empty in an
-    /// apply.
-    pub failed_deletions: BTreeMap<ResourceId, String>,
-    /// Deletions that must wait, each with the stuck resource that has required its object.
-    pub needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
-    /// Deletions whose files only runs have changed.
-    pub untouched: BTreeSet<ResourceId>,
     /// Files whose content a resource of this run has changed, or would change.
     pub written_files: Mutex<BTreeSet<runtime_model::key::Key>>,
     pub modules: BTreeMap<runtime_model::ids::TypeName, runtime_engine::Module>,
     /// Units that a resource starts or stops itself.
     pub controlled_units: BTreeSet<String>,
-    /// Resources whose record this version of their module cannot read, and the reason.
-    pub incompatible: BTreeMap<ResourceId, String>,
-    /// Resources whose last creation was interrupted. Their objects may exist without a record.
-    pub interrupted_creations: BTreeMap<ResourceId, IntendedState>,
     /// Resources by type, to find conflicts within a type.
     pub groups: TypeGroups,
     /// Outputs of resources, for the resources that read them.
@@ -78,15 +59,10 @@ pub struct WalkState {
     /// Planned files of the resources that have not ended yet.
     pub preview: PlannedFiles,
     pub subscriptions: Subscriptions,
-    /// Units of the services that subscribe to each resource.
-    pub subscribed_units: BTreeMap<ResourceId, BTreeSet<String>>,
-    /// Resources that each resource requires, for those whose object is deleted once they are no
-    /// longer declared.
-    pub requirements: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
     /// True if a person applies a manifest that an agent will revert.
     pub is_hotfix: bool,
-    /// Resources whose change needs a reboot.
-    pub rebooting: BTreeSet<ResourceId>,
+    /// False for another root than `/`, which needs no reboot.
+    pub is_for_system: bool,
     /// Shared actions that the run has performed.
     pub shared_actions: SharedActions,
     /// Saved plan that limits the run to its changes.
@@ -105,8 +81,6 @@ pub struct WalkState {
     pub traces: Traces,
     /// True if files are read even if they have not changed since the last run.
     pub full: bool,
-    /// Time that recovery used of each resource's deadline.
-    pub recovery_time: BTreeMap<ResourceId, Duration>,
 }
 
 impl WalkState {
@@ -132,26 +106,10 @@ impl WalkState {
         Properties::of(resource, self.modules[&resource.id.type_name].description())
     }
 
-    /// Returns the report of a resource that an interrupted change blocks, or `None` if there is no
-    /// such change.
-    pub(super) fn unresolved_report(&self, id: &ResourceId) -> Option<Box<ResourceReport>> {
-        let reason = format!(
-            "an interrupted change is not recovered yet: {}",
-            self.unresolved.get(id)?.reason
-        );
-        let report = ResourceReport::untouched(id.clone());
-        Some(Box::new(ResourceReport {
-            outcome: Outcome::Unresolved,
-            action: Action::Skip,
-            reason: Some(reason),
-            ..report
-        }))
-    }
-
     /// Publishes the outputs of an ended resource: those of this run, or else the recorded ones. A
     /// failed resource publishes nothing, because the resources that read it never start. Returns
     /// the report without known secrets.
-    pub(super) fn note_outputs(&self, ended: TurnResult) -> ResourceReport {
+    pub(super) fn note_outputs(&self, index: usize, ended: TurnResult) -> ResourceReport {
         let TurnResult { mut report, outputs, .. } = ended;
         let secrets = self.node.known_secrets();
         if !secrets.is_empty() {
@@ -166,8 +124,7 @@ impl WalkState {
         if module.is_some_and(|module| module.description().outputs.is_empty()) {
             return report;
         }
-        let recorded =
-            || self.recorded.get(&report.id).and_then(|recorded| recorded.outputs.clone());
+        let recorded = || self.rows[index].record.as_ref()?.outputs.clone();
         let known =
             |outputs: Option<Json>, without| outputs.map_or(without, AvailableOutputs::Known);
         let available = match report.outcome {
@@ -185,20 +142,14 @@ impl WalkState {
 
     /// Asks for the reboot that a resource needs. It comes before the change, so that a crash cannot
     /// lose it.
-    pub(super) fn request_reboot(&self, id: &ResourceId, module_needs_it: bool) {
+    pub(super) fn request_reboot(&self, resolved: &ResolvedResource, module_needs_it: bool) {
         // The report of this run asks for the reboot in any case.
-        if (self.rebooting.contains(id) || (module_needs_it && !self.node.is_image()))
+        if ((resolved.resource().needs_reboot && self.is_for_system)
+            || (module_needs_it && !self.node.is_image()))
             && let Err(error) = host_drivers::reboot::request()
         {
             tracing::warn!(%error, "cannot note the reboot for later runs");
         }
-    }
-
-    /// Returns the time from which the resource's deadline counts: now, less the time that recovery
-    /// used.
-    pub(super) fn started(&self, id: &ResourceId) -> Instant {
-        let now = Instant::now();
-        self.recovery_time.get(id).and_then(|spent| now.checked_sub(*spent)).unwrap_or(now)
     }
 
     /// Returns the host context of a new instance, for an attempt that began at `started`.

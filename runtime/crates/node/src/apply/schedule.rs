@@ -1,10 +1,8 @@
 //! Decides which resource may start next, from the graph and the outcomes so far. Has no side
 //! effects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use runtime_model::catalog::Catalog;
-use runtime_model::ids::ResourceId;
 use runtime_model::report::Outcome;
 
 /// Schedule of one run. An index is the position of a resource in the catalog.
@@ -28,32 +26,16 @@ pub(super) struct UnmetResource {
 }
 
 impl Schedule {
-    /// Creates the schedule of a catalog. Admission guarantees that its edges name its own
-    /// resources and have no cycle.
-    pub(super) fn new(catalog: &Catalog) -> Self {
-        let count = catalog.resources.len();
-        let indices: BTreeMap<&ResourceId, usize> = catalog
-            .resources
-            .iter()
-            .enumerate()
-            .map(|(index, resource)| (&resource.id, index))
-            .collect();
-        let pairs: BTreeSet<(usize, usize)> = catalog
-            .edges
-            .iter()
-            .map(|edge| (indices[&edge.prerequisite], indices[&edge.dependent]))
-            .collect();
-        let mut waiting = vec![0_usize; count];
-        let mut dependents = vec![Vec::new(); count];
-        for (prerequisite, dependent) in pairs {
-            waiting[dependent] += 1;
-            dependents[prerequisite].push(dependent);
+    /// Admission guarantees that the edges have no cycle.
+    pub(super) fn new(rows: &[super::Row]) -> Self {
+        let mut dependents = vec![Vec::new(); rows.len()];
+        for (index, row) in rows.iter().enumerate() {
+            row.prerequisites.iter().for_each(|first| dependents[*first].push(index));
         }
-        let ready = (0..count).filter(|index| waiting[*index] == 0).collect();
         Self {
-            pending_prerequisites: waiting.into_iter().map(Some).collect(),
+            pending_prerequisites: rows.iter().map(|row| Some(row.prerequisites.len())).collect(),
             dependents,
-            ready,
+            ready: (0..rows.len()).filter(|index| rows[*index].prerequisites.is_empty()).collect(),
             ended_count: 0,
         }
     }
@@ -64,6 +46,10 @@ impl Schedule {
         let next = self.ready.iter().copied().find(|index| is_free(*index))?;
         self.ready.remove(&next);
         Some(next)
+    }
+
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
     }
 
     /// Returns the resources that must end before the one at `index`, directly or through others.
@@ -135,86 +121,22 @@ impl Schedule {
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::canonical::CanonicalJson;
-    use runtime_model::catalog::{
-        CATALOG_VERSION, CatalogState, Edge, EdgeReason, LANGUAGE_VERSION, Resource, Semantics,
-        SourcePosition,
-    };
-
     use super::*;
+    use crate::apply::Row;
 
-    fn catalog(names: &[&str], edges: &[(&str, &str)]) -> Catalog {
-        let id = |name: &str| format!("thing.{name}").parse::<ResourceId>().unwrap();
-        let semantics = Semantics {
-            access: None,
-            command_effect: None,
-            may_end_login: false,
-            capabilities: vec![],
-            assets: vec![],
-            sensitive: false,
-            accepts_refresh: false,
-            needs: Default::default(),
-            timeout_ms: 1,
-            prerequisites: vec![],
-            programs: Vec::new(),
-            uses: Vec::new(),
-        };
-        let resource = |name: &&str| Resource {
-            id: id(name),
-            source: SourcePosition { file: "m".into(), line: 1, column: 1 },
-            claims: vec![],
-            effects: vec![],
-            affected_paths: vec![],
-            timeout_ms: None,
-            control: None,
-            health: Vec::new(),
-            forbids_replacement: false,
-            adopts: false,
-            needs: Default::default(),
-            state: CatalogState::Compiled {
-                desired: CanonicalJson::new(&serde_json::Value::Null).unwrap(),
-                semantics: semantics.clone(),
-            },
-            providers: None,
-            removed: Default::default(),
-            needs_reboot: false,
-            tags: Default::default(),
-            duplicates: Default::default(),
-            is_removal: false,
-        };
-        Catalog {
-            catalog_version: CATALOG_VERSION,
-            has_rollout: false,
-            skipped_roles: Vec::new(),
-            systems: Default::default(),
-            language_version: LANGUAGE_VERSION,
-            owner: "m".parse().unwrap(),
-            serial: 0,
-            audience: vec![],
-            host: None,
-            target_facts: BTreeMap::new(),
-            providers: BTreeMap::new(),
-            modules: BTreeMap::new(),
-            assets: BTreeMap::new(),
-            secrets: Vec::new(),
-            node_secrets: Vec::new(),
-            resources: names.iter().map(resource).collect(),
-            edges: edges
-                .iter()
-                .map(|(a, b)| Edge {
-                    prerequisite: id(a),
-                    dependent: id(b),
-                    reason: EdgeReason::Require,
-                    source: SourcePosition { file: "m".into(), line: 1, column: 1 },
-                })
-                .collect(),
+    fn rows(names: &[&str], edges: &[(&str, &str)]) -> Vec<Row> {
+        let position = |name| names.iter().position(|other| other == name).unwrap();
+        let mut rows = Vec::from_iter(names.iter().map(|_| Row::default()));
+        for (first, then) in edges {
+            rows[position(then)].prerequisites.push(position(first));
         }
+        rows
     }
 
     #[test]
     fn resources_start_after_prerequisites() {
         let mut schedule =
-            Schedule::new(&catalog(&["a", "b", "c"], &[("a", "c"), ("b", "c"), ("a", "c")]));
+            Schedule::new(&rows(&["a", "b", "c"], &[("a", "c"), ("b", "c"), ("a", "c")]));
         assert_eq!(
             (schedule.next(|_| true), schedule.next(|_| true), schedule.next(|_| true)),
             (Some(0), Some(1), None)
@@ -230,8 +152,7 @@ mod tests {
 
     #[test]
     fn failure_ends_only_dependents() {
-        let mut schedule =
-            Schedule::new(&catalog(&["a", "b", "c", "d"], &[("a", "b"), ("b", "c")]));
+        let mut schedule = Schedule::new(&rows(&["a", "b", "c", "d"], &[("a", "b"), ("b", "c")]));
         assert_eq!((schedule.next(|_| true), schedule.next(|_| true)), (Some(0), Some(3)));
         let unmet = schedule.end(0, Outcome::Failed);
         let blocked: Vec<_> = unmet.iter().map(|u| (u.index, u.prerequisite, u.outcome)).collect();
@@ -243,7 +164,7 @@ mod tests {
 
     #[test]
     fn dependent_of_failed_resource_ends_once() {
-        let mut schedule = Schedule::new(&catalog(&["a", "b", "c"], &[("a", "c"), ("b", "c")]));
+        let mut schedule = Schedule::new(&rows(&["a", "b", "c"], &[("a", "c"), ("b", "c")]));
         schedule.next(|_| true);
         schedule.next(|_| true);
         assert_eq!(schedule.end(0, Outcome::Failed).len(), 1);
@@ -255,7 +176,7 @@ mod tests {
 
     #[test]
     fn abandon_returns_unstarted_resources() {
-        let mut schedule = Schedule::new(&catalog(&["a", "b", "c"], &[("a", "c")]));
+        let mut schedule = Schedule::new(&rows(&["a", "b", "c"], &[("a", "c")]));
         assert_eq!(schedule.next(|_| true), Some(0));
         assert_eq!(schedule.abandon(), [1, 2]);
         schedule.end(0, Outcome::Failed);

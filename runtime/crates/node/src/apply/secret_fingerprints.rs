@@ -16,7 +16,7 @@ pub struct SecretFingerprints {
 
 impl SecretFingerprints {
     /// Returns the fingerprint of the secrets that `resolved` uses, or `None` if it uses none.
-    pub(super) fn of(&self, resolved: &ResolvedResource) -> Option<String> {
+    pub(crate) fn of(&self, resolved: &ResolvedResource) -> Option<String> {
         if resolved.secrets.is_empty() {
             return None;
         }

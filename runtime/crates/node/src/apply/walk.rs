@@ -70,10 +70,11 @@ pub fn walk(
     let foreign = (0..count).filter(|index| is_foreign(&plan.resources[*index])).collect();
     let walk = Walk {
         run,
-        schedule: Schedule::new(catalog),
+        schedule: Schedule::new(&run.rows),
         planned: plan.resources.into_iter().map(Some).collect(),
         reports: vec![None; count],
         active_count: 0,
+        idle_count: 0,
         objects_being_edited: BTreeSet::new(),
         editors,
         runs_command: false,
@@ -107,17 +108,14 @@ pub fn walk(
 /// Registers with the host what resources with providers may change, because a package manager can
 /// change several of them at once.
 fn register_providers(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog) {
-    let resolved = plan.resources.iter().filter_map(|planned| match planned {
-        NodeResource::Resolved(resolved) => Some((resolved.id(), resolved.provider.as_ref()?)),
-        NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
-    });
-    let providers: BTreeMap<_, _> = resolved.collect();
-    let mut requires: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    for edge in catalog.edges.iter().filter(|edge| providers.contains_key(&edge.dependent)) {
-        requires.entry(&edge.dependent).or_default().push(edge.prerequisite.to_string());
-    }
-    for (id, provider) in providers {
-        run.node.declare(provider.permissions().clone(), requires.remove(id).unwrap_or_default());
+    for (planned, row) in plan.resources.iter().zip(&run.rows) {
+        if let NodeResource::Resolved(resolved) = planned
+            && let Some(provider) = &resolved.provider
+        {
+            let required =
+                row.prerequisites.iter().map(|index| catalog.resources[*index].id.to_string());
+            run.node.declare(provider.permissions().clone(), required);
+        }
     }
 }
 
@@ -152,13 +150,19 @@ impl<'a> SharedWalk<'a> {
         let mut walk = self.lock();
         loop {
             if let Some(next) = walk.next() {
+                // Each worker that finds a resource wakes the next, so none wakes up for nothing.
+                if walk.idle_count > 0 && walk.schedule.has_ready() {
+                    self.resource_ended.notify_one();
+                }
                 return Some(next);
             }
             if walk.active_count == 0 {
                 self.resource_ended.notify_all();
                 return None;
             }
+            walk.idle_count += 1;
             walk = self.resource_ended.wait(walk).unwrap_or_else(PoisonError::into_inner);
+            walk.idle_count -= 1;
         }
     }
 
@@ -193,7 +197,10 @@ impl Drop for ActiveJob<'_, '_> {
             Some(ended) => walk.finish(self.job.index, ended),
             None => walk.stop(),
         }
-        self.shared.resource_ended.notify_all();
+        // This worker may lose its permit, or have panicked, so another one looks too.
+        if walk.idle_count > 0 {
+            self.shared.resource_ended.notify_one();
+        }
     }
 }
 
@@ -310,6 +317,8 @@ struct Walk<'a> {
     reports: Vec<Option<ResourceReport>>,
     /// Number of resources in progress.
     active_count: usize,
+    /// Number of workers that wait for a resource.
+    idle_count: usize,
     /// Files of which resources in progress change a part.
     objects_being_edited: BTreeSet<&'a Key>,
     editors: BTreeMap<&'a Key, FileEditors>,
@@ -357,7 +366,8 @@ impl Walk<'_> {
                         report.refresh = self.run.subscriptions.owed_refresh(&report.id);
                     }
                     // An unsettled operation takes precedence over the result of the resolution.
-                    let report = self.run.unresolved_report(&report.id).unwrap_or(report);
+                    let report =
+                        self.run.rows[index].unresolved_report(&report.id).unwrap_or(report);
                     self.finish(
                         index,
                         Ok(TurnResult { report: *report, outputs: None, has_obstacle: false }),
@@ -470,7 +480,7 @@ impl Walk<'_> {
                     // No later change of this run can bring what the resource lacks.
                     verdict::fail_unplanned(&mut ended.report);
                 }
-                let report = self.run.note_outputs(ended);
+                let report = self.run.note_outputs(index, ended);
                 let outcome = report.outcome;
                 self.changed_count += usize::from(outcome == Outcome::Changed);
                 if matches!(outcome, Outcome::Changed | Outcome::WouldChange) {

@@ -6,7 +6,6 @@ use host_access::PATH;
 use runtime_model::catalog::{Catalog, Claim, CommandEffect, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_state::journal::{Removal, ResourceRecord};
-use runtime_state::{StateView, StoreError};
 
 fn effect_of(resource: &Resource) -> Option<&CommandEffect> {
     resource.state.semantics()?.command_effect.as_deref()
@@ -17,13 +16,14 @@ pub(crate) fn has_undo(removal: &Removal) -> bool {
 }
 
 /// Returns true if the catalog has a command without a record.
-pub(super) fn has_new_command(view: &StateView, catalog: &Catalog) -> Result<bool, StoreError> {
-    for resource in catalog.resources.iter().filter(|resource| effect_of(resource).is_some()) {
-        if view.recorded(&catalog.owner, &resource.id)?.is_none() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+pub(super) fn has_new_command(
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
+    catalog: &Catalog,
+) -> bool {
+    catalog
+        .resources
+        .iter()
+        .any(|resource| effect_of(resource).is_some() && !recorded.contains_key(&resource.id))
 }
 
 /// Returns the undeclared commands that a new resource declares again, each with its new address.

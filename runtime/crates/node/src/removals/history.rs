@@ -1,6 +1,6 @@
 //! What earlier runs have left on record about the objects of a manifest.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
 
 use host_access::PATH;
@@ -116,22 +116,19 @@ pub(super) fn claims_by_holder(
 
 /// Returns the claims of each resource that holds one which the catalog no longer gives it. Only
 /// these resources can have left an object behind.
-pub(crate) fn outdated_claims(view: &StateView, catalog: &Catalog) -> Result<ClaimsOf, NodeError> {
-    let declared: HashMap<_, _> =
-        catalog.resources.iter().map(|resource| (&resource.id, resource)).collect();
-    let is_outdated = |ClaimHolding { held, .. }: &ClaimHolding| {
-        let resource = declared.get(&held.resource);
-        !resource.is_some_and(|resource| resource.all_claims().any(|claim| *claim == held.claim))
-    };
-    let holdings = view.holdings(Some(&catalog.owner), None)?;
-    let by_resource = holdings.chunk_by(|left, right| left.held.resource == right.held.resource);
-    let claims = |all: &[ClaimHolding]| {
-        (
-            all[0].held.resource.clone(),
-            all.iter().map(|holding| holding.held.claim.clone()).collect(),
-        )
-    };
-    Ok(by_resource.filter(|all| all.iter().any(is_outdated)).map(claims).collect())
+pub(crate) fn outdated_claims(
+    view: &StateView,
+    catalog: &Catalog,
+    as_in_catalog: &HashSet<String>,
+) -> Result<ClaimsOf, NodeError> {
+    let mut outdated = view.claims_except(&catalog.owner, as_in_catalog)?;
+    for resource in &catalog.resources {
+        let is_declared = |held: &Claim| resource.all_claims().any(|claim| claim == held);
+        if outdated.get(&resource.id).is_some_and(|held| held.iter().all(is_declared)) {
+            outdated.remove(&resource.id);
+        }
+    }
+    Ok(outdated)
 }
 
 /// Returns the claim of a resource on its own object. A user, for example, also claims its home

@@ -46,6 +46,7 @@ pub(crate) use self::secrets::SecretSources;
 use crate::admission::{
     AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules,
 };
+use crate::apply::Row;
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
 use crate::error::NodeError;
@@ -606,23 +607,23 @@ fn add_to_catalog(
 
 /// Returns the paths of the resources that delete an object, with those that runs have created for
 /// them.
-pub(crate) fn removed_paths(
-    catalog: &Catalog,
-    recorded: &BTreeMap<ResourceId, ResourceRecord>,
-) -> BTreeSet<Vec<u8>> {
-    let of_resource = |resource: &Resource| {
+pub(crate) fn removed_paths(catalog: &Catalog, rows: &[Row]) -> BTreeSet<Vec<u8>> {
+    let of_resource = |(resource, row): (&Resource, &Row)| {
         let whole = resource
             .claims
             .iter()
             .filter(|claim| claim.domain == PATH && claim.qualifier.is_empty())
             .map(|claim| &claim.key);
-        let created = recorded
-            .get(&resource.id)
-            .into_iter()
-            .flat_map(|recorded| &recorded.removal.created_paths);
+        let created = row.record.iter().flat_map(|record| &record.removal.created_paths);
         whole.chain(created).map(|path| path.0.clone()).collect::<Vec<_>>()
     };
-    catalog.resources.iter().filter(|resource| resource.is_removal).flat_map(of_resource).collect()
+    catalog
+        .resources
+        .iter()
+        .zip(rows)
+        .filter(|(resource, _)| resource.is_removal)
+        .flat_map(of_resource)
+        .collect()
 }
 
 /// Returns the units that a resource of the catalog claims, if any resource deletes an object.
@@ -668,18 +669,13 @@ fn separate_old_objects(
         noted: left_to_rules,
         ..KeptObjects::default()
     };
-    rename(recorded, &kept_objects.old.moved);
+    record_old_objects(recorded, &kept_objects.old);
     rename(own, &kept_objects.old.moved);
     let old_addresses: BTreeMap<_, _> =
         kept_objects.old.moved.iter().map(|(id, old)| (id, old)).collect();
     for resource in &admitted.catalog.resources {
         if let Some(claims) = old_addresses.get(&resource.id).and_then(|old| own.get_mut(*old)) {
             claims.retain(|claim| !resource.all_claims().any(|other| other.overlaps(claim)));
-        }
-    }
-    for (id, old) in &kept_objects.old.moved {
-        if let Some(recorded) = recorded.get_mut(old) {
-            recorded.removal.successor = Some(id.clone());
         }
     }
     kept_objects.noted.extend(kept_objects.old.moved.iter().map(|(id, _)| id.clone()));
@@ -689,9 +685,22 @@ fn separate_old_objects(
             kept_objects.noted.insert(part.of.clone());
         }
         own.insert(part.id.clone(), part.claims.clone());
-        recorded.insert(part.id.clone(), part.recorded.clone());
     }
     kept_objects
+}
+
+/// Gives each old object its record, under an address of its own.
+pub(crate) fn record_old_objects(
+    recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
+    old: &OldObjects,
+) {
+    for (id, _) in &old.moved {
+        if let Some(record) = recorded.get_mut(id) {
+            record.removal.successor = Some(id.clone());
+        }
+    }
+    rename(recorded, &old.moved);
+    recorded.extend(old.parts.iter().map(|part| (part.id.clone(), part.recorded.clone())));
 }
 
 /// Gives entries a new address, all at once, since two may swap theirs.
@@ -702,26 +711,23 @@ pub(crate) fn rename<T>(entries: &mut BTreeMap<ResourceId, T>, moved: &[(Resourc
 }
 
 /// Returns the records that pass to another address, because another resource of their type
-/// declares the object now. Those in `moved` have the address for an old object by then.
+/// declares the object now. Moved resources have the address for an old object by then.
 pub(crate) fn renamed_records(
     view: &StateView,
     admitted: &AdmittedBundle,
     kept: &KeptObjects,
-    moved: &[(ResourceId, ResourceId)],
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
 ) -> Result<Vec<(ResourceId, ResourceId)>, NodeError> {
-    if kept.outdated.is_empty() && !commands::has_new_command(view, &admitted.catalog)? {
+    if kept.outdated.is_empty() && !commands::has_new_command(recorded, &admitted.catalog) {
         return Ok(Vec::new());
     }
-    let recorded = view.recorded_of(&admitted.catalog.owner)?;
+
     let (own, _) = claims_by_holder(view, &admitted.catalog.owner)?;
     let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;
     let mut renamed =
         heirs(admitted, &own, |id| recorded.contains_key(id) || interrupted.contains_key(id));
-    rename(&mut renamed, moved);
-    Ok(renamed
-        .into_iter()
-        .chain(commands::renamed_commands(&admitted.catalog, &recorded))
-        .collect())
+    rename(&mut renamed, &kept.old.moved);
+    Ok(renamed.into_iter().chain(commands::renamed_commands(&admitted.catalog, recorded)).collect())
 }
 
 /// Returns a claim of the kind that names the object, but on something that the deletion does not

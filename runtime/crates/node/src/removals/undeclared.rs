@@ -7,7 +7,7 @@ use host_access::PATH;
 use runtime_model::catalog::{Catalog, CatalogState, Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Note, NoteKind, Outcome, ResourceReport, Severity};
-use runtime_state::journal::{CloseReason, ObligationStatus, OpenObligation, ResourceRecord};
+use runtime_state::journal::{CloseReason, ObligationStatus};
 use runtime_state::{StateView, Store};
 
 use crate::admission::AdmittedBundle;
@@ -20,34 +20,22 @@ use crate::removals::old_objects::content_claims;
 /// Maximum number of resources that have their own note.
 const MAX_INDIVIDUAL_NOTES: usize = 20;
 
-/// Returns the open refreshes. Closes those whose subscriber is no longer declared.
-pub(crate) fn open_obligations(
-    store: &mut Store,
-    admitted: &AdmittedBundle,
-) -> Result<Vec<OpenObligation>, NodeError> {
-    let declared = LazyCell::new(|| declared_ids(admitted));
-    let open = store.view().open_obligations(&admitted.catalog.owner)?;
-    let (open, gone): (Vec<_>, Vec<_>) =
-        open.into_iter().partition(|owed| declared.contains(&owed.subscriber));
-    for orphan in gone.iter().filter(|orphan| orphan.status == ObligationStatus::Owed) {
-        store.close_obligation(orphan.obligation, CloseReason::Orphaned, None)?;
-    }
-    Ok(open)
-}
-
-/// Deletes the records of resources that are no longer declared, except those in `retained`.
+/// Deletes the records in `gone`, and closes the refreshes whose subscriber is no longer declared.
 pub(crate) fn forget(
     store: &mut Store,
     admitted: &AdmittedBundle,
-    recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
-    retained: &BTreeSet<ResourceId>,
+    gone: &[ResourceId],
 ) -> Result<(), NodeError> {
-    let mut declared = declared_ids(admitted);
-    declared.0.extend(retained);
-    let gone: Vec<ResourceId> =
-        recorded.keys().filter(|id| !declared.contains(id)).cloned().collect();
-    recorded.retain(|id, _| !gone.contains(id));
-    if gone.is_empty() { Ok(()) } else { Ok(store.forget(&admitted.catalog.owner, &gone)?) }
+    if !gone.is_empty() {
+        store.forget(&admitted.catalog.owner, gone)?;
+    }
+    let declared = LazyCell::new(|| declared_ids(admitted));
+    for open in store.view().open_obligations(&admitted.catalog.owner)? {
+        if open.status == ObligationStatus::Owed && !declared.contains(&open.subscriber) {
+            store.close_obligation(open.obligation, CloseReason::Orphaned, None)?;
+        }
+    }
+    Ok(())
 }
 
 /// The addresses that a manifest still has, whether or not this run applies them.

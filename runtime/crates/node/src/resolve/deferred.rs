@@ -19,7 +19,7 @@ use super::sources::ResolveInputs;
 /// A resource that waits for outputs. Its claims, effects and order come from the catalog.
 pub struct DeferredResource {
     pub id: ResourceId,
-    index: usize,
+    pub index: usize,
     resolver: Arc<Resolver>,
 }
 

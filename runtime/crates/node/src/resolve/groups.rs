@@ -1,6 +1,7 @@
 //! Asks modules for what a single desired state does not show: claims that depend on the node, and
 //! conflicts within a type. This happens before the first check, and again before each change.
 
+use std::collections::HashMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -35,7 +36,7 @@ type SharedMembers = Arc<GroupMembers>;
 struct GroupMembers {
     /// Desired states, sorted by address.
     declared: Vec<(ResourceId, CanonicalJson)>,
-    deadlines: BTreeMap<ResourceId, Duration>,
+    deadlines: HashMap<ResourceId, Duration>,
 }
 
 impl GroupMembers {

@@ -34,7 +34,7 @@ use crate::admission::{AdmittedModule, AdmittedProvider};
 pub struct ResolvedResource {
     catalog: Arc<Catalog>,
     /// Index in the catalog.
-    index: usize,
+    pub index: usize,
     /// Resource that is not in the catalog, because it deletes the object of one that is.
     removal: Option<Box<Resource>>,
     admitted: AdmittedModule,
@@ -94,6 +94,10 @@ impl ResolvedResource {
         };
         resolved.note_slots();
         resolved
+    }
+
+    pub fn catalog(&self) -> &Catalog {
+        &self.catalog
     }
 
     /// Returns all other resources that the manifest declares.

@@ -238,7 +238,9 @@ pub(crate) fn complete_interrupted(session: &mut Session<'_>) -> Result<Option<R
 pub(crate) fn refuse_interrupted(request: &NodeRequest) -> Result<(), NodeError> {
     let interrupted =
         UndoLogs::of(&request.state_dir)?.list().into_iter().find(StoredLog::is_interrupted_undo);
-    interrupted.and_then(|log| log.header.undo).map_or(Ok(()), |undo| Err(interrupted(&undo.of)))
+    interrupted
+        .and_then(|log| log.header.undo)
+        .map_or(Ok(()), |undo| Err(interrupted_error(&undo.of)))
 }
 
 /// Erases all logs with their old contents, and returns the number of applies among them.
@@ -444,7 +446,7 @@ impl<'l> Selection<'l> {
         if let (Some(undo), Some(run)) = (unfinished, &what.run)
             && !undo.of.as_str().starts_with(run)
         {
-            return Err(interrupted(&undo.of));
+            return Err(interrupted_error(&undo.of));
         }
         let target = match unfinished.map(|undo| undo.of.as_str()).or(what.run.as_deref()) {
             None => logs
@@ -680,7 +682,7 @@ fn nothing_to_undo() -> NodeError {
         .into()
 }
 
-fn interrupted(run: &RunId) -> NodeError {
+fn interrupted_error(run: &RunId) -> NodeError {
     ErrorKind::Unresolved
         .error(format!(
             "the undo of run {run} was interrupted, so the node is partly in its earlier state"

@@ -80,6 +80,7 @@ fn admission(run: &runtime_model::ids::RunId) -> Admission {
             resource: "file.a".parse().unwrap(),
             claims: Vec::new(),
             declared: None,
+            digest: None,
         }],
         skipped: Vec::new(),
     }

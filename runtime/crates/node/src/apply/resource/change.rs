@@ -46,13 +46,13 @@ impl ResourceTurn<'_> {
         // Read before the change, which can only handle the refreshes that are owed by then.
         let owed = self.owed_refreshes().await?;
         let operation = IntentOperation::Converge(journal_action(self.report.action));
-        self.run.request_reboot(&self.report.id, self.needs_reboot);
+        self.run.request_reboot(self.resolved, self.needs_reboot);
         let token = self.run.journal().intend(self.new_intent(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted
         // change.
         open_gate(attempt.host(), &token);
-        for unit in self.run.subscribed_units.get(self.resolved.id()).into_iter().flatten() {
+        for unit in &self.row.subscribed_units {
             attempt.host().record_subscriber(unit);
         }
         let result = self.apply_and_verify(attempt, &reason).await;

@@ -167,7 +167,7 @@ impl ResourceTurn<'_> {
             && !self.is_replacement
             && !self.recorded().is_some_and(|recorded| recorded.converged);
         let intended =
-            self.run.interrupted_creations.get(self.resolved.id()).filter(|creation| {
+            self.row.interrupted_creation.as_ref().filter(|creation| {
                 is_open && creation.is_lost && creation.schema_version == version
             });
         let Some(intended) = intended else { return Ok(()) };

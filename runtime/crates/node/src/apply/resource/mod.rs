@@ -57,7 +57,8 @@ pub(super) async fn process(
     if let Some(report) = super::rehearsal::decided_report(resolved) {
         return Ok(TurnResult { report, outputs: None, has_obstacle: false });
     }
-    let mut turn = ResourceTurn::new(run, resolved, run.started(resolved.id()));
+    let with_recovery = started.checked_sub(run.rows[resolved.index].recovery_time);
+    let mut turn = ResourceTurn::new(run, resolved, with_recovery.unwrap_or(started));
     turn.converge().await?;
     turn.trace_next_check().await;
     turn.note_replacement();
@@ -89,7 +90,7 @@ pub(super) async fn process_deferred(
 ) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
     // An unsettled change blocks the resource, regardless of its new desired state.
-    let resolved = match run.unresolved_report(&deferred.id) {
+    let resolved = match run.rows[deferred.index].unresolved_report(&deferred.id) {
         Some(report) => Err(report),
         None => deferred.resolve().await,
     };
@@ -157,6 +158,7 @@ fn elapsed_microseconds(since: Instant) -> u64 {
 struct ResourceTurn<'a> {
     run: &'a Arc<WalkState>,
     resolved: &'a ResolvedResource,
+    row: &'a super::Row,
     /// State that an earlier run has left.
     recorded: Option<Cow<'a, ResourceRecord>>,
     /// Start of the deadline.
@@ -213,7 +215,8 @@ impl<'a> ResourceTurn<'a> {
         Self {
             run,
             resolved,
-            recorded: run.recorded.get(resolved.id()).map(Cow::Borrowed),
+            row: &run.rows[resolved.index],
+            recorded: run.rows[resolved.index].record.as_ref().map(Cow::Borrowed),
             started,
             last_check_tick: 0,
             requested_actions: Vec::new(),
@@ -239,7 +242,7 @@ impl<'a> ResourceTurn<'a> {
     }
 
     async fn converge(&mut self) -> Result<(), JournalError> {
-        if let Some(report) = self.run.unresolved_report(self.resolved.id()) {
+        if let Some(report) = self.row.unresolved_report(self.resolved.id()) {
             self.report = *report;
             return Ok(());
         }
@@ -248,7 +251,7 @@ impl<'a> ResourceTurn<'a> {
             return Ok(());
         }
         self.report.limits = Some(self.resolved.reported_limits());
-        if let Some(why) = self.run.incompatible.get(self.resolved.id()) {
+        if let Some(why) = &self.row.incompatibility {
             self.fail(self.check_refusal(why.clone(), None));
             return Ok(());
         }
@@ -257,7 +260,7 @@ impl<'a> ResourceTurn<'a> {
         if self.end_if_object_stays().await {
             return Ok(());
         }
-        if !self.run.failed.contains(self.resolved.id()) && self.repeat_check().await? {
+        if !self.row.follows_failure && self.repeat_check().await? {
             return self.report_open_obligations().await;
         }
         let departing_user = self.departing_user();
@@ -410,7 +413,7 @@ impl<'a> ResourceTurn<'a> {
                 return Ok(AfterCheck::Finished);
             }
         };
-        let follows_failure = self.run.failed.contains(self.resolved.id());
+        let follows_failure = self.row.follows_failure;
         let reason = LifecycleContext {
             prior: self.prior(),
             follows_failure,

@@ -22,7 +22,7 @@ pub(super) async fn compare_known_inputs(
 ) -> TurnResult {
     let mut ended = TurnResult { report: waiting, outputs: None, has_obstacle: false };
     let Some(resolved) =
-        deferred.assume().filter(|resolved| !run.incompatible.contains_key(resolved.id()))
+        deferred.assume().filter(|resolved| run.rows[resolved.index].incompatibility.is_none())
     else {
         return ended;
     };

@@ -51,7 +51,7 @@ impl ResourceTurn<'_> {
                 None => {
                     !self.has_object_rules()
                         && self.resolved.module().is_builtin()
-                        && self.run.interrupted_creations.contains_key(self.resolved.id())
+                        && self.row.interrupted_creation.is_some()
                 }
             },
         };
@@ -94,8 +94,12 @@ impl ResourceTurn<'_> {
             removal.secret_origins = slots
                 .filter_map(|slot| Some((slot.clone(), self.run.fingerprints.origin(slot)?)))
                 .collect();
-            removal.requires =
-                self.run.requirements.get(self.resolved.id()).cloned().unwrap_or_default();
+            removal.requires = self
+                .row
+                .prerequisites
+                .iter()
+                .map(|index| self.resolved.catalog().resources[*index].id.clone())
+                .collect();
             removal.subscribers =
                 self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
         }
@@ -140,13 +144,8 @@ impl ResourceTurn<'_> {
 
     /// Returns the paths that runs have created for earlier objects of this resource, and that hold its present object.
     fn inherited_paths(&self) -> impl Iterator<Item = &Key> {
-        let deletions = (!self.run.removed_paths.is_empty()
-            && self.report.action != Action::Unchanged)
-            .then(|| self.run.recorded.values());
-        let old_objects = deletions
-            .into_iter()
-            .flatten()
-            .filter(|record| record.removal.successor.as_ref() == Some(self.resolved.id()));
+        let moves = !self.run.removed_paths.is_empty() && self.report.action != Action::Unchanged;
+        let of_old_objects = if moves { self.row.paths_of_old_objects.as_slice() } else { &[] };
         let holds_object = |path: &&Key| {
             self.resolved.claims().any(|claim| {
                 claim.key.0.strip_prefix(path.0.as_slice()).is_some_and(|rest| {
@@ -154,9 +153,10 @@ impl ResourceTurn<'_> {
                 })
             })
         };
-        old_objects
-            .chain(self.recorded())
+        self.recorded()
+            .into_iter()
             .flat_map(|record| &record.removal.created_paths)
+            .chain(of_old_objects)
             .filter(holds_object)
     }
 

@@ -123,7 +123,7 @@ impl ResourceTurn<'_> {
         }
         context.reason = Some(OperationReason::Refresh);
         context.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
-        self.run.request_reboot(&self.report.id, false);
+        self.run.request_reboot(self.resolved, false);
         let token = self.run.journal().intend(self.new_intent(IntentOperation::Refresh)).await?;
         context.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);

@@ -48,7 +48,7 @@ impl ResourceTurn<'_> {
 
     /// Returns true for an old part of a file that the pattern of its successor may find.
     fn may_be_replaced_first(&self) -> bool {
-        self.run.untouched.contains(self.resolved.id())
+        self.row.is_untouched
             && self
                 .resolved
                 .claims()
@@ -112,17 +112,12 @@ impl ResourceTurn<'_> {
             is_created: true,
             gives_access: self.recorded().is_some_and(|recorded| recorded.removal.access.is_some()),
             data: self.foreign_entry().map(|entry| format!("it holds `{}`", Key(entry))),
-            dependent: self
-                .declared_dependent()
-                .or_else(|| self.run.needed_by_stuck.get(self.resolved.id()).cloned()),
+            dependent: self.declared_dependent().or_else(|| self.row.needed_by_stuck.clone()),
             obstacle: self.lacks_secret().then(|| LOST_SECRET.to_owned()),
             ..Departure::default()
         };
         // The comparison runs the module, so it comes only if nothing else decides.
-        if decide(&departure) == Fate::Delete
-            && !departure.gives_access
-            && !self.run.untouched.contains(self.resolved.id())
-        {
+        if decide(&departure) == Fate::Delete && !departure.gives_access && !self.row.is_untouched {
             departure.change = self.change_since_last_run().await;
         }
         match decide(&departure) {
@@ -415,9 +410,7 @@ impl ResourceTurn<'_> {
                     if self.run.mode == RunMode::Apply { Action::Delete } else { Action::Skip };
                 self.has_obstacle &= departing_user.is_none();
             }
-            (Outcome::WouldChange, _)
-                if let Some(reason) = self.run.failed_deletions.get(self.resolved.id()) =>
-            {
+            (Outcome::WouldChange, _) if let Some(reason) = &self.row.failed_deletion => {
                 (self.report.outcome, self.report.reason) = (Outcome::Stuck, Some(reason.clone()));
                 self.report
                     .log

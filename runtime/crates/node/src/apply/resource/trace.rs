@@ -21,9 +21,9 @@ pub(in crate::apply) fn repeated_check(
     resolved: &ResolvedResource,
     started: Instant,
 ) -> Option<CheckTrace> {
-    let recorded = run
-        .recorded
-        .get(resolved.id())
+    let recorded = run.rows[resolved.index]
+        .record
+        .as_ref()
         .filter(|recorded| is_traceable(resolved) && is_as_recorded(run, resolved, recorded))?;
     let remaining = milliseconds_left(resolved.limits().deadline.saturating_sub(started.elapsed()));
     let trace = run

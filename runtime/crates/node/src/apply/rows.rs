@@ -1,0 +1,99 @@
+//! One row for each resource of a run, with all that the run knows about it before the walk.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use runtime_model::catalog::{Catalog, CatalogState};
+use runtime_model::ids::ResourceId;
+use runtime_model::key::Key;
+use runtime_model::report::{Action, Outcome, ResourceReport};
+use runtime_state::journal::IntendedState;
+use runtime_state::journal::ResourceRecord;
+
+/// A row has the position of its resource in the catalog. A plan and an apply make the same rows.
+#[derive(Default)]
+pub struct Row {
+    /// What the last run has left, also if the resource had another address then.
+    pub record: Option<ResourceRecord>,
+    /// Reason why this version of the module cannot read the record.
+    pub incompatibility: Option<String>,
+    /// Reason why an interrupted change is not recovered yet.
+    pub unresolved: Option<String>,
+    /// The object of this creation may exist without a record.
+    pub interrupted_creation: Option<IntendedState>,
+    /// True if the last change has failed. False in an apply, which recovers it first.
+    pub follows_failure: bool,
+    /// Time that recovery has used of the resource's deadline.
+    pub recovery_time: Duration,
+    /// Positions of the resources that must end first.
+    pub prerequisites: Vec<usize>,
+    /// Units of the services that subscribe to the resource.
+    pub subscribed_units: BTreeSet<String>,
+    /// Paths that runs have created for earlier objects of the resource.
+    pub paths_of_old_objects: Vec<Key>,
+    /// Reason why the last apply has failed to delete the object. `None` in an apply, which tries again.
+    pub failed_deletion: Option<String>,
+    /// The stuck resource that has required the object, so that its deletion must wait.
+    pub needed_by_stuck: Option<ResourceId>,
+    /// True for a deletion whose files only runs have changed.
+    pub is_untouched: bool,
+}
+
+impl Row {
+    /// Returns the report of the resource if an interrupted change blocks it.
+    pub(super) fn unresolved_report(&self, id: &ResourceId) -> Option<Box<ResourceReport>> {
+        let reason = Some(format!(
+            "an interrupted change is not recovered yet: {}",
+            self.unresolved.as_ref()?
+        ));
+        Some(Box::new(ResourceReport {
+            outcome: Outcome::Unresolved,
+            action: Action::Skip,
+            reason,
+            ..ResourceReport::untouched(id.clone())
+        }))
+    }
+}
+
+/// Joins stored data, which has addresses, to the rows of a catalog.
+pub struct RowJoin<'c> {
+    positions: HashMap<&'c ResourceId, usize>,
+    pub rows: Vec<Row>,
+}
+
+impl<'c> RowJoin<'c> {
+    /// Makes the rows with their edges. Admission guarantees that edges name resources of the catalog.
+    pub fn new(catalog: &'c Catalog) -> Self {
+        let positions: HashMap<_, _> =
+            catalog.resources.iter().map(|resource| &resource.id).zip(0..).collect();
+        let mut rows = Vec::from_iter(catalog.resources.iter().map(|_| Row::default()));
+        for edge in &catalog.edges {
+            let (first, then) = (positions[&edge.prerequisite], positions[&edge.dependent]);
+            rows[then].prerequisites.push(first);
+            let subscriber = &catalog.resources[then];
+            if edge.reason.is_subscription() && subscriber.state != CatalogState::Skipped {
+                rows[first]
+                    .subscribed_units
+                    .extend(crate::units::refreshed_unit(subscriber).map(Key::to_string));
+            }
+        }
+        Self { positions, rows }
+    }
+
+    pub fn row(&mut self, id: &ResourceId) -> Option<&mut Row> {
+        self.rows.get_mut(*self.positions.get(id)?)
+    }
+
+    /// Calls `set` for each value whose address has a row.
+    pub fn add<T>(
+        &mut self,
+        values: impl IntoIterator<Item = (ResourceId, T)>,
+        set: impl Fn(&mut Row, T),
+    ) {
+        for (id, value) in values {
+            if let Some(row) = self.row(&id) {
+                set(row, value);
+            }
+        }
+    }
+}
