@@ -63,11 +63,13 @@ pub(super) fn watch(
         }
         tree::kill_descendants().map_err(|processes| HelperError::Living { processes })?;
     }
+    // The last output may have arrived together with the exit.
     streams.iter_mut().chain(&mut status).for_each(CapturePipe::read);
     let [stdout, stderr, failures] = streams;
     if let Ok(failure) = serde_json::from_slice(&failures.captured) {
         return Err(failure);
     }
+    // Only now, because a leftover process could still have opened a secret file.
     let touched_watched = sandbox.map_or(Ok(false), Sandbox::finish)?;
     let ended = match (outcome, status) {
         (WatchOutcome::HostGone, _) => {

@@ -127,6 +127,7 @@ pub(super) fn in_memory_file(bytes: &[u8]) -> io::Result<File> {
 /// Replaces this process with the program. Returns only if that fails, after reporting the
 /// failure.
 fn exec_program(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) {
+    // `start` consumes the pipes, and its error must still reach the helper.
     let failures = ends.failures.as_fd().try_clone_to_owned();
     let Err(failure) = start(spec, ends, location);
     if let Ok(failures) = failures {
@@ -164,6 +165,7 @@ fn run_init(spec: &ProcessSpec, ends: ChildPipes, sandbox: Option<&Sandbox<'_>>)
         (Err(failure), _) => report_failure(failures, &failure),
         (Ok(child), None) => await_program(child, status, ConfinedStatus::of),
         (Ok(child), Some(sandbox)) => {
+            // This starts threads, so it comes after the last fork.
             sandbox.supervise(child);
             await_program(child, status, |ended| sandbox.status(ended));
         }
@@ -263,6 +265,7 @@ fn start(
             .map_err(|errno| failed("setting `no_new_privs`", errno))?;
     }
     rustix::process::umask(Mode::from_raw_mode(spec.umask));
+    // After the change of user, so that the program cannot start in a directory that is closed to its user.
     rustix::process::chdir(spec.directory.as_str()).map_err(|errno| {
         HelperError::start(format!("entering the directory `{}`", spec.directory), errno)
     })?;
@@ -289,6 +292,7 @@ fn become_user(identity: Option<&ProcessCredentials>) -> Result<(), HelperError>
     let Some(ProcessCredentials { user, group, groups }) = identity else { return Ok(()) };
     let groups: Vec<_> = groups.iter().map(|group| nix::unistd::Gid::from_raw(*group)).collect();
     let (user, group) = (nix::unistd::Uid::from_raw(*user), nix::unistd::Gid::from_raw(*group));
+    // The user comes last, because only root may change the groups.
     nix::unistd::setgroups(&groups)
         .and_then(|()| nix::unistd::setresgid(group, group, group))
         .and_then(|()| nix::unistd::setresuid(user, user, user))

@@ -126,6 +126,7 @@ impl Work for Convergence<'_> {
         if id.is_some() {
             saved_plans::check(request, session.state.view(), &self.release)?;
         }
+        // A run of health checks applies nothing, so it neither meets nor lifts a hold.
         if !request.health_only {
             let release = self.release.to_string();
             let held = undo::check_hold(request, self.owner(), &release, completed_undo.as_ref())?;
@@ -172,6 +173,7 @@ impl Work for Convergence<'_> {
             )?;
         }
         let view = session.state.view();
+        // A plan creates no key. Without one, no run has recorded a fingerprint either.
         let key = match id {
             Some(_) => Some(FingerprintKey::find_or_make(&request.state_dir)?),
             None => FingerprintKey::find(&request.state_dir)?,
@@ -190,6 +192,7 @@ impl Work for Convergence<'_> {
             sources,
         )?;
         self.stuck = undeclared::unresolved_reports(&self.admitted, &settled.unresolved);
+        // A partial run deletes nothing, so it needs no consent, and reports no stuck object.
         if request.selection.is_everything() {
             self.limit_removals(&mut kept, id.is_some())?;
             self.stuck.append(&mut kept.stuck);
@@ -245,9 +248,11 @@ impl Work for Convergence<'_> {
             return Ok(report);
         };
         if request.undo_on_failure {
+            // Measured before the first change, so that an old failure does not roll a good run back.
             self.already_unhealthy =
                 known_health::failing(request, context, store.view(), &self.admitted.catalog)?;
         }
+        // The records that list these keys are forgotten after the walk.
         let dropped_keys = self.dropped_keys(store.view())?;
         let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
         let began = Instant::now();
@@ -277,6 +282,7 @@ impl Work for Convergence<'_> {
         }
         let report = self.report(context, Some(id.clone()), resources);
         self.has_changes = undo::end_log(&mut store, context, request, &report)?;
+        // After `end_log`, because a module must stay as long as an undo can bring its records back.
         stored_modules::prune(store.view(), &request.state_dir)?;
         state.put_back(store);
         Ok(report)
@@ -294,6 +300,7 @@ impl Work for Convergence<'_> {
             self.request.undo_on_failure || self.has_invalid_file.load(Ordering::Relaxed);
         let undo =
             if has_failed && must_undo { self.undo_failure(session, &id, report)? } else { None };
+        // After a rollback, the health checks of the earlier release are still the right ones.
         if undo.is_none() {
             known_health::store(self.request, &self.admitted.catalog, &report.resources)?;
         }
@@ -307,6 +314,7 @@ impl Work for Convergence<'_> {
             Some(within) if self.has_changes && !is_undone => {
                 report.await_confirmation(within.as_secs())
             }
+            // Nothing is left to roll back, so nobody has to confirm.
             Some(_) => drop(confirm::confirm_run(self.request, id.as_str())?),
             None => {}
         }

@@ -167,6 +167,7 @@ impl Store {
             declared: declared.flatten(),
             digest: None,
         }];
+        // No claim of this manifest is released here, so all of them count.
         let own = holders(connection, owner).map_err(&failed)?;
         let found = conflicts_with(connection, owner, &added, &own).map_err(&failed)?;
         if found.is_empty() {
@@ -206,6 +207,7 @@ fn conflicts_with(
         if found.more {
             break;
         }
+        // Later resources of the same manifest can conflict with this one too.
         index.insert(requested);
     }
     Ok(found)

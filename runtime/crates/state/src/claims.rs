@@ -155,6 +155,7 @@ impl ClaimIndex {
             let can_share = held.resource == requested.resource
                 || held.claim.can_coexist_with(&requested.claim)
                 || held.claim.is_object_and_part(&requested.claim);
+            // Only within one manifest has the compiler checked that such claims do not contradict each other.
             if held.owner == requested.owner && can_share {
                 continue;
             }

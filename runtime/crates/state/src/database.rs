@@ -112,6 +112,7 @@ pub(super) fn open_exclusive(
             FORMAT_VERSION
         }
     };
+    // Both checks come before the migration, which must not copy or convert a damaged state.
     check_other_pages(&connection, path, checked)?;
     verify(&connection, format, directory, path, root)?;
     if format < FORMAT_VERSION {
@@ -233,12 +234,14 @@ pub(super) fn open_to_read(
             let connection =
                 open_immutable(path).map_err(database(path.into(), "open the state"))?;
             match identify(&connection, directory, path)? {
+                // A plan writes nothing, so it converts a copy.
                 DatabaseContent::Ours(..FORMAT_VERSION) => {
                     open_copy(directory, path, root, scratch)?
                 }
                 content => (connection, content),
             }
         }
+        // An immutable connection would ignore the commits in the log of a lost run.
         _ => open_copy(directory, path, root, scratch)?,
     };
     let DatabaseContent::Ours(found_format) = content else { return Ok(None) };
@@ -319,6 +322,7 @@ fn refuse_scratch_inside(
     let real = scratch
         .canonicalize()
         .map_err(|error| failed("use the temporary directory", scratch, error))?;
+    // Every temporary directory lies in `/`, so only another root can be kept free of it.
     let whole_node = root.path() == Path::new("/");
     let within = [Some(directory), (!whole_node).then(|| root.path())]
         .into_iter()

@@ -261,6 +261,7 @@ impl Store {
         for (from, to, mut record) in records {
             record.note_rename(from);
             batch.record(run, owner, to, &record)?;
+            // An address that still holds claims names another object now, and keeps its refreshes.
             let sql = "UPDATE OR IGNORE obligations SET subscriber = ?3 WHERE owner = ?1 AND subscriber = ?2 AND status IN ('pending', 'owed') \
                        AND NOT EXISTS (SELECT 1 FROM claims WHERE owner = ?1 AND resource = ?2)";
             let updated = batch

@@ -101,6 +101,7 @@ impl Store {
             let _ = view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
             return Err(error);
         }
+        // Only an accepted state gets the mark, so a refusal does not look like a lost run.
         let running = marks::RunningMark::begin(&directory, lock.file())?;
         Ok(Self { running, view, observer: None, commits: 0, _lock: lock })
     }

@@ -156,15 +156,19 @@ impl EnteredSandbox<'_> {
     ) -> Result<(), HelperError> {
         let Sandbox { view, memory_bytes, groups, users, .. } = self.sandbox;
         let has_listener = self.channel.offer(calls::install_listener(view).ok());
+        // Without a listener, nothing would stop a connection to a socket that the copy still shows.
         if !has_listener && (view.needs_listener || !self.hides_sockets) {
             let why = "seccomp allows one listener, and the container has its own";
             return Err(HelperError::confine("watching connections", why));
         }
+        // Nobody moves the sockets of the program into the private network, so the program itself goes there.
         if !has_listener {
             self.network.enter().confining("entering the network")?;
         }
         calls::restrict(view, has_listener).confining("installing the seccomp filter")?;
+        // This comes after the steps that need the capabilities of the node.
         rights::restrict(users.as_ref(), become_user)?;
+        // Resource limits count for each process or user, so they only stand in for a control group.
         if groups.is_none() {
             for (resource, limit) in
                 [(Resource::Data, *memory_bytes), (Resource::Nproc, MAX_PROCESSES)]
@@ -197,6 +201,7 @@ impl EnteredSandbox<'_> {
 
     /// Returns the result of a program that has ended.
     pub(super) fn status(&self, ended: ProcessStatus) -> ConfinedStatus {
+        // The relay ends with this process, and may still hold the last bytes that the program has sent.
         self.network.flush();
         let mut blocked = self.blocked.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if self.processes.as_ref().is_some_and(ProcessListWatch::was_listed) {

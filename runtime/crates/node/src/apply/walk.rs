@@ -93,6 +93,7 @@ pub fn walk(
     let shared = SharedWalk { walk: Mutex::new(walk), resource_ended: Condvar::new() };
     let places = options.parallelism.max(1);
     run.node.worker_permits().add(places);
+    // A resource that waits for a package transaction lends its permit, but still blocks its thread.
     let waiters = if run.mode == RunMode::Apply { run.node.package_waiters() } else { 0 };
     thread::scope(|scope| {
         for _ in 0..(places + waiters).min(count.max(1)) {
@@ -407,6 +408,7 @@ impl Walk<'_> {
                 if let JobInput::Resolved(resolved) = &job.input {
                     editors.converged.push(Arc::clone(resolved));
                 }
+                // Once for each file, since a check after every editor would take quadratic time.
                 if editors.pending_count == 0 {
                     earlier.extend(
                         editors
@@ -435,6 +437,7 @@ impl Walk<'_> {
     fn next_postponed(&mut self) -> Option<ResourceJob> {
         while self.active_count == 0 {
             let (job, ended) = self.postponed.pop_front()?;
+            // Without a change in between, the resource would meet the same obstacle.
             if job.changed_count_at_start < self.changed_count {
                 self.active_count += 1;
                 return Some(ResourceJob { changed_count_at_start: self.changed_count, ..job });
@@ -471,6 +474,7 @@ impl Walk<'_> {
                     (ended.report.outcome, ended.report.incomplete_preview) =
                         (Outcome::WouldChange, ended.report.reason.take());
                 }
+                // A plan checks each resource against a node that lacks the changes planned before it.
                 if self.run.mode == RunMode::Noop {
                     self.mark_pending_check(index, &mut ended.report);
                     self.mark_outdated_query(index, &mut ended);

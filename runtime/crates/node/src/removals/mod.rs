@@ -119,6 +119,7 @@ pub(crate) fn add(
         let holders = claims_by_holder(view, owner)?.0.into_keys();
         retained.extend(holders.filter(|id| admitted.catalog.is_in_skipped_role(id)));
     }
+    // The record decides, and not the manifest, which no longer has the resource.
     if !recorded.values().any(|record| record.removal.deletes) {
         return Ok(KeptObjects { noted: left_to_rules, retained, ..KeptObjects::default() });
     }
@@ -774,6 +775,7 @@ pub(crate) fn forget(
     if deleted.is_empty() {
         return Ok(Vec::new());
     }
+    // The records list the created paths, so they are read before they are forgotten.
     let recorded = store.view().recorded_of(&admitted.catalog.owner)?;
     store.forget_deleted(&admitted.catalog.owner, &deleted)?;
     let claimed: BTreeSet<_> = store

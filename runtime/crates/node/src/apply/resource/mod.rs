@@ -260,9 +260,11 @@ impl<'a> ResourceTurn<'a> {
         if self.end_if_object_stays().await {
             return Ok(());
         }
+        // The trace is from before the failed change, about which the module has to be told.
         if !self.row.follows_failure && self.repeat_check().await? {
             return self.report_open_obligations().await;
         }
+        // After the deletion, nothing tells the id and the home of the account.
         let departing_user = self.departing_user();
         self.run.traces.module_starts();
         loop {
@@ -428,6 +430,7 @@ impl<'a> ResourceTurn<'a> {
         let (calls, remaining_ms) = (attempt.host().take_trace(), attempt.last_remaining_ms());
         self.needs_trace = calls
             .is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms));
+        // Before the result is used, since a module can ignore a denial and answer anyway.
         if let Some(verdict) = denials::refuse_write_in_check(self.module(), attempt) {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);
@@ -610,6 +613,7 @@ impl<'a> ResourceTurn<'a> {
         attempt: &mut Attempt,
         reason: &LifecycleContext,
     ) -> Result<bool, JournalError> {
+        // The rollback must be armed before the change that may cut the connection.
         if self.run.may_end_login(self.resolved)
             && let Err(error) = self.run.confirmation.guard_login()
         {

@@ -97,6 +97,7 @@ impl ResourceTurn<'_> {
             .changes
             .iter()
             .any(|change| change.after == removal.user_id.map(Into::into));
+        // An account that got another id without a run is somebody else's, and no removal may delete it.
         removal.is_created &= self.resolved.resource().adopts
             || changes_id
             || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
@@ -309,6 +310,7 @@ impl ResourceTurn<'_> {
         }
         let directories: Vec<Vec<u8>> =
             self.resolved.claims().map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
+        // In reverse order, so that each directory comes after those in it.
         let inner = self
             .run
             .removed_paths
