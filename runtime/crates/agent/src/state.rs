@@ -353,7 +353,7 @@ impl AgentDirectory {
                     std::thread::sleep(LOCK_RETRY_INTERVAL)
                 }
                 Err(fs::TryLockError::WouldBlock) => {
-                    return Err(ErrorKind::Locked
+                    return Err(runtime_model::error::ErrorKind::Locked
                         .error("another run of the agent has not ended")
                         .into());
                 }
