@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::command::{self, built_directory, require_root};
-use crate::files::{copy, text};
+use crate::files::text;
 use crate::tools::{FOR_EMULATED_HOSTS, FOR_SLOW_TESTS, install};
 use crate::{Failure, cross, demo, docs, fuzz, package, test};
 
