@@ -14,5 +14,6 @@ pub mod hashes;
 pub mod openrc;
 pub mod packages;
 pub mod reboot;
+pub mod sockets;
 pub mod systemd;
 pub mod transport;

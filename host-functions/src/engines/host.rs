@@ -6,6 +6,7 @@ use container_settings::syntax::{self, Mount};
 use container_settings::{CreateRequest, Engine, InvalidSetting, Settings};
 use host_access::objects::{PRIVILEGED, USE};
 use host_access::{AccessRequest, Domain, Operation, SecretForm};
+use host_access::{AssetUse, Permission};
 use host_base::error::HostCallError;
 use host_drivers::engines::api::{EngineApi, items};
 use zeroize::Zeroizing;
@@ -79,10 +80,19 @@ impl Declaration {
         &self,
         context: &HostContext,
         api: &EngineApi<'_>,
+        name: &str,
         timeout: Duration,
     ) -> Result<(), HostCallError> {
-        let Some(problem) = api.await_health(&self.settings.name, timeout)? else { return Ok(()) };
-        let mut log = api.last_log_lines(&self.settings.name)?;
+        let Some(problem) = api.await_health(
+            name,
+            timeout,
+            self.settings.min_ready(),
+            self.settings.deploy().as_ref(),
+        )?
+        else {
+            return Ok(());
+        };
+        let mut log = api.last_log_lines(name)?;
         // The log may repeat a secret in any form.
         let slots = Vec::from_iter(self.values.iter().flat_map(GuestText::slots));
         if !slots.is_empty() || !context.permissions().grant.builtin {
@@ -117,6 +127,10 @@ impl HostContext {
         if settings.privileged_setting().is_some() {
             request = request.needs_object(Domain::Container, PRIVILEGED, &settings.name);
         }
+        if let Some(archive) = &settings.archive {
+            request =
+                request.needs(Permission::Asset { name: archive.parse()?, usage: AssetUse::Read });
+        }
         self.authorize(&request)?;
         settings
             .volumes
@@ -137,6 +151,7 @@ impl wit::Host for HostContext {
         let (settings, api) = (&declaration.settings, self.engine_api(declaration.settings.engine));
         let Some(reported) = api.container(&settings.name)? else { return Ok(None) };
         let mut inspection = api.inspection(&reported, settings.namespace_owner())?;
+        inspection.has_stand_in = api.has_stand_in(&settings.name)?;
         if let Some(image) = &settings.image {
             inspection.declared_image = api.image_id(image)?;
         }
@@ -173,32 +188,37 @@ impl wit::Host for HostContext {
         }
         self.mark_change();
         let api = self.engine_api(settings.engine);
-        let require_health =
-            |()| declaration.require_health(self, &api, Duration::from_secs(start_timeout.into()));
+        let require_ready = |name: &str| {
+            declaration.require_health(self, &api, name, Duration::from_secs(start_timeout.into()))
+        };
+        let start = || api.start(name).and_then(|()| require_ready(name));
+        let deploy = if settings.running { settings.deploy() } else { None };
         match action {
             Action::Replace => {
-                let image = settings
-                    .image
-                    .as_ref()
-                    .ok_or_else(|| HostCallError::invalid("a new container needs an image"))?;
-                if api.image_id(image)?.is_none() {
-                    api.pull(image)?;
-                }
+                self.bring_image(&api, settings)?;
                 let old = api
                     .container(name)?
                     .map(|reported| api.inspection(&reported, None))
                     .transpose()?;
                 let request =
                     CreateRequest::new(settings, &declaration.variables(self)?, old.as_ref());
-                api.replace(name, &request, &|| {
-                    if settings.running { api.start(name).and_then(require_health) } else { Ok(()) }
+                api.behind_stand_in(name, &request, deploy.as_ref(), &require_ready, || {
+                    api.replace(name, &request, &|| if settings.running { start() } else { Ok(()) })
                 })
             }
-            Action::Start => api.start(name).and_then(require_health),
-            Action::Restart => api.restart(name).and_then(require_health),
-            Action::Stop => api.stop(name),
+            Action::Start => start().and_then(|()| api.dismiss_stand_in(name)),
+            Action::Restart => {
+                let old =
+                    api.inspection(&api.container(name)?.ok_or(HostCallError::NotFound)?, None)?;
+                let request =
+                    CreateRequest::new(settings, &declaration.variables(self)?, Some(&old));
+                api.behind_stand_in(name, &request, deploy.as_ref(), &require_ready, || {
+                    api.restart(name).and_then(|()| require_ready(name))
+                })
+            }
+            Action::Stop => api.dismiss_stand_in(name).and_then(|()| api.stop(name)),
             Action::SetRestartPolicy => api.set_restart_policy(name, &settings.restart),
-            Action::Remove => api.remove(name),
+            Action::Remove => api.dismiss_stand_in(name).and_then(|()| api.remove(name)),
             Action::Recover => api.recover(name).and_then(|()| api.recover_after_upgrade(name)),
         }
     }
@@ -239,13 +259,6 @@ impl wit::Host for HostContext {
 
 impl HostContext {
     pub(crate) fn engine_api(&self, engine: Engine) -> EngineApi<'_> {
-        let node = self.node();
-        EngineApi {
-            root: node.root(),
-            runner: node.runner(),
-            known_secrets: node.known_secrets(),
-            deadline: self.deadline(),
-            engine,
-        }
+        self.node().engine_api(engine, self.deadline())
     }
 }

@@ -2,3 +2,4 @@
 
 mod access;
 mod host;
+mod images;

@@ -97,17 +97,17 @@ impl kernel::Host for HostContext {
         self.replace_firewall_table(&table, rules.as_deref())
     }
 
-    fn firewall_declarations(&mut self, table: String) -> Result<Vec<String>, HostCallError> {
-        firewall::check_name(&table)?;
-        let mut request = host_access::AccessRequest {
-            function: "kernel.firewall-declarations",
-            ..requests::read_firewall(&table)
-        };
-        // The answer comes from the manifest, and not from the kernel.
-        if self.permissions().grant.builtin {
-            request.permissions.clear();
+    fn listeners(&mut self, table: String) -> Result<Vec<kernel::Listener>, HostCallError> {
+        self.authorize_overview("kernel.listeners", &table)?;
+        if self.permissions().grant.builtin && self.node().root().is_system() {
+            super::listeners::list(self)
+        } else {
+            Ok(Vec::new())
         }
-        self.authorize(&request)?;
+    }
+
+    fn firewall_declarations(&mut self, table: String) -> Result<Vec<String>, HostCallError> {
+        self.authorize_overview("kernel.firewall-declarations", &table)?;
         Ok(if self.permissions().grant.builtin {
             self.node().firewall_declarations()
         } else {
@@ -122,6 +122,20 @@ impl kernel::Host for HostContext {
 }
 
 impl HostContext {
+    /// A built-in type needs no grant for these answers, which do not come from the table.
+    fn authorize_overview(
+        &mut self,
+        function: &'static str,
+        table: &str,
+    ) -> Result<(), HostCallError> {
+        firewall::check_name(table)?;
+        let mut request = host_access::AccessRequest { function, ..requests::read_firewall(table) };
+        if self.permissions().grant.builtin {
+            request.permissions.clear();
+        }
+        self.authorize(&request)
+    }
+
     fn require_running_kernel(&self) -> Result<(), HostCallError> {
         let unsupported = || {
             HostCallError::Unsupported(

@@ -3,6 +3,7 @@
 
 mod firewall;
 mod host;
+mod listeners;
 mod mounts;
 pub(crate) mod requests;
 pub(crate) mod undo;

@@ -344,7 +344,7 @@ impl Undo {
                 match service {
                     ObjectName::UserUnit(name) => self.context.restart_user_unit(name),
                     ObjectName::Container(engine, name) => {
-                        self.context.engine_api(*engine).restart(name)
+                        self.context.engine_api(*engine).refresh(name)
                     }
                     ObjectName::Unit(name) => self.context.refresh_unit(name, *is_reload),
                     ObjectName::OpenrcService(name) => {

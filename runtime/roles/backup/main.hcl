@@ -2,9 +2,12 @@
 #
 # ```hcl
 # variable "backup_password" { sensitive = true }
+# variable "backup_key" { sensitive = true }
 #
 # role "backup" {
 #   repository = "sftp:backup@vault.example.org:web1"
+#   ssh_key    = var.backup_key
+#   host_key   = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHtQ7mUzHn2W1m7X0O5Y3o4S8m0d0u8sQ2Gq1kq1b2aN"
 #   password   = var.backup_password
 #   paths      = ["/etc", "/srv"]
 #   prepare    = "runuser -u postgres -- pg_dumpall > postgresql.sql"
@@ -12,13 +15,14 @@
 # ```
 #
 # - **Keep a copy of the password elsewhere.** Without it, nobody can restore anything.
-# - The run creates the repository if there is none, and fails if it cannot open it. To change the password, run `restic-backup key passwd` first.
+# - The run creates the repository if there is none, and fails if it cannot open it. The job then keeps its working password.
+#   To change the password, run `restic-backup key passwd` on the server, and then apply the new value.
 # - Each night, the job makes a snapshot, deletes old snapshots, and reads a twentieth of the repository to check it.
-#   It deletes only snapshots that it has made itself on this server.
+#   It deletes only snapshots that it has made itself since this server was installed. Delete those of an earlier server with `restic-backup forget ID`.
 # - `systemctl start restic-backup` makes a backup now, and `journalctl -u restic-backup` shows the last ones.
-#   If the last backup has failed, the health check fails each run.
+# - `runtime status` shows the age of the newest snapshot, and a backup that has failed or is overdue. The role `alerts` sends you a message.
 # - **To restore**, use the command `restic-backup`, which is restic with the repository and its password:
-#   `restic-backup restore latest --target /root/restored`.
+#   `restic-backup restore latest --target /root/restored`. See also [Rebuild a server](../../jobs/rebuild.md).
 # - Files of a running database are no backup. Write a dump in `prepare`. A restore puts it into `var/lib/restic-backup` below the target.
 # - No removal deletes the repository.
 
@@ -39,6 +43,36 @@ variable "password" {
   validation {
     condition     = !isgenerated(var.password)
     error_message = "a generated secret is lost with the server, and then nobody can restore its backup; pass a password that you keep elsewhere"
+  }
+}
+
+variable "ssh_key" {
+  type        = string
+  default     = null
+  sensitive   = true
+  description = "For `sftp:`, the text of a private SSH key without a passphrase. Without it, ssh uses the keys of root."
+}
+
+variable "host_key" {
+  type        = string
+  default     = null
+  description = "For `sftp:`, the public key of the other server, as `ssh-keyscan HOST` prints it. Without it, root must know that server."
+
+  validation {
+    condition     = var.host_key == null || can(regex(local.public_key, var.host_key))
+    error_message = "this must be the text of a key, such as `ssh-ed25519 AAAA…`; for a file, write `file(\"vault.pub\")`"
+  }
+}
+
+variable "ping_url" {
+  type        = string
+  default     = ""
+  sensitive   = true
+  description = "URL of a check at Healthchecks, which alerts you if no backup comes. The job requests `URL/start`, and then `URL/EXIT_CODE`."
+
+  validation {
+    condition     = can(regex("^(https?://[^\\s\"\\\\?]+)?$", var.ping_url))
+    error_message = "this must be one URL without `?`, such as `https://hc-ping.com/UUID`"
   }
 }
 
@@ -109,19 +143,107 @@ variable "extra_config" {
 
 locals {
   job         = "restic-${var.name}"
-  environment = merge(var.environment, { RESTIC_REPOSITORY = var.repository, RESTIC_PASSWORD = var.password })
+  environment = merge(var.environment, { RESTIC_REPOSITORY = var.repository, RESTIC_PASSWORD = var.password, RESTIC_JOB = local.job, PING_URL = trimsuffix(var.ping_url, "/") })
+  exports     = join("", [for name, value in local.environment : "export ${name}=${shellquote(value)}\n"])
   paths       = join(" ", [for path in var.paths : shellquote(path)])
+  public_key  = "(?:ssh|ecdsa)-\\S+ AAAA\\S+"
+  ssh_files   = concat(nonsensitive(var.ssh_key == null) ? [] : ["key"], var.host_key == null ? [] : ["known_hosts"])
+
+  # No backup has this directory, so a rebuilt server gets an id of its own.
+  state = "/var/lib/${local.job}.state"
+
+  check = <<-EOT
+    say() { echo "$2"; exit $1; }
+    start="run: systemctl start ${local.job}"
+    [ ! -e ${local.state}/unfinished ] || [ $(systemctl is-active ${local.job}) = activating ] || say 2 "the last backup has failed; see journalctl -u ${local.job}, then $start"
+    systemctl is-active --quiet ${local.job}.timer || say 2 "the timer of the backup is off; apply the manifest"
+    [ -s ${local.state}/id ] || say 1 "this server has made no backup yet; $start"
+    list=$(/usr/local/sbin/${local.job} snapshots --no-lock --json --latest 1 --tag $(cat ${local.state}/id)) || say 2 "the repository does not open; run: ${local.job} snapshots"
+    newest=$(echo "$list" | grep -o '"time":"[^"]*' | cut -c9- | date -f - +%s | sort -n | tail -n 1)
+    [ -n "$newest" ] || say 1 "the repository has no snapshot of this server; $start"
+    age="${var.name} $((($(date +%s) - newest) / 3600)) h old"
+    due=$(systemd-analyze calendar --base-time=@$newest '${var.schedule}' | sed -n 's/.*Next elapse: //p')
+    [ $(date +%s -d "$due") -gt $(date +%s -d '6 hours ago') ] || say 2 "$age, and overdue; $start"
+    say 0 "$age"
+  EOT
 }
 
 resource "package" "restic" {
   name = "restic"
 }
 
+resource "package" "client" {
+  for_each = concat(nonsensitive(var.ping_url == "") ? [] : ["curl"], length(local.ssh_files) == 0 ? [] : ["openssh-client"])
+  name     = each.key
+  # Removing the client of SSH would remove its server too.
+  meta { removed = "keep" }
+}
+
+resource "file" "ssh" {
+  for_each = local.ssh_files
+  path     = "/etc/restic/${var.name}.${each.key}"
+  parents  = true
+  mode     = "0600"
+  content  = each.key == "key" ? "${trimspace(var.ssh_key)}\n" : join("", formatlist("${local.job} %s\n", regexall(local.public_key, var.host_key)))
+  meta { removed = "delete" }
+}
+
+# The restic of Debian 12 passes no options to ssh.
+resource "file" "ssh_config" {
+  for_each = length(local.ssh_files) == 0 ? [] : ["sftp"]
+  path     = "/etc/ssh/ssh_config.d/${local.job}.conf"
+  content  = <<-EOT
+    # Managed by runtime, in the role backup. The next run replaces your changes.
+    Match localuser root exec "printenv RESTIC_JOB | grep -qxF ${local.job}"
+      BatchMode yes
+      ConnectTimeout 20
+      ServerAliveInterval 60
+    %{ if contains(local.ssh_files, "key") ~}
+      IdentityFile /etc/restic/${var.name}.key
+      IdentitiesOnly yes
+    %{ endif ~}
+    %{ if var.host_key != null ~}
+      UserKnownHostsFile /etc/restic/${var.name}.known_hosts
+      HostKeyAlias ${local.job}
+      UpdateHostKeys no
+    %{ endif ~}
+  EOT
+  meta {
+    require = [package.client, file.ssh]
+    removed = "delete"
+  }
+}
+
+# The job gets new settings only after they have opened the repository.
+resource "file" "candidate" {
+  path    = "/etc/restic/${var.name}.candidate"
+  parents = true
+  mode    = "0600"
+  content = local.exports
+}
+
+resource "exec" "candidate" {
+  shell        = <<-EOT
+    . ${file.candidate.path}
+    error=$(restic --no-cache --no-lock cat config 2>&1) || case $error in
+      *'wrong password'*) echo 'the password does not open the repository; to change it, first run: ${local.job} key passwd' >&2; exit 1 ;;
+      *) restic --no-cache init ;;
+    esac
+  EOT
+  refresh_only = true
+  meta {
+    require   = [package.restic]
+    subscribe = [file.candidate, file.ssh, file.ssh_config]
+    needs     = ["network"]
+  }
+}
+
 resource "file" "environment" {
   path    = "/etc/restic/${var.name}.env"
   parents = true
   mode    = "0600"
-  content = join("", [for name, value in local.environment : "export ${name}=${shellquote(value)}\n"])
+  content = local.exports
+  meta { require = [exec.candidate] }
 }
 
 resource "file" "command" {
@@ -135,8 +257,9 @@ resource "file" "command" {
   EOT
 }
 
+# A rollback keeps a file that a command has used, and so does not bring back a password that has been changed.
 resource "exec" "repository" {
-  shell        = "${file.command.path} cat config > /dev/null || ${file.command.path} init"
+  shell        = "${file.command.path} --no-lock cat config > /dev/null"
   refresh_only = true
   meta {
     require   = [package.restic]
@@ -154,6 +277,17 @@ resource "file" "job" {
     #!/bin/bash
     # Managed by runtime, in the role backup. The next run replaces your changes.
     set -e -o pipefail
+    ping_check() (
+      . ${file.environment.path}
+      [ -z "$PING_URL" ] || curl --config - --globoff --fail --silent --show-error --output /dev/null --max-time 10 --retry 5 <<< "url = \"$PING_URL/$1\"" || true
+    )
+    trap 'ping_check $?' EXIT
+    trap 'exit 143' TERM
+    ping_check start
+    mkdir -p ${local.state}; cd ${local.state}
+    [ -s id ] || echo "server-$(cut -c-8 /proc/sys/kernel/random/uuid)" > id
+    tags=${local.job},$(cat id)
+    touch unfinished; sync id .
     cd /var/lib/${local.job}
     find . -mindepth 1 -delete
     (
@@ -163,11 +297,12 @@ resource "file" "job" {
     # Of a link, restic saves only the link itself.
     mapfile -d '' targets < <(find "$PWD" ${local.paths} -maxdepth 0 -type l -exec realpath -z {} +)
     ${local.job} unlock
-    ${local.job} backup --tag ${local.job} --exclude-caches ${join(" ", [for option in var.extra_config : shellquote(option)])} "$PWD" ${local.paths} "$${targets[@]}"
+    ${local.job} backup --tag $tags --exclude ${local.state} --exclude-caches ${join(" ", [for option in var.extra_config : shellquote(option)])} "$PWD" ${local.paths} "$${targets[@]}"
     # restic only warns about a missing path.
     ls -d ${local.paths} > /dev/null
-    ${local.job} forget --prune --tag ${local.job} --host "$HOSTNAME" --keep-within 2d ${join(" ", [for period, count in var.keep : "--keep-${period} ${count}"])}
+    ${local.job} forget --prune --tag $tags --keep-within 2d ${join(" ", [for period, count in var.keep : "--keep-${period} ${count}"])}
     ${local.job} check --read-data-subset 5%
+    rm ${local.state}/unfinished
   EOT
 }
 
@@ -180,13 +315,15 @@ resource "timer" "job" {
   service_options = { Nice = "10", StateDirectory = local.job, StateDirectoryMode = "0700" }
 }
 
-# The check is not on the timer, since each service waits for the timers, and would be blocked by a failed backup.
 resource "service" "job" {
   name = "${local.job}.service"
   meta {
     require = [timer.job]
     health {
-      command = ["/bin/sh", "-c", "! systemctl is-failed --quiet ${local.job} || ! echo 'the last backup has failed: see journalctl -u ${local.job}, then run systemctl start ${local.job}'"]
+      command = ["/bin/sh", "-c", local.check]
+      format  = "nagios"
+      when    = "status"
+      timeout = "2m"
     }
   }
 }

@@ -10,8 +10,11 @@
 # }
 # ```
 #
-# - Caddy requests and renews the certificates by itself, **after the run**. If a site has no HTTPS, read `journalctl -u caddy`.
+# - Caddy requests and renews the certificates by itself. If a site has no HTTPS, read `journalctl -u caddy`.
 #   Each name must point to the server in the DNS. By using the role, you accept the terms of the authority.
+# - At the end of each run, each site is requested through Caddy. An error such as 502 fails the run, and 503 is a warning.
+#   `runtime status` also shows how long the certificates last.
+# - A `container` with `zero_downtime` is [deployed without an outage](../../jobs/web-application.md#deploy-a-new-version).
 # - HTTP is redirected to HTTPS.
 # - Each site is a file in `/etc/caddy/sites`, which Caddy checks first. Sites in the `Caddyfile` stay, and must have other names.
 # - Caddy's admin API is on a socket that only root and Caddy can use, unless the `Caddyfile` sets `admin` itself.
@@ -27,6 +30,7 @@ variable "sites" {
   type = map(object({
     root         = optional(string)           # Directory with the files of a static site.
     proxy        = optional(string)           # Instead of `root`: address of the application.
+    redirect     = optional(string)           # Instead of `root`: another site, such as "https://example.org".
     aliases      = optional(list(string), []) # Further names.
     https        = optional(bool, true)       # If false, the site has only HTTP.
     extra_config = optional(string, "")       # Directives for the block of the site.
@@ -38,8 +42,12 @@ variable "sites" {
     error_message = "name each site without `https://`, such as `example.org`"
   }
   validation {
-    condition     = alltrue([for site in values(var.sites) : (site.root == null) != (site.proxy == null)])
-    error_message = "each site needs either `root` or `proxy`"
+    condition     = alltrue([for site in values(var.sites) : length([for value in [site.root, site.proxy, site.redirect] : 1 if value != null]) == 1])
+    error_message = "each site needs one of `root`, `proxy` and `redirect`"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.sites)[*].redirect : text == null || (can(regex(local.word, text)) && can(regex("^https?://", text)))])
+    error_message = "`redirect` must be a URL, such as `https://example.org`"
   }
   validation {
     condition     = alltrue([for text in concat(keys(var.sites), flatten(values(var.sites)[*].aliases)) : can(regex(local.word, text))])
@@ -81,6 +89,34 @@ locals {
   # One word of the configuration.
   word = "^[^\\s[:cntrl:]\"'`;,{}#\\\\]+$"
 
+  # A `container` with `zero_downtime` has a stand-in while this directory has a file with the name of its port.
+  markers = "/var/lib/runtime-stand-ins"
+  ports   = { for name, site in var.sites : name => try(regex("^http://127\\.0\\.0\\.1:([0-9]+)$", site.proxy)[0], null) }
+  urls    = { for name, site in var.sites : name => "http${site.https ? "s" : ""}://${trimprefix(replace(name, "*", "any"), ".")}" }
+  curl    = "curl --silent --insecure --max-time 20 --noproxy '*' --connect-to ::127.0.0.1:"
+
+  check_site = <<-EOT
+    status=$(${local.curl} --output /dev/null --write-out '%%{http_code}' "$1/")
+    case $status in
+      000) echo "$1 does not answer; see journalctl -u caddy"; exit 2 ;;
+      503) echo "$1 answers 503"; exit 1 ;;
+      5??) echo "$1 answers $status; check the application behind it"; exit 2 ;;
+    esac
+  EOT
+
+  # A renewal is due after two thirds of the lifetime.
+  check_certificates = <<-EOT
+    for url; do
+      told=$(${local.curl} --verbose --head "$url/" 2>&1)
+      seconds() { date +%s -d "$(echo "$told" | sed -n "s/^\* *$1 date: //p")"; }
+      left=$(($(seconds expire) - $(date +%s))); days=$((left / 86400))
+      [ $left -gt 0 ] || { echo "$url has no valid certificate"; exit 2; }
+      [ $days -ge 14 ] || [ $((left * 4)) -gt $(($(seconds expire) - $(seconds start))) ] || { echo "the certificate of $url expires in $days days"; exit 2; }
+      [ "$${least:=$days}" -le $days ] || least=$days
+    done
+    echo "$${least:+certificates last $least days}"
+  EOT
+
   admin       = "\tadmin unix//var/lib/caddy/admin.sock\n"
   has_options = contains(query.options.lines, "{")
 
@@ -115,7 +151,10 @@ resource "file" "site" {
     %{ if each.value.https ~}
       ${local.tls}
     %{ endif ~}
-    %{ if each.value.proxy == null ~}
+    %{ if each.value.redirect != null ~}
+      redir ${trimsuffix(each.value.redirect, "/")}{uri} permanent
+    %{ endif ~}
+    %{ if each.value.root != null ~}
       root * ${each.value.root}
       @dotfiles {
         path_regexp /\.
@@ -125,15 +164,43 @@ resource "file" "site" {
       file_server {
         hide .git .env .ht*
       }
-    %{ else ~}
+    %{ endif ~}
+    %{ if each.value.proxy != null && local.ports[each.key] == null ~}
       reverse_proxy ${each.value.proxy}
     %{ endif ~}
       ${each.value.extra_config}
+    %{ if local.ports[each.key] != null ~}
+      # While a container is replaced, its stand-in gets the requests.
+    %{ for name, condition in { stand_in = "", stand_in_test = "path /.well-known/runtime/stand-in" } ~}
+      @${name} {
+        ${condition}
+        file {
+          root ${local.markers}
+          try_files /${local.ports[each.key]}
+        }
+      }
+    %{ endfor ~}
+      redir @stand_in_test /${local.ports[each.key]}
+    %{ for upstream in ["@stand_in 127.0.0.250", "127.0.0.1"] ~}
+      reverse_proxy ${upstream}:${local.ports[each.key]} {
+        transport http {
+          keepalive 2s
+        }
+      }
+    %{ endfor ~}
+    %{ endif ~}
     }
   EOT
   meta {
     require = [package.caddy]
     removed = "delete"
+    health {
+      command = ["/bin/sh", "-c", local.check_site, "-", local.urls[each.key]]
+      format  = "nagios"
+      when    = "end"
+      tries   = 60
+      timeout = "45s"
+    }
   }
 }
 
@@ -168,9 +235,35 @@ resource "service" "caddy" {
   meta {
     require   = [firewall_rule.web]
     subscribe = [block.admin]
+  }
+}
+
+resource "file" "certificates" {
+  path    = "/usr/local/sbin/caddy-certificates"
+  mode    = "0755"
+  content = <<-EOT
+    #!/bin/sh
+    # Managed by runtime, in the role caddy. The next run replaces your changes.
+    set -- ${join(" ", [for url in values(local.urls) : shellquote(url) if startswith(url, "https:")])}
+    ${local.check_certificates}
+  EOT
+  meta { removed = "delete" }
+}
+
+# Caddy only logs a failed renewal, and the role `alerts` needs a unit that fails.
+resource "timer" "certificates" {
+  name     = "caddy-certificates"
+  schedule = "daily"
+  command  = [file.certificates.path]
+  # Right after a boot, Caddy does not answer yet.
+  persistent = false
+  meta {
+    removed = "delete"
     health {
-      command = ["/usr/bin/curl", "--silent", "--show-error", "--head", "--noproxy", "*", "http://127.0.0.1/"]
-      tries   = 5
+      command = ["/usr/local/sbin/caddy-certificates"]
+      format  = "nagios"
+      when    = "status"
+      timeout = "2m"
     }
   }
 }

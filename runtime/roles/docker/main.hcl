@@ -14,6 +14,7 @@
 # - The role installs Debian's Docker. If Docker's own packages are installed, the role keeps them.
 # - Containers keep running while Docker restarts. In a swarm, set `extra_config = { live-restore = false }`.
 # - The limit for logs applies to new containers. Other values in `daemon.json` stay.
+# - `runtime status` shows a container that is unhealthy, or keeps restarting.
 # - Members of the group `docker` are as powerful as root.
 # - **Published ports bypass the firewall.** Publish them on `127.0.0.1`, behind the role `nginx` or `caddy`.
 # - The Docker of Debian 12 cannot check `daemon.json` before it uses the file.
@@ -38,6 +39,17 @@ variable "extra_config" {
   type        = map(any)
   default     = {}
   description = "Values for `daemon.json`, such as `{ registry-mirrors = [\"https://mirror.example.org\"] }`. They replace those of the role."
+}
+
+locals {
+  check_containers = <<-EOT
+    docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.RestartCount}} {{.State.StartedAt}} {{.State.Status}}' | while read -r name restarts started status; do
+      if [ $status = restarting ] || [ $restarts -ge 3 -a $(($(date +%s) - $(date +%s -d $started))) -lt 60 ]; then
+        echo "the container $${name#/} keeps restarting; see docker logs $${name#/}"; exit 2
+      fi
+    done || exit
+    ! docker ps --filter health=unhealthy --format 'the container {{.Names}} is unhealthy' | grep . || exit 2
+  EOT
 }
 
 resource "package" "docker" {
@@ -82,5 +94,10 @@ resource "service" "docker" {
     require   = [group.docker, service.reload]
     subscribe = [setting.daemon]
     health { command = ["/usr/bin/docker", "version"] }
+    health {
+      command = ["/bin/sh", "-c", local.check_containers]
+      format  = "nagios"
+      when    = "status"
+    }
   }
 }

@@ -12,7 +12,9 @@
 #
 # - **Each name must point to the server in the DNS before the first run.** If a request for a certificate fails, no site is changed.
 # - By using the role, you accept the terms of the authority. certbot renews the certificates without a run.
-# - The health check only tests that nginx answers. A 404 or a 502 passes, because your application may start later.
+# - At the end of each run, each site is requested through nginx. An error such as 502 fails the run, and 503 is a warning.
+#   `runtime status` also shows how long the certificates last.
+# - A `container` with `zero_downtime` is [deployed without an outage](../../jobs/web-application.md#deploy-a-new-version).
 # - HTTP is redirected to HTTPS. A proxy passes on WebSockets, and the headers `Host` and `X-Forwarded-*`.
 # - The versions of TLS are those of `nginx.conf`. On Debian 12, whose default includes TLS 1.0, they are 1.2 and 1.3.
 # - Put the files of a static site there with the type `tree`, or in any other way.
@@ -30,6 +32,7 @@ variable "sites" {
   type = map(object({
     root          = optional(string)           # Directory with the files of a static site.
     proxy         = optional(string)           # Instead of `root`: address of the application.
+    redirect      = optional(string)           # Instead of `root`: another site, such as "https://example.org".
     aliases       = optional(list(string), []) # Further names.
     https         = optional(bool, true)       # If false, the site has only HTTP.
     certificate   = optional(string)           # Path of your own certificate, in place of one by ACME.
@@ -44,8 +47,12 @@ variable "sites" {
     error_message = "name each site without `https://`, such as `example.org`"
   }
   validation {
-    condition     = alltrue([for site in values(var.sites) : (site.root == null) != (site.proxy == null)])
-    error_message = "each site needs either `root` or `proxy`"
+    condition     = alltrue([for site in values(var.sites) : length([for value in [site.root, site.proxy, site.redirect] : 1 if value != null]) == 1])
+    error_message = "each site needs one of `root`, `proxy` and `redirect`"
+  }
+  validation {
+    condition     = alltrue([for text in values(var.sites)[*].redirect : text == null || (can(regex(local.word, text)) && can(regex("^https?://", text)))])
+    error_message = "`redirect` must be a URL, such as `https://example.org`"
   }
   validation {
     condition     = alltrue([for site in values(var.sites) : (site.certificate == null) == (site.key == null)])
@@ -98,6 +105,38 @@ variable "acme_server" {
 locals {
   # One word of the configuration.
   word = "^[^\\s[:cntrl:]\"'`;,{}#\\\\]+$"
+
+  # A `container` with `zero_downtime` has a stand-in while this directory has a file with the name of its port.
+  markers = "/var/lib/runtime-stand-ins"
+  ports   = { for name, site in var.sites : name => try(regex("^http://127\\.0\\.0\\.1:([0-9]+)$", site.proxy)[0], null) }
+  urls    = { for name, site in var.sites : name => "http${site.https ? "s" : ""}://${trimprefix(replace(name, "*", "any"), ".")}" }
+  curl    = "curl --silent --insecure --max-time 20 --noproxy '*' --connect-to ::127.0.0.1:"
+
+  check_site = <<-EOT
+    # nginx reports success for a reload that it later gives up, for example because a port is in use.
+    loaded=$(${local.curl} "$1/.well-known/runtime/version") && grep -qsF "return 200 $(echo "$loaded" | head -n 1 | cut -c-20);" "$2" ||
+      { echo "nginx has not loaded $2; see /var/log/nginx/error.log, then run: systemctl reload-or-restart nginx"; exit 2; }
+    status=$(${local.curl} --output /dev/null --write-out '%%{http_code}' "$1/")
+    case $status in
+      000) echo "$1 does not answer; see /var/log/nginx/error.log"; exit 2 ;;
+      503) echo "$1 answers 503"; exit 1 ;;
+      5??) echo "$1 answers $status; check the application behind it"; exit 2 ;;
+    esac
+  EOT
+
+  # A renewal is due after two thirds of the lifetime.
+  check_certificates = <<-EOT
+    for url; do
+      told=$(${local.curl} --verbose --head "$url/" 2>&1)
+      seconds() { date +%s -d "$(echo "$told" | sed -n "s/^\* *$1 date: //p")"; }
+      left=$(($(seconds expire) - $(date +%s))); days=$((left / 86400))
+      [ $left -gt 0 ] || { echo "$url has no valid certificate"; exit 2; }
+      [ $days -ge 14 ] || [ $((left * 4)) -gt $(($(seconds expire) - $(seconds start))) ] || { echo "the certificate of $url expires in $days days"; exit 2; }
+      [ "$${least:=$days}" -le $days ] || least=$days
+    done
+    ! systemctl is-failed --quiet certbot || { echo "the last renewal has failed; see journalctl -u certbot, then run: systemctl start certbot"; exit 1; }
+    echo "$${least:+certificates last $least days}"
+  EOT
 
   acme_sites = { for name, site in var.sites : name => site if site.https && site.certificate == null }
 }
@@ -159,12 +198,22 @@ resource "file" "site" {
     %{ endif ~}
       server_tokens off;
       client_max_body_size ${each.value.max_body_size};
-    %{ if each.value.proxy == null ~}
+      set $runtime_request $remote_addr$uri;
+      if ($runtime_request = 127.0.0.1/.well-known/runtime/version) {
+        return 200 ${substr(sha256(jsonencode(each.value)), 0, 8)};
+      }
+    %{ if each.value.redirect != null ~}
+      location / {
+        return 301 ${trimsuffix(each.value.redirect, "/")}$request_uri;
+      }
+    %{ endif ~}
+    %{ if each.value.root != null ~}
       root ${each.value.root};
       location ~ /\.(?!well-known/) {
         return 404;
       }
-    %{ else ~}
+    %{ endif ~}
+    %{ if each.value.proxy != null ~}
       proxy_http_version 1.1;
       proxy_set_header Host $host;
       proxy_set_header X-Real-IP $remote_addr;
@@ -177,15 +226,34 @@ resource "file" "site" {
       proxy_set_header Upgrade $http_upgrade;
       proxy_set_header Connection $http_connection;
       location / {
-        proxy_pass ${each.value.proxy};
+        proxy_pass ${local.ports[each.key] == null ? each.value.proxy : "$runtime_application"};
       }
     %{ endif ~}
+    %{ if local.ports[each.key] == null ~}
       ${indent(2, each.value.extra_config)}
+    %{ else ~}
+      ${indent(2, replace(each.value.extra_config, "proxy_pass ${each.value.proxy};", "proxy_pass $runtime_application;"))}
+      # While a container is replaced, its stand-in gets the requests.
+      set $runtime_application ${each.value.proxy};
+      if (-f ${local.markers}/${local.ports[each.key]}) {
+        set $runtime_application http://127.0.0.250:${local.ports[each.key]};
+        rewrite ^/\.well-known/runtime/stand-in$ /${local.ports[each.key]} redirect;
+      }
+      ${strcontains(each.value.extra_config, "open_file_cache") ? "" : "open_file_cache off;"}
+      ${strcontains(each.value.extra_config, "proxy_redirect") ? "" : "proxy_redirect ${each.value.proxy}/ /;"}
+    %{ endif ~}
     }
   EOT
   meta {
     require = [package.nginx, acme_certificate.site]
     removed = "delete"
+    health {
+      command = ["/bin/sh", "-c", local.check_site, "-", local.urls[each.key], "/etc/nginx/sites-enabled/zz-${each.key}"]
+      format  = "nagios"
+      when    = "end"
+      tries   = 15
+      timeout = "45s"
+    }
   }
 }
 
@@ -197,14 +265,11 @@ resource "service" "nginx" {
   meta {
     require   = [package.nginx]
     subscribe = [file.site]
-    # Any answer will do, since an application behind a proxy may start later.
     health {
-      command = concat(
-        ["/usr/bin/curl", "--silent", "--show-error", "--head", "--insecure", "--noproxy", "*", "--connect-to", "::127.0.0.1:"],
-        coalescelist([for name, site in var.sites : "http${site.https ? "s" : ""}://${name}/.well-known/health"], ["http://localhost/"]),
-        ["--fail-early"],
-      )
-      tries = 5
+      command = concat(["/bin/sh", "-c", local.check_certificates, "-"], [for url in values(local.urls) : url if startswith(url, "https:")])
+      format  = "nagios"
+      when    = "status"
+      timeout = "2m"
     }
   }
 }

@@ -253,6 +253,11 @@ pub fn absolute(path: &Path) -> Result<PathBuf, CommandError> {
     std::path::absolute(path).map_err(|source| CommandError::Read { path: path.to_owned(), source })
 }
 
+/// Returns the user without a commit, since an undo applies no checkout.
+pub fn author_of_undo(environment: &Environment) -> RunAuthor {
+    RunAuthor { commit: None, ..author(Path::new("."), environment) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -61,6 +61,21 @@ impl EngineApi<'_> {
         path: &str,
         body: &Value,
     ) -> Result<(u16, Vec<u8>), HostCallError> {
+        const JSON: &str = "application/json";
+        match (method, body) {
+            ("POST", Value::Null) => self.exchange_bytes(method, path, JSON, ""),
+            ("POST", body) => self.exchange_bytes(method, path, JSON, body.to_string()),
+            _ => self.exchange_bytes(method, path, JSON, ()),
+        }
+    }
+
+    pub(super) fn exchange_bytes(
+        &self,
+        method: &str,
+        path: &str,
+        content_type: &str,
+        body: impl ureq::AsSendBody,
+    ) -> Result<(u16, Vec<u8>), HostCallError> {
         let name = self.engine.name();
         let not_running = || {
             HostCallError::WrongKind(format!(
@@ -81,13 +96,9 @@ impl EngineApi<'_> {
         let request = Request::builder()
             .method(method)
             .uri(format!("http://localhost{path}"))
-            .header("Content-Type", "application/json");
+            .header("Content-Type", content_type);
         let answer = || {
-            let mut response = match (method, body) {
-                ("POST", Value::Null) => agent.run(request.body("")?),
-                ("POST", body) => agent.run(request.body(body.to_string())?),
-                _ => agent.run(request.body(())?),
-            }?;
+            let mut response = agent.run(request.body(body)?)?;
             Ok((
                 response.status().as_u16(),
                 response.body_mut().with_config().limit(MAX_ANSWER_BYTES).read_to_vec()?,
@@ -174,6 +185,9 @@ impl EngineApi<'_> {
         inspection.owner = partner.map(|found| {
             (text(&found["Id"]).to_owned(), text(&found["State"]["StartedAt"]).to_owned())
         });
+        let started = text(&reported["State"]["StartedAt"]).parse::<jiff::Timestamp>();
+        inspection.keeps_restarting = reported["RestartCount"].as_u64() >= Some(3)
+            && started.is_ok_and(|time| jiff::Timestamp::now().duration_since(time).as_secs() < 60);
         inspection.has_log_defaults = docker_settings(self.root).get("log-opts").is_some();
         Ok(inspection)
     }

@@ -1,7 +1,10 @@
 //! Starts, replaces and restores containers.
 
+use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
+use container_settings::Deploy;
+use container_settings::STAND_IN_ADDRESS;
 use container_settings::syntax::normal_path;
 use container_settings::{CreateRequest, Engine, ORIGIN_LABEL, Settings};
 use host_base::error::HostCallError;
@@ -9,14 +12,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::api::{EngineApi, LIBPOD, items, text};
+use super::stand_in::{bad_answer, stand_in};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Time for which a started container must keep running.
-const STEADY_TIME: Duration = Duration::from_secs(1);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 
 const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESTARTS: u64 = 5;
+
+/// Time in which a container that an undo starts must answer.
+const UNDO_START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A container at one time, with all that creates it again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +31,7 @@ pub struct ContainerState {
     pub origin: String,
     /// Image as somebody has named it.
     reference: String,
-    image_id: String,
+    pub image_id: String,
     pub is_started: bool,
     restart: String,
     /// Paths of the node that it mounts, each with the path to which its links have led.
@@ -121,7 +127,7 @@ impl EngineApi<'_> {
         }))
     }
 
-    fn pause(&self, time: Duration) -> Result<(), HostCallError> {
+    pub(super) fn pause(&self, time: Duration) -> Result<(), HostCallError> {
         std::thread::sleep(time);
         host_base::error::check_deadline(self.deadline)
     }
@@ -220,7 +226,7 @@ impl EngineApi<'_> {
         if exists() { Ok(()) } else { created.map(drop) }
     }
 
-    fn create(&self, name: &str, request: &CreateRequest) -> Result<(), HostCallError> {
+    pub(super) fn create(&self, name: &str, request: &CreateRequest) -> Result<(), HostCallError> {
         request.networks().try_for_each(|network| self.need_network(network))?;
         match request.client_options {
             Some(_) => self.create_with_client(name, request)?,
@@ -327,43 +333,91 @@ impl EngineApi<'_> {
 
     /// Gives the container a recorded state. `None` removes it.
     pub fn restore(&self, name: &str, state: Option<&ContainerState>) -> Result<(), HostCallError> {
-        self.or_roll_back(name, || self.set_state(name, state))
+        let change = || self.or_roll_back(name, || self.set_state(name, state));
+        match state {
+            Some(state) if state.is_started => self.as_deployed(name, state, change),
+            _ => change().and_then(|()| self.dismiss_stand_in(name)),
+        }
+    }
+
+    /// Restarts a container for an undo.
+    pub fn refresh(&self, name: &str) -> Result<(), HostCallError> {
+        self.as_deployed(name, &self.state(name)?.ok_or(HostCallError::NotFound)?, || {
+            self.restart(name)
+        })
+    }
+
+    /// Makes a change that leads to `state`. An undo has no manifest, so the labels say whether it needs a stand-in.
+    fn as_deployed(
+        &self,
+        name: &str,
+        state: &ContainerState,
+        change: impl FnOnce() -> Result<(), HostCallError>,
+    ) -> Result<(), HostCallError> {
+        let present = self.state(name)?.and_then(|present| present.request.deploy());
+        let deploy = state
+            .request
+            .deploy()
+            .or(present)
+            .filter(|deploy| state.request.of_stand_in(deploy.port).is_some());
+        let Some(deploy) = deploy else { return change() };
+        self.refuse_redirected_mounts(state)?;
+        let require_ready = |name: &str| {
+            let problem =
+                self.await_health(name, UNDO_START_TIMEOUT, deploy.min_ready, Some(&deploy))?;
+            problem.map_or(Ok(()), |problem| {
+                Err(self.failure(&format!("the earlier container {problem}")))
+            })
+        };
+        self.behind_stand_in(name, &self.request_of(state)?, Some(&deploy), &require_ready, || {
+            change().and_then(|()| require_ready(name))
+        })
+    }
+
+    /// Returns the request that creates the container of `state` again, with the same image.
+    fn request_of(&self, state: &ContainerState) -> Result<CreateRequest, HostCallError> {
+        // Somebody may have pruned the image, and its tag may have moved.
+        if self.image_id(&state.image_id)?.is_none() {
+            self.pull(&state.reference)?;
+        }
+        let has_tag = self.image_id(&state.reference)?.as_ref() == Some(&state.image_id);
+        let mut request = state.request.clone();
+        request.body["Image"] = json!(if has_tag { &state.reference } else { &state.image_id });
+        Ok(request)
+    }
+
+    /// The later container may have put a link in place of a mount.
+    fn refuse_redirected_mounts(&self, state: &ContainerState) -> Result<(), HostCallError> {
+        for (path, real) in &state.mounted_paths {
+            // An undo may just have moved a link such as `current` back.
+            if real.as_deref() == Some(path.as_bytes())
+                && self.root.real_directory(path.as_bytes()) != *real
+            {
+                return Err(HostCallError::UnsafePath(format!(
+                    "its mount `{}` leads to another path now; check that link, and apply the earlier manifest",
+                    host_access::text::escape(path)
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn set_state(&self, name: &str, state: Option<&ContainerState>) -> Result<(), HostCallError> {
         self.recover(name)?;
         let Some(state) = state else { return self.remove(name) };
         let start = || {
-            // The later container may have put a link there. It has stopped by now.
-            let is_redirected = |(path, real): &&(String, Option<Vec<u8>>)| {
-                // An undo may just have moved a link such as `current` back.
-                real.as_deref() == Some(path.as_bytes())
-                    && self.root.real_directory(path.as_bytes()) != *real
-            };
-            match state.mounted_paths.iter().find(is_redirected) {
-                _ if !state.is_started => self.stop(name),
-                Some((path, _)) => Err(HostCallError::UnsafePath(format!(
-                    "its mount `{}` leads to another path now; check that link, and apply the earlier manifest",
-                    host_access::text::escape(path)
-                ))),
-                None => self.start(name),
+            // The later container has stopped by now.
+            if state.is_started {
+                self.refuse_redirected_mounts(state).and_then(|()| self.start(name))
+            } else {
+                self.stop(name)
             }
         };
         match self.state(name)?.filter(|present| present.origin == state.origin) {
             Some(present) if present.matches(state) => Ok(()),
             Some(present) if present.restart == state.restart => start(),
             Some(_) => self.set_restart_policy(name, &state.restart).and_then(|()| start()),
-            None => {
-                // Somebody may have pruned the image, and its tag may have moved.
-                if self.image_id(&state.image_id)?.is_none() {
-                    self.pull(&state.reference)?;
-                }
-                let has_tag = self.image_id(&state.reference)?.as_ref() == Some(&state.image_id);
-                let mut request = state.request.clone();
-                request.body["Image"] =
-                    json!(if has_tag { &state.reference } else { &state.image_id });
-                self.swap(name, &request, &start)
-            }
+            None => self.swap(name, &self.request_of(state)?, &start),
         }
     }
 
@@ -393,24 +447,35 @@ impl EngineApi<'_> {
         Ok(false)
     }
 
-    /// Waits until the container keeps running, and is healthy. Otherwise returns the end of the sentence "the container …".
+    /// Waits until the container has run for `min_ready` and is healthy. With `deploy`, it must also answer for that long.
+    /// Otherwise returns the end of the sentence "the container …".
     pub fn await_health(
         &self,
         name: &str,
         timeout: Duration,
+        min_ready: Duration,
+        deploy: Option<&Deploy>,
     ) -> Result<Option<String>, HostCallError> {
         let read = || self.container(name)?.ok_or(HostCallError::NotFound);
         let restarts = |container: &Value| container["RestartCount"].as_u64().unwrap_or_default();
         let (start, mut before) = (Instant::now(), read()?);
-        let last_restart = restarts(&before) + MAX_RESTARTS;
+        let (last_restart, mut good_since) = (restarts(&before) + MAX_RESTARTS, start);
+        let address =
+            if name.ends_with(&stand_in("")) { STAND_IN_ADDRESS } else { Ipv4Addr::LOCALHOST };
         loop {
-            self.pause(STEADY_TIME)?;
+            self.pause(HEALTH_INTERVAL)?;
+            let problem = deploy.and_then(|deploy| bad_answer(deploy, Some(address)));
             let now = read()?;
             let is_steady =
                 ["Status", "StartedAt"].iter().all(|key| before["State"][key] == now["State"][key]);
+            let is_good = is_steady && now["State"]["Status"] == "running" && problem.is_none();
+            if !is_good {
+                good_since = Instant::now();
+            }
+            let is_proving = is_good && good_since.elapsed() < min_ready;
             match text(&now["State"]["Status"]) {
                 // The check cannot start in a container that has just exited.
-                "running" if is_steady && self.is_healthy(&now).unwrap_or_default() => {
+                _ if is_good && !is_proving && self.is_healthy(&now).unwrap_or_default() => {
                     return Ok(None);
                 }
                 "exited" if is_steady => {
@@ -419,8 +484,12 @@ impl EngineApi<'_> {
                 _ if restarts(&now) >= last_restart => {
                     return Ok(Some("exits and restarts again and again".to_owned()));
                 }
-                _ if start.elapsed() >= timeout => {
-                    return Ok(Some(format!("is not healthy after {} seconds", timeout.as_secs())));
+                _ if !is_proving && start.elapsed() >= timeout => {
+                    return Ok(Some(format!(
+                        "{} after {} seconds",
+                        problem.as_deref().unwrap_or("is not healthy"),
+                        timeout.as_secs()
+                    )));
                 }
                 _ => before = now,
             }

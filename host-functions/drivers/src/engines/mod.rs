@@ -5,7 +5,9 @@
 
 pub mod api;
 mod client;
+mod images;
 mod lifecycle;
+mod stand_in;
 
 pub use api::EngineApi;
 pub use lifecycle::ContainerState;

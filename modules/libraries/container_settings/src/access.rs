@@ -141,6 +141,8 @@ impl Settings {
         option
             .or(self.volumes.iter().find(|text| !is_contained_mount(text)))
             .or(self.networks.iter().find(|name| *name == "host"))
+            // An archive can replace the image of any other container.
+            .or(self.archive.as_ref())
     }
 
     /// Returns the objects that the container uses, as a policy names them.

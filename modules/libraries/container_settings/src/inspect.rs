@@ -75,6 +75,8 @@ pub(crate) struct Declared {
     pub has_health: bool,
     pub options: Vec<String>,
     pub volumes: BTreeSet<String>,
+    pub deploy: Option<crate::Deploy>,
+    pub archive: Option<String>,
 }
 
 /// A container on the node, without the values of its variables.
@@ -93,6 +95,10 @@ pub struct Inspection {
     pub owner: Option<(String, String)>,
     /// True if `daemon.json` has defaults for the log.
     pub has_log_defaults: bool,
+    /// True if it has crashed several times, and has last started a moment ago.
+    pub keeps_restarting: bool,
+    /// True if an interrupted deploy has left its stand-in.
+    pub has_stand_in: bool,
     /// Names of the declared variables that it has with the declared value.
     pub equal_variables: BTreeSet<String>,
     declared: Option<Declared>,
@@ -171,6 +177,8 @@ impl Inspection {
             borrowed: BTreeSet::new(),
             owner: None,
             has_log_defaults: false,
+            keeps_restarting: false,
+            has_stand_in: false,
             equal_variables: BTreeSet::new(),
         }
     }
@@ -506,9 +514,15 @@ impl Inspection {
                 .unwrap_or("no")
                 .to_owned(),
             running: match wanted.running {
-                true => self.status() == "running" && !self.is_unhealthy(),
+                true => {
+                    self.status() == "running"
+                        && !self.is_unhealthy()
+                        && !self.keeps_restarting
+                        && !self.has_stand_in
+                }
                 false => self.is_started(),
             },
+            archive: wanted.archive.as_ref().and_then(|_| self.declared.as_ref()?.archive.clone()),
             ..wanted.clone()
         }
     }

@@ -4,6 +4,7 @@
 //! same way, so both use this crate. It touches nothing.
 
 mod access;
+mod deploy;
 mod inspect;
 mod request;
 pub mod syntax;
@@ -11,6 +12,7 @@ pub mod syntax;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use access::{ObjectKind, exposes_node};
+pub use deploy::{Deploy, STAND_IN_ADDRESS};
 pub use inspect::{Inspection, LABEL, ORIGIN_LABEL};
 pub use request::CreateRequest;
 use serde::{Deserialize, Serialize};
@@ -71,6 +73,11 @@ pub struct Settings {
     /// Restart policy, such as `unless-stopped`.
     pub restart: String,
     pub running: bool,
+    /// URL of the site whose proxy sends its requests to a stand-in while the container is replaced.
+    pub zero_downtime: Option<String>,
+    pub min_ready_seconds: Option<u16>,
+    /// Name of the asset with the archive of the image.
+    pub archive: Option<String>,
 }
 
 /// An attribute, and the rule that its value breaks.
@@ -182,6 +189,7 @@ impl Settings {
             "options",
             "must have the long form, with its value after `=`: `--memory=512m`",
         )?;
+        self.check_deploy()?;
         match self.options.iter().find_map(|option| syntax::attribute_for(option)) {
             Some(attribute) => require(
                 false,

@@ -154,6 +154,8 @@ impl CreateRequest {
             has_health: !settings.health.is_empty(),
             options: settings.options.clone(),
             volumes: settings.volumes.clone(),
+            deploy: settings.deploy(),
+            archive: settings.archive.clone(),
         };
         let mut body = json!({ "Image": settings.image, "Env": variables, "User": settings.user, "Labels": settings.labels });
         body["Labels"][LABEL] = json!(declared).to_string().into();

@@ -35,6 +35,40 @@ impl DeclaredRule {
             .collect())
     }
 
+    /// Returns true if the rule names this port.
+    pub fn has_port(&self, port: u16, protocol: &str) -> bool {
+        let Some(ports) = &self.ports else { return false };
+        let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+        self.protocol == protocol
+            && first.parse().is_ok_and(|first| port >= first)
+            && last.parse().is_ok_and(|last| port <= last)
+    }
+
+    /// Returns true if the rule is meant to keep somebody from this port.
+    pub fn restricts(&self, port: u16, protocol: &str) -> bool {
+        self.has_port(port, protocol)
+            && (self.action != "allow" || !self.sources.contains("any") || self.interface.is_some())
+    }
+
+    /// Fails if the rule cannot work, because a container publishes its port. The type `container` checks its own declarations.
+    pub fn refuse_published_port(&self) -> Result<()> {
+        if self.ports.is_none()
+            || (self.action == "allow" && self.sources.contains("any") && self.interface.is_none())
+        {
+            return Ok(());
+        }
+        for kernel::Listener { port, protocol, container, is_declared } in kernel::listeners(TABLE)?
+        {
+            if let Some(name) = container
+                && !is_declared
+                && self.restricts(port, &protocol)
+            {
+                return Err(bypass_error(&format!("the port {port} of the container `{name}`")));
+            }
+        }
+        Ok(())
+    }
+
     fn parse(desired: &str) -> Option<Self> {
         let desired: Value = json::parse(desired).ok()?;
         let text = |value: &Value| value.as_str().map(str::to_owned);
@@ -87,4 +121,13 @@ impl DeclaredRule {
         };
         self.sources.iter().map(line).collect()
     }
+}
+
+/// Returns the error for a published port that a rule should restrict.
+pub fn bypass_error(port: &str) -> runtime_sdk::simple::Error {
+    let message = format!(
+        "no `firewall_rule` can restrict {port}: a published port bypasses the firewall, and is open to everybody"
+    );
+    let hint = "publish it on 127.0.0.1 or on a private address, or use `networks = [\"host\"]`, where the rule works";
+    runtime_sdk::Diagnostic::new(message).hint(hint).into()
 }

@@ -101,11 +101,39 @@ impl<T: Simple> Definition for SimpleType<T> {
             );
         }
         with_parameters(&desired, Self::footprint)?;
-        Ok(Compiled::new(desired))
+        let mut compiled = Compiled::new(desired);
+        for (name, source) in take_sources::<T>(&mut compiled.desired) {
+            compiled = compiled.source_file(&name, source, None)?;
+        }
+        Ok(compiled)
+    }
+
+    fn assign_asset(
+        desired: &mut Values,
+        slot: &str,
+        asset: crate::AssetRef,
+    ) -> DefinitionResult<()> {
+        if !T::attributes()
+            .iter()
+            .any(|attribute| attribute.is_source() && attribute.name() == slot)
+        {
+            return Err(DefinitionError::Unsupported(format!(
+                "`{}` has no slot `{slot}`",
+                T::TYPE
+            )));
+        }
+        desired.insert(slot.to_owned(), asset.into());
+        Ok(())
     }
 
     fn validate(desired: &Values) -> DefinitionResult<Semantics> {
-        let mut semantics = Semantics::new(recompile::<Self>(desired, desired)?, T::TIMEOUT);
+        let mut declared = desired.clone();
+        let assets = take_sources::<T>(&mut declared);
+        let mut semantics = Semantics::new(recompile::<Self>(&declared, &declared)?, T::TIMEOUT);
+        for (name, asset) in assets {
+            require(crate::values::is_digest(&asset), &name, "has no asset")?;
+            semantics.assets.push(asset);
+        }
         let flags: BTreeSet<&str> = T::needs().iter().flat_map(Need::flags).copied().collect();
         semantics.accepts_refresh = T::ACCEPTS_REFRESH;
         semantics.may_end_login |= T::MAY_END_LOGIN;
@@ -162,6 +190,15 @@ impl<T: Simple> Definition for SimpleType<T> {
         }
         Ok(edges)
     }
+}
+
+/// Removes the optional attributes with the flag `source`. In a desired state, each has the name of its asset.
+fn take_sources<T: Simple>(values: &mut Values) -> Vec<(String, String)> {
+    let sources = T::attributes().into_iter().filter(Attribute::is_source);
+    sources
+        .filter_map(|source| values.remove_entry(source.name()))
+        .map(|(name, value)| (name, value.as_str().unwrap_or_default().to_owned()))
+        .collect()
 }
 
 /// Returns the attributes of `resource` that have a value, in their one spelling.

@@ -60,6 +60,14 @@ struct Container {
     running: bool,
     /// Seconds in which a started container must become healthy. Default: 120.
     start_timeout: Option<u16>,
+    /// URL at which the role `nginx` or `caddy` serves this container, such as `https://shop.example.org/`. A replacement then
+    /// drops no request. **Two containers run at once, with the same volumes**, so never set this for a database.
+    zero_downtime: Option<String>,
+    /// Seconds for which a started container must run without a restart. Default: 5, or 10 with `zero_downtime`.
+    min_ready_seconds: Option<u16>,
+    /// File in the project that `docker save` has written. The image then needs no registry.
+    #[attribute(source)]
+    archive: Option<String>,
 }
 
 #[derive(AttributeType, Clone, Copy, PartialEq)]
@@ -130,17 +138,25 @@ fn actions(wanted: &Settings, found: &Inspection) -> Vec<Action> {
 
 /// Returns true if the rule should keep somebody from this port, which the engine opens to everybody.
 fn bypasses(port: &PortBinding, rule: &DeclaredRule) -> bool {
-    let has_port = || {
-        let ports = rule.ports.as_ref()?;
-        let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-        Some((first.parse::<u16>().ok()?..=last.parse().ok()?).contains(&port.outer.parse().ok()?))
-    };
-    let restricts =
-        rule.action != "allow" || !rule.sources.contains("any") || rule.interface.is_some();
-    restricts
-        && port.address.parse::<IpAddr>().ok().is_none_or(|address| address.is_unspecified())
-        && port.inner.ends_with(&rule.protocol)
-        && has_port() == Some(true)
+    let protocol = port.inner.rsplit('/').next().unwrap_or_default();
+    port.address.parse::<IpAddr>().ok().is_none_or(|address| address.is_unspecified())
+        && port.outer.parse().is_ok_and(|port| rule.restricts(port, protocol))
+}
+
+/// Names the data that the old and the new container can change at the same time.
+fn warn_of_shared_volumes(wanted: &Settings, old: &Inspection) {
+    let declared = wanted.volumes.iter().filter_map(|text| Mount::parse(text));
+    let writable = BTreeSet::from_iter(
+        declared
+            .chain(old.anonymous_volumes())
+            .filter(|mount| !mount.is_read_only && mount.source.is_some())
+            .map(|mount| mount.text()),
+    );
+    for volume in writable {
+        log::warning(&format!(
+            "two containers will write to \"{volume}\" at once; if they only read it, add `:ro`"
+        ));
+    }
 }
 
 fn warn_of_losses(wanted: &Settings, old: &Inspection) {
@@ -185,6 +201,9 @@ impl Container {
             options,
             restart,
             running,
+            zero_downtime,
+            min_ready_seconds,
+            archive,
             ..
         } = self.clone();
         // After a reboot, podman starts only containers with `always`.
@@ -215,6 +234,9 @@ impl Container {
             options,
             restart,
             running,
+            zero_downtime,
+            min_ready_seconds,
+            archive,
         }
     }
 
@@ -233,6 +255,7 @@ impl Container {
             options,
             restart,
             running,
+            archive,
             ..
         } = found.settings(&self.settings());
         let hidden = environment
@@ -259,6 +282,7 @@ impl Container {
             options,
             restart,
             running,
+            archive,
             ..self.clone()
         }
     }
@@ -302,6 +326,7 @@ impl Simple for Container {
     const ACCEPTS_REFRESH: bool = true;
     const REPLACING: &[&str] = &[
         "image",
+        "archive",
         "command",
         "entrypoint",
         "user",
@@ -364,12 +389,18 @@ impl Simple for Container {
                 .flatten()
                 .any(|binding| rules.iter().any(|rule| bypasses(binding, rule)))
             {
-                log::warning(&format!(
-                    "\"{port}\" is open to everybody, since published ports bypass each `firewall_rule`; publish it on 127.0.0.1 or on a private address"
-                ));
+                return Err(firewalls::declared::bypass_error(&format!("\"{port}\"")));
             }
         }
         let Some(found) = self.inspect()? else { return Ok(None) };
+        if found.keeps_restarting {
+            log::warning("the container exits and restarts again and again");
+        }
+        if found.has_stand_in {
+            log::warning(
+                "an interrupted deploy has left a second container, which an apply removes",
+            );
+        }
         if found.is_unhealthy() {
             log::warning(
                 "the container runs, but fails its health check, or has lost the container whose network it shares",
@@ -377,14 +408,21 @@ impl Simple for Container {
         }
         if actions(&self.settings(), &found) == [Action::Replace] {
             warn_of_losses(&self.settings(), &found);
+            if self.zero_downtime.is_some() {
+                warn_of_shared_volumes(&self.settings(), &found);
+            }
         }
         Ok(Some(self.as_found(&found)))
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let Some(found) = self.inspect()? else { return self.change(Action::Replace) };
-        let wanted =
+        let mut wanted =
             Self { restart: self.restart.or(self.as_found(&found).restart), ..self.clone() };
+        // One that crashes after half a minute would pass the usual test at each apply.
+        if found.keeps_restarting && actions(&wanted.settings(), &found) == [Action::Restart] {
+            wanted.min_ready_seconds = self.min_ready_seconds.max(Some(60));
+        }
         actions(&wanted.settings(), &found).into_iter().try_for_each(|action| wanted.change(action))
     }
 

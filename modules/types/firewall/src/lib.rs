@@ -148,6 +148,39 @@ fn without_declared_rules(table: &str, chain: &str) -> String {
     format!("{before}{}{after}", Vec::from_iter(rules.split('\n').filter(is_foreign)).join("\n"))
 }
 
+/// Names each port in use that the firewall closes, and each that it cannot close.
+fn warn_of_ports(desired: &Desired) -> NodeResult<()> {
+    if !desired.is_present() {
+        return Ok(());
+    }
+    let rules = firewalls::declared::DeclaredRule::all()?;
+    let other_rules = desired.rules.as_deref().unwrap_or_default();
+    let condition = match desired.provider {
+        Provider::Nftables => String::new(),
+        provider => format!(", unless {} already has a rule for it", provider.name()),
+    };
+    for kernel::Listener { port, protocol, container, .. } in
+        kernel::listeners(&desired.name.0).before_change("list the ports in use")?
+    {
+        let has_rule = rules.iter().any(|rule| rule.has_port(port, &protocol))
+            || other_rules
+                .split(|c: char| !c.is_ascii_digit())
+                .any(|number| number.parse() == Ok(port));
+        // Clients of DHCP and of other services wait for answers on such ports, which the firewall lets in.
+        let is_client = protocol == "udp" && matches!(port, 68 | 546 | 32768..51820 | 51821..);
+        runtime_sdk::log::warning(&match container {
+            Some(name) => format!(
+                "the port {port}/{protocol} stays open to everybody, since the container `{name}` publishes it; to close it, publish it on 127.0.0.1"
+            ),
+            None if has_rule || is_client => continue,
+            None => format!(
+                "the firewall closes the port {port}/{protocol}, on which a program listens{condition}; a `firewall_rule` keeps it open"
+            ),
+        });
+    }
+    Ok(())
+}
+
 /// Returns `replaced` of the last run, or `None` if that run has not managed this table.
 fn recorded_rules(desired: &Desired, context: &Context) -> Option<Option<String>> {
     context
@@ -275,9 +308,18 @@ impl StateType for Firewall {
             return Err(unchanged(desired.provider.conflict(rival)));
         }
         if let Some(frontend) = &state.frontend {
-            return frontend.changes(desired);
+            let changes = frontend.changes(desired)?;
+            if !changes.is_empty() && desired.incoming != Some(desired::Policy::Allow) {
+                warn_of_ports(desired)?;
+            }
+            return Ok(changes);
         }
         let mut changes = owned_files::changes(&desired.files(), &state.files)?;
+        if !changes.is_empty()
+            && desired.table("").is_some_and(|table| nftables::drops_incoming(&table))
+        {
+            warn_of_ports(desired)?;
+        }
         // The text of the unit is the same for all tables, so the plan leaves it out.
         changes
             .iter_mut()

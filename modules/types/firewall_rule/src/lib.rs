@@ -283,6 +283,7 @@ impl Simple for Rule {
             "is needed, or `from`, or `interface`",
         )?;
         let provider = self.provider()?;
+        nftables::declared(self, &self.from).refuse_published_port()?;
         nftables::warn_of_other_tables(self, provider)?;
         let sources = match provider {
             Provider::Nftables => nftables::sources(self)?,

@@ -13,7 +13,7 @@ use runtime_sdk::{Progress, log, owned_files};
 use crate::entry::{ANY, range};
 use crate::{Action, Rule};
 
-fn declared(rule: &Rule, sources: &BTreeSet<String>) -> DeclaredRule {
+pub fn declared(rule: &Rule, sources: &BTreeSet<String>) -> DeclaredRule {
     DeclaredRule {
         action: rule.action.word().to_owned(),
         ports: rule.ports(),

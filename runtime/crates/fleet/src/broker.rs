@@ -20,6 +20,9 @@ use crate::{NodeId, NodeReport, Result, ServerAddress, random_u64};
 pub(crate) const GET_ROLLOUT: &str = "rt.get.rollout";
 pub(crate) const GET_SECRETS: &str = "rt.get.secrets";
 
+/// Key in [`ROLLOUT`] that asks who is there. Each listener then requests its own secrets, which no other node may do.
+pub(crate) const ROLL_CALL_KEY: &str = "roll-call";
+
 /// A running `publish` answers on this subject.
 pub(crate) const PUBLISHER_SUBJECT: &str = "rt.publisher";
 
@@ -92,7 +95,7 @@ pub struct Login {
     key: Arc<KeyPair>,
 }
 
-fn failed(reason: impl std::fmt::Display) -> DistributionError {
+pub(crate) fn failed(reason: impl std::fmt::Display) -> DistributionError {
     let reason = host_access::text::truncate(reason.to_string(), 300);
     DistributionError::transfer(format!("NATS: {}", host_access::terminal::line(&reason)))
 }

@@ -28,6 +28,9 @@ const MEMBERSHIP_FILE: &str = "membership.json";
 const LAST_REPORT_FILE: &str = "last-report.json";
 const OUTBOX: &str = "outbox";
 
+/// Exists once a listener has run on this node.
+const LISTENER_FILE: &str = "listener";
+
 /// Time for which a run repeats a request. It must repair drift soon, also without a broker.
 const RUN_RETRY_TIME: Duration = Duration::from_secs(2);
 
@@ -218,7 +221,8 @@ impl Member {
     }
 
     /// Signs the next report, and keeps it until the broker has it. The oldest ones make room.
-    pub fn queue_report(&self, state: NodeState) -> Result<()> {
+    pub fn queue_report(&self, mut state: NodeState) -> Result<()> {
+        state.answers_roll_call = files::read(&self.path(LISTENER_FILE))?.is_some();
         let waiting = files::list(&self.path(OUTBOX))?;
         // A run may have been killed between the two writes.
         let queued = waiting.last().and_then(|waiting| waiting.file_name()?.to_str()?.parse().ok());
@@ -279,6 +283,20 @@ impl Member {
             .subscribe(SECRETS.subject(self.id.as_str()))
             .await
             .map_err(|_| ended())?;
+        let mut calls = broker
+            .client
+            .subscribe(ROLLOUT.subject(crate::broker::ROLL_CALL_KEY))
+            .await
+            .map_err(|_| ended())?;
+        let (client, own) =
+            (broker.client.clone(), format!("{}.{}", crate::broker::GET_SECRETS, self.id.as_str()));
+        // A task of its own, so that the node also answers during a run.
+        tokio::spawn(async move {
+            while calls.next().await.is_some() {
+                let _ = client.publish(own.clone(), "".into()).await;
+            }
+        });
+        files::write(&self.path(LISTENER_FILE), b"", PRIVATE)?;
         let mut hints = Hints {
             gate: None,
             secrets: None,

@@ -36,6 +36,8 @@ const MAX_SIGNERS: usize = 20;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeState {
+    /// True if its listener answers a roll call. That of version 0.2.0 does not.
+    pub answers_roll_call: bool,
     /// Version of the program.
     pub version: String,
     /// Operating system and processor: `debian 12 x86_64`.

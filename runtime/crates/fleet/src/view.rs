@@ -12,6 +12,7 @@ use serde::Serialize;
 use crate::broker::{
     Entry, LAST_REPORTS, MAX_REPORTS, PARALLEL_REQUESTS, PUBLISHER_SUBJECT, ROLLOUT,
 };
+use crate::broker::{ROLL_CALL_KEY, SECRETS};
 use crate::gate::GATE_KEY;
 use crate::report::printable;
 use crate::rollout::SILENCE;
@@ -309,6 +310,45 @@ impl FleetView {
         for index in 0..self.nodes.len() {
             let verdict = self.nodes[index].judge(self, complete);
             self.nodes[index].set_status(verdict);
+        }
+        Ok(())
+    }
+
+    /// Asks who is there, and marks each node that does not answer as silent. A report can be an hour old.
+    pub async fn call_roll(&mut self, broker: &Broker) -> Result<()> {
+        const PATIENCE: Duration = Duration::from_secs(3);
+        let should_answer = |node: &&NodeView| {
+            node.status != NodeStatus::Silent
+                && node.report.as_ref().is_some_and(|report| report.state.answers_roll_call)
+        };
+        let mut missing = HashSet::<_>::from_iter(
+            self.nodes
+                .iter()
+                .filter(should_answer)
+                .map(|node| node.enrolment.id().as_str().to_owned()),
+        );
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let mut answers = broker
+            .client
+            .subscribe(SECRETS.get_subject("*"))
+            .await
+            .map_err(crate::broker::failed)?;
+        broker.put(&ROLLOUT.subject(ROLL_CALL_KEY), b"", None).await?;
+        let mut deadline = tokio::time::Instant::now() + PATIENCE;
+        while !missing.is_empty()
+            && let Ok(Some(answer)) = tokio::time::timeout_at(deadline, answers.next()).await
+        {
+            if answer.subject.rsplit('.').next().is_some_and(|id| missing.remove(id)) {
+                deadline = tokio::time::Instant::now() + PATIENCE;
+            }
+        }
+        for node in
+            self.nodes.iter_mut().filter(|node| missing.contains(node.enrolment.id().as_str()))
+        {
+            let causes = [vec!["does not answer".to_owned()], node.causes.clone()].concat();
+            node.set_status((node.status.min(NodeStatus::Silent), causes));
         }
         Ok(())
     }

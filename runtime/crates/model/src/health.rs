@@ -23,6 +23,18 @@ pub struct Health {
     pub sleep_ms: u64,
     /// Timeout of one try, in milliseconds.
     pub timeout_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when: Option<HealthTime>,
+}
+
+/// When a check runs, if not right after its resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HealthTime {
+    /// After all resources, so that it blocks none.
+    End,
+    /// Only in `runtime status`.
+    Status,
 }
 
 /// Format of a check's result.
@@ -129,6 +141,7 @@ mod tests {
     #[test]
     fn problem_rejects_invalid_health_checks() {
         let good = Health {
+            when: None,
             command: vec!["/bin/true".into()],
             format: HealthFormat::Exit,
             tries: 1,

@@ -30,5 +30,6 @@ pub mod report;
 pub mod saved_plan;
 pub mod secret;
 pub mod selection;
+pub mod status;
 pub mod undo_limits;
 pub mod units;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::health::Health;
+use runtime_model::health::HealthTime;
 use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_model::report::{Outcome, Report, ResourceReport};
 use runtime_state::undo_logs::{read_json, write_json};
@@ -43,39 +44,51 @@ pub(crate) fn store(
     write_json(&path, &all)
 }
 
-/// Runs the checks of all manifests but `own`, and returns a report for each resource that is not healthy. Leaves out
-/// disowned resources, and commands that the policy no longer allows.
+/// Runs the checks of all manifests but `own`, and returns a report for each resource that is not healthy.
 pub(crate) fn failures_of_others(
     request: &NodeRequest,
     context: &RunContext,
     view: &StateView,
     own: &OwnerName,
 ) -> Result<Vec<ResourceReport>, StoreError> {
-    let all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
     let mut failures = Vec::new();
-    for (owner, resources) in all.into_iter().filter(|(owner, _)| owner != own) {
-        for (id, mut checks) in resources {
-            let is_managed = view.recorded(&owner, &id)?.is_some();
-            checks.retain(|check| {
-                is_managed && context.policy.health_check_refusal(&id, check).is_none()
+    for (owner, id, mut checks) in allowed(request, context, view)? {
+        checks.retain(|check| owner != *own && check.when != Some(HealthTime::Status));
+        if let Some(health) =
+            check_all(&context.node, &checks).filter(|health| !health.status.is_healthy())
+        {
+            let reason = Some(format!(
+                "the health check of the manifest `{owner}` is {}",
+                health.status.as_str()
+            ));
+            failures.push(ResourceReport {
+                outcome: Outcome::Failed,
+                reason,
+                health: Some(health),
+                ..ResourceReport::untouched(id)
             });
-            if let Some(health) =
-                check_all(&context.node, &checks).filter(|health| !health.status.is_healthy())
-            {
-                let reason = Some(format!(
-                    "the health check of the manifest `{owner}` is {}",
-                    health.status.as_str()
-                ));
-                failures.push(ResourceReport {
-                    outcome: Outcome::Failed,
-                    reason,
-                    health: Some(health),
-                    ..ResourceReport::untouched(id)
-                });
-            }
         }
     }
     Ok(failures)
+}
+
+/// Returns the stored checks, without those of disowned resources, and commands that the policy no longer allows.
+pub(crate) fn allowed(
+    request: &NodeRequest,
+    context: &RunContext,
+    view: &StateView,
+) -> Result<Vec<(OwnerName, ResourceId, Vec<Health>)>, StoreError> {
+    let (all, mut allowed): (ChecksByOwner, _) =
+        (read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default(), Vec::new());
+    for (owner, resources) in all {
+        for (id, mut checks) in resources {
+            if view.recorded(&owner, &id)?.is_some() {
+                checks.retain(|check| context.policy.health_check_refusal(&id, check).is_none());
+                allowed.push((owner.clone(), id, checks));
+            }
+        }
+    }
+    Ok(allowed)
 }
 
 /// Runs the checks of `catalog` that the last run already had, and returns those that fail.
@@ -124,6 +137,7 @@ pub(crate) fn explains_all_failures(
 }
 
 fn passes(context: &RunContext, check: &Health) -> bool {
-    check_all(&context.node, std::slice::from_ref(check))
-        .is_some_and(|health| health.status.is_healthy())
+    check.when == Some(HealthTime::Status)
+        || check_all(&context.node, std::slice::from_ref(check))
+            .is_some_and(|health| health.status.is_healthy())
 }

@@ -25,7 +25,7 @@ pub use module::{
 pub use node::{
     ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions,
     HostsArgs, MachineOptions, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RehearsalOptions,
-    RehearseArgs, RunArgs, StateOptions, UndoArgs,
+    RehearseArgs, RunArgs, StateOptions, StatusArgs, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use project::{HelpArgs, InitArgs, RoleCommand, RoleCopyArgs};
@@ -74,7 +74,7 @@ pub struct CommandLine {
 
 /// The commands by their heading in the help. The first six are all that a colleague on call needs.
 const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
-    ("Everyday commands", &["init", "plan", "apply", "undo", "history", "help"]),
+    ("Everyday commands", &["init", "plan", "apply", "undo", "status", "history", "help"]),
     (
         "Write manifests",
         &["validate", "rehearse", "test", "fmt", "role", "fetch", "console", "export", "lsp"],
@@ -207,7 +207,8 @@ pub enum NodeCommand {
     Apply(ApplyArgs),
     Undo(UndoArgs),
     Confirm(ConfirmArgs),
-    Recover(RecoverArgs),
+    Recover(RecoverArgs, StatusArgs),
+    Status(StatusArgs),
     History(HistoryArgs),
     Show(ShowArgs),
     Why(WhyArgs),
@@ -234,6 +235,7 @@ impl NodeCommand {
     /// Returns the hosts for this command, and its arguments. Only for commands that print text.
     pub fn query(&self) -> Option<(&QueryOptions, Vec<String>)> {
         let (hosts, options, operands): (_, Vec<String>, Vec<String>) = match self {
+            Self::Status(args) => (&args.hosts, args.node.arguments().collect(), Vec::new()),
             Self::History(args) => {
                 let owner = args.owner.iter().map(|owner| format!("--owner={owner}"));
                 (
@@ -321,6 +323,7 @@ impl NodeCommand {
             Self::Undo(_) => "undo",
             Self::Confirm(_) => "confirm",
             Self::Recover(_) => "recover",
+            Self::Status(_) => "status",
             Self::History(_) => "history",
             Self::Show(_) => "show",
             Self::Why(_) => "why",

@@ -69,7 +69,7 @@ pub struct ApplyArgs {
     ///
     /// Resources are neither compared nor changed. A resource fails if its health check is critical
     /// or gives no result.
-    #[arg(long, help_heading = "Run")]
+    #[arg(long, hide = true)]
     pub health_only: bool,
     /// Also run the health checks of other manifests, as after a reboot
     #[arg(long, hide = true, requires = "health_only")]
@@ -216,6 +216,9 @@ Examples:
   runtime undo 3fa9 --packages
   runtime undo --on web1 --yes")]
 pub struct UndoArgs {
+    /// User and commit of the controller, as JSON
+    #[arg(long, hide = true, value_parser = super::parse::author)]
+    pub author: Option<runtime_model::author::RunAuthor>,
     /// Id of the run, or its beginning, also that of an undo [default: the newest apply that is not
     /// undone]
     pub run: Option<String>,
@@ -551,6 +554,23 @@ pub struct RecoverArgs {
     /// Accept what the change of this resource has left, once you have checked it
     #[arg(long, value_name = "ADDRESS")]
     pub accept: Vec<ResourceId>,
+    #[command(flatten)]
+    pub node: NodeOptions,
+    #[command(flatten)]
+    pub hosts: QueryOptions,
+}
+
+/// Show the last run, the health and the backup of servers
+///
+/// Runs the health checks of the last apply, and changes nothing. Exits with 1 if a server does not answer, a check
+/// fails, or the last run has failed. Exits with 3 for a warning, a reboot that is needed, or a last run that has not
+/// applied the whole manifest.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime status --on all
+  runtime status --json")]
+pub struct StatusArgs {
     #[command(flatten)]
     pub node: NodeOptions,
     #[command(flatten)]

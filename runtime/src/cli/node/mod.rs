@@ -21,6 +21,7 @@ mod rehearse;
 mod run;
 mod serve;
 mod show;
+mod status;
 mod undo;
 mod why;
 
@@ -37,6 +38,7 @@ pub(super) fn run(
         NodeCommand::Undo(args) => undo::run(args, environment, output),
         NodeCommand::Confirm(args) => undo::confirm(args, environment),
         NodeCommand::Recover(args) => recover::run(args, environment),
+        NodeCommand::Status(args) => status::run(args, environment),
         NodeCommand::History(args) => history::run(args, environment, output),
         NodeCommand::Show(args) => show::run(args, environment, output),
         NodeCommand::Why(args) => why::run(args, environment, output),

@@ -65,7 +65,7 @@ pub(super) fn run_duration(record: &RunRecord) -> Option<Duration> {
 }
 
 /// Returns the outcome of a run in one word.
-pub(super) fn outcome(record: &RunRecord) -> &'static str {
+pub(in crate::cli) fn outcome(record: &RunRecord) -> &'static str {
     match (record.ending, record.summary) {
         (Some(RunEnding::Incomplete), Some(summary)) if summary.left_out > 0 => "partial",
         (ending, _) => ending.map_or(LOST_OUTCOME, RunEnding::as_str),

@@ -13,6 +13,7 @@ pub(super) mod history;
 pub(super) mod provider;
 #[cfg(target_os = "linux")]
 pub(super) mod run;
+pub(super) mod status;
 
 /// Returns the reason for the order of two resources: one word, or the escaped text of the
 /// resource type.

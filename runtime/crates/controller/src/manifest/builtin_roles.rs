@@ -18,8 +18,8 @@ macro_rules! roles {
 }
 
 impl BuiltinRole {
-    pub const ALL: [Self; 12] = roles!(
-        "backup" "baseline" "caddy" "docker" "fail2ban" "firewall" "nginx" "node_exporter" "postgresql" "ssh" "users"
+    pub const ALL: [Self; 13] = roles!(
+        "alerts" "backup" "baseline" "caddy" "docker" "fail2ban" "firewall" "nginx" "node_exporter" "postgresql" "ssh" "users"
         "wireguard"
     );
 

@@ -12,7 +12,7 @@ use super::reader::ManifestReader;
 
 pub(super) const HEALTH_NAMES: AllowedNames = AllowedNames {
     block: "a `health` block",
-    attributes: &["command", "format", "tries", "sleep", "timeout"],
+    attributes: &["command", "format", "tries", "sleep", "timeout", "when"],
     blocks: &[],
     later: &[],
 };
@@ -55,6 +55,11 @@ impl ManifestReader<'_> {
             tries: tries.map_or(1, |(tries, _)| tries),
             sleep_ms: sleep.unwrap_or(DEFAULT_SLEEP_MS),
             timeout_ms: timeout.unwrap_or(DEFAULT_TIMEOUT_MS),
+            when: self
+                .constant_as(&found, "when", "`\"end\"` or `\"status\"`", |json| {
+                    serde_json::from_value(json.clone()).ok()
+                })
+                .map(|(when, _)| when),
         };
         Some((health, &command?.value))
     }

@@ -8,11 +8,43 @@ use std::time::Duration;
 use host_access::text::{escape, truncate};
 use host_base::native::{ProcessReport, ProcessStatus};
 use host_functions::Node;
+use runtime_model::health::HealthTime;
 use runtime_model::health::{Health, HealthFormat, HealthReport, HealthStatus};
+use runtime_model::report::{Outcome, ResourceReport, RunMode};
 use serde_json::Value as Json;
 
 /// Maximum length of a stored message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 1_000;
+
+/// Runs the checks that are due `when`, if the resource is in its desired state. A plan only reports them as pending.
+pub(super) fn check_resource(
+    run: &super::WalkState,
+    checks: &[Health],
+    when: Option<HealthTime>,
+    report: &mut ResourceReport,
+) {
+    let due = Vec::from_iter(checks.iter().filter(|check| check.when == when).cloned());
+    // No service runs while an image is built.
+    if due.is_empty() || run.builds_image {
+        return;
+    }
+    match (report.outcome, run.mode) {
+        (Outcome::Unchanged | Outcome::WouldChange, RunMode::Noop) if !run.health_only => {
+            report.health =
+                Some(HealthReport { status: HealthStatus::Pending, tries: 0, message: None });
+        }
+        (Outcome::Unchanged | Outcome::Changed, _) => {
+            let Some(found) = check_all(&run.node, &due) else { return };
+            if !found.status.is_healthy() {
+                report.outcome = Outcome::Failed;
+                report.reason = Some(format!("the health check is {}", found.status.as_str()));
+            }
+            report.health =
+                report.health.take().into_iter().chain([found]).max_by_key(|health| health.status);
+        }
+        _ => {}
+    }
+}
 
 /// Runs all checks, and returns the worst result. With several, its message names each command that
 /// is not ok. Blocks.
@@ -39,7 +71,7 @@ pub(crate) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> 
 }
 
 /// Runs the check until it succeeds or all tries are used.
-fn check(node: &Node, health: &Health) -> HealthReport {
+pub(crate) fn check(node: &Node, health: &Health) -> HealthReport {
     let mut tries = 1;
     loop {
         let (status, message) = run_once(node, health);

@@ -16,6 +16,7 @@ use runtime_model::catalog::{
     PERMISSIONS_QUALIFIER, Resource,
 };
 use runtime_model::description::Role;
+use runtime_model::health::HealthTime;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Outcome, ReportedPhase, ResourceReport, RunMode};
 use runtime_state::journal::JournalError;
@@ -300,6 +301,10 @@ fn is_foreign(planned: &NodeResource) -> bool {
     }
 }
 
+fn has_final_check(resource: &Resource) -> bool {
+    resource.health.iter().any(|check| check.when == Some(HealthTime::End))
+}
+
 fn is_mutating(effect: &Effect) -> bool {
     effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect"))
 }
@@ -457,6 +462,7 @@ impl Walk<'_> {
                 self.unstarted_report(index, Outcome::NotReached, "the run stopped early".into());
             self.store_report(index, report);
         }
+        self.run_final_checks();
         match self.journal_error {
             Some(error) => Err(error),
             None => Ok(self
@@ -464,6 +470,32 @@ impl Walk<'_> {
                 .into_iter()
                 .map(|report| report.expect("every resource has ended"))
                 .collect()),
+        }
+    }
+
+    /// Runs the health checks that have waited for all resources, and only then announces the end of theirs.
+    fn run_final_checks(&mut self) {
+        // What a rehearsal or a partial run leaves out may be what such a check needs.
+        let is_complete =
+            !self.stopping
+                && !self.reports.iter().flatten().any(|report| {
+                    matches!(report.outcome, Outcome::NotRehearsed | Outcome::LeftOut)
+                });
+        for (resource, report) in self.catalog.resources.iter().zip(&mut self.reports) {
+            let Some(report) = report.as_mut() else { continue };
+            if !has_final_check(resource) {
+                continue;
+            }
+            if is_complete {
+                super::health::check_resource(
+                    self.run,
+                    &resource.health,
+                    Some(HealthTime::End),
+                    report,
+                );
+            }
+            report.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));
+            self.observer.resource_finished(report);
         }
     }
 
@@ -713,7 +745,9 @@ impl Walk<'_> {
 
     fn store_report(&mut self, index: usize, report: ResourceReport) {
         self.run.node.end(&report.id.to_string(), report.outcome.meets_requirement());
-        self.observer.resource_finished(&report);
+        if !has_final_check(&self.catalog.resources[index]) {
+            self.observer.resource_finished(&report);
+        }
         self.reports[index] = Some(report);
     }
 }

@@ -4,5 +4,6 @@
 pub(crate) mod export;
 pub(crate) mod on_record;
 pub(crate) mod policy_needs;
+pub(crate) mod status;
 pub(crate) mod suggest_policy;
 pub(crate) mod why;

@@ -379,6 +379,9 @@ pub(crate) fn end_log(
     if !request.keeps_undo_logs {
         store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;
     }
+    if has_changes || report.summary().failed > 0 {
+        prune_images(context, request, &logs)?;
+    }
     Ok(has_changes)
 }
 
@@ -689,4 +692,29 @@ fn interrupted_error(run: &RunId) -> NodeError {
         ))
         .hint("run `runtime undo` to complete it")
         .into()
+}
+
+/// Deletes the images of containers that runs have brought, once no log has a container with them.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+fn prune_images(
+    context: &RunContext,
+    request: &NodeRequest,
+    logs: &UndoLogs,
+) -> Result<(), NodeError> {
+    let path = request.state_dir.join("images");
+    let earlier: std::collections::BTreeMap<_, _> =
+        runtime_state::undo_logs::read_json(&path).unwrap_or_default();
+    let texts = std::cell::LazyCell::new(|| {
+        Vec::from_iter(
+            logs.list().iter().map(|log| std::fs::read_to_string(log.directory.join("log"))),
+        )
+    });
+    let mut images = earlier.clone();
+    context.node.prune_images(&mut images, |id| {
+        texts.iter().any(|text| text.as_ref().map_or(true, |text| text.contains(id)))
+    });
+    if images != earlier {
+        runtime_state::undo_logs::write_json(&path, &images)?;
+    }
+    Ok(())
 }

@@ -26,7 +26,7 @@ fn labels(node: &Enrolment) -> String {
 
 pub(super) fn status(
     words: &[String],
-    fleet: FleetDirectory,
+    mut fleet: FleetDirectory,
 ) -> Result<CommandResult, CommandError> {
     let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|known| known.as_str() != *status);
     if let Some(status) =
@@ -37,7 +37,11 @@ pub(super) fn status(
             "write `failed`, `silent`, `warning`, `paused` or `ok`",
         ));
     }
-    let view = super::load_view(fleet)?;
+    let view = block_on(async {
+        let broker = fleet.connect().await?;
+        let mut view = FleetView::load(fleet, &broker).await?;
+        view.call_roll(&broker).await.map(|()| view)
+    })?;
     let problems = view.problems();
     let nodes = view.search(&words.join(" "));
     let row = |view: &&NodeView| {

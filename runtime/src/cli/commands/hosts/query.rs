@@ -43,7 +43,9 @@ pub(in crate::cli::commands) fn run(
         NodeCommand::Run(args) => {
             (args.stdin.then(stdin::text).transpose()?, args.timeout + QUERY_TIMEOUT)
         }
-        NodeCommand::Undo(_) | NodeCommand::Recover(_) => (None, APPLY_TIMEOUT),
+        NodeCommand::Undo(_) | NodeCommand::Recover(_) | NodeCommand::Status(_) => {
+            (None, APPLY_TIMEOUT)
+        }
         _ => (None, QUERY_TIMEOUT),
     };
     let estate =
@@ -69,13 +71,14 @@ pub(in crate::cli::commands) fn run(
         }
         _ => None,
     };
+    let is_status = matches!(command, NodeCommand::Status(_));
     let ask_host = |host: &Host, arguments: &[String]| {
         if estate.is_interrupted() {
             return Err(RemoteError::Interrupted);
         }
         let mut session = estate.connect(host, Login::MayShare)?;
         estate.progress.update(&host.name, "runs");
-        let json = output.options().json.then(|| "--json".to_owned());
+        let json = (output.options().json || is_status).then(|| "--json".to_owned());
         let stdin = input.clone().map(CommandInput::Text).unwrap_or_default();
         let call = Invocation { stdin, ..invocation(json.iter().chain(arguments)) };
         let drain = if !arguments.iter().any(|argument| argument == "--dry-run") {
@@ -141,6 +144,10 @@ pub(in crate::cli::commands) fn run(
                 estate.interrupts.with_default_effect(question)?;
             }
         }
+        arguments.insert(
+            1,
+            format!("--author={}", json!(crate::cli::context::author_of_undo(environment))),
+        );
         // An undo may restart a service.
         batch = if args.noop { batch } else { 1 };
     }
@@ -172,13 +179,34 @@ pub(in crate::cli::commands) fn run(
         .iter()
         .zip(&answers)
         .map(|(host, answer)| (host.name.as_str(), Some(Exit::of_code(Some(answer.code.into())))));
-    let ((exit, data), (text, remark)) = (conclusion(exits), fold(&hosts, &answers));
+    let (exit, data) = conclusion(exits);
+    let (text, remark) = if is_status {
+        (status_table(&hosts, &answers), String::new())
+    } else {
+        fold(&hosts, &answers)
+    };
     Ok(CommandResult {
         exit: if estate.is_interrupted() { Exit::Interrupted } else { exit },
         text,
         remark,
         data,
     })
+}
+
+fn status_table(hosts: &[Host], answers: &[Answer]) -> String {
+    let status = |answer: &Answer| {
+        let last: Json = answer
+            .stdout
+            .lines()
+            .last()
+            .and_then(|line| serde_json::from_str(line).ok())
+            .unwrap_or_default();
+        let error = last["error"]["message"].as_str().unwrap_or(answer.stderr.trim());
+        serde_json::from_value(last["data"].clone()).map_err(|_| error.replace('\n', " "))
+    };
+    crate::cli::render::status::render(&Vec::from_iter(
+        hosts.iter().zip(answers).map(|(host, answer)| (host.name.as_str(), status(answer))),
+    ))
 }
 
 /// Returns the run that the plans of an undo roll back. `None` if no host has one.

@@ -67,7 +67,7 @@ pub(super) async fn process(
             run.postponed_validations.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         postponed.insert(resolved.id().clone(), (Arc::clone(resolved), validation));
     }
-    turn.check_health();
+    health::check_resource(run, resolved.health(), None, &mut turn.report);
     super::rehearsal::excuse_failure(resolved, &mut turn.report);
     if run.mode == RunMode::Noop
         && matches!(turn.report.outcome, Outcome::WouldChange | Outcome::CannotPlan)
@@ -376,33 +376,6 @@ impl<'a> ResourceTurn<'a> {
     fn note_memory(&mut self, used: usize) {
         if let Some(limits) = &mut self.report.limits {
             limits.memory_used_bytes = limits.memory_used_bytes.max(used as u64);
-        }
-    }
-
-    /// Runs the health checks, if the resource is in its desired state. A dry run (noop) only
-    /// reports them as pending.
-    fn check_health(&mut self) {
-        // No service runs while an image is built.
-        if self.resolved.health().is_empty() || self.run.builds_image {
-            return;
-        }
-        match (self.report.outcome, self.run.mode) {
-            (Outcome::Unchanged | Outcome::WouldChange, RunMode::Noop) if !self.run.health_only => {
-                self.report.health =
-                    Some(HealthReport { status: HealthStatus::Pending, tries: 0, message: None });
-            }
-            (Outcome::Unchanged | Outcome::Changed, _) => {
-                let Some(found) = health::check_all(&self.run.node, self.resolved.health()) else {
-                    return;
-                };
-                if !found.status.is_healthy() {
-                    self.report.outcome = Outcome::Failed;
-                    self.report.reason =
-                        Some(format!("the health check is {}", found.status.as_str()));
-                }
-                self.report.health = Some(found);
-            }
-            _ => {}
         }
     }
 

@@ -1,0 +1,230 @@
+//! Changes a container without an outage, while a second container answers its requests.
+//!
+//! The proxy looks for a marker file at each request, so a switch needs no reload. The marker is on disk, and names only a
+//! container that answers. So the site also answers after a kill or a reboot. docs/design/containers.md has the reasons.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::net::Ipv4Addr;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use container_settings::{CreateRequest, Deploy, STAND_IN_ADDRESS};
+use host_base::error::HostCallError;
+use ureq::Agent;
+use ureq::http::Response;
+use ureq::tls::{TlsConfig, TlsProvider};
+use ureq::unversioned::transport::DefaultConnector;
+
+use super::EngineApi;
+use crate::sockets;
+use crate::transport::FixedAddresses;
+
+/// Has a file for each port whose requests go to a stand-in. Its content is the name of the container.
+const MARKERS: &str = "/var/lib/runtime-stand-ins";
+
+/// While a proxy sees the marker, it redirects this path to the port.
+const MARKER_PATH: &str = "/.well-known/runtime/stand-in";
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Least time for open requests, in seconds.
+const DRAIN_SECONDS: u64 = 30;
+
+/// Returns the name of the stand-in. No resource can have such a name.
+pub fn stand_in(name: &str) -> String {
+    format!("{name}.runtime-stand-in.previous")
+}
+
+/// Requests a path of the site from the container at `address`, or without one from the proxy.
+fn get(
+    deploy: &Deploy,
+    address: Option<Ipv4Addr>,
+    path: &str,
+) -> Result<Response<ureq::Body>, ureq::Error> {
+    let (outer_scheme, outer_port) = if deploy.is_https { ("https", 443) } else { ("http", 80) };
+    let (scheme, server) = match address {
+        Some(address) => ("http", (address, deploy.port)),
+        None => (outer_scheme, (Ipv4Addr::LOCALHOST, outer_port)),
+    };
+    // The connection stays on this machine, and carries no secret. An expired certificate must not stop a deploy.
+    let tls = TlsConfig::builder()
+        .provider(TlsProvider::Rustls)
+        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .disable_verification(true);
+    let config = Agent::config_builder()
+        .tls_config(tls.build())
+        .http_status_as_error(false)
+        .max_redirects(0)
+        .proxy(None)
+        .timeout_global(Some(REQUEST_TIMEOUT));
+    let agent = Agent::with_parts(
+        config.build(),
+        DefaultConnector::new(),
+        FixedAddresses(vec![server.into()]),
+    );
+    agent
+        .get(format!("{scheme}://{}{path}", deploy.site))
+        .header("X-Forwarded-Proto", outer_scheme)
+        .call()
+}
+
+/// Returns what is wrong with the answer, as the end of a sentence. A request for a login is a good answer.
+pub(super) fn bad_answer(deploy: &Deploy, address: Option<Ipv4Addr>) -> Option<String> {
+    match get(deploy, address, &deploy.path).map(|answer| answer.status().as_u16()) {
+        Ok(200..400 | 401 | 403) => None,
+        Ok(status) => Some(format!("answers `{}` with {status}", deploy.path)),
+        Err(error) => Some(format!("does not answer ({error})")),
+    }
+}
+
+/// Creates or deletes a marker, durably.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a fixed directory of root; engines are used only in `/`"
+)]
+fn set_marker(port: u16, container: Option<&str>) -> Result<(), HostCallError> {
+    let path = Path::new(MARKERS).join(port.to_string());
+    let write = || -> io::Result<()> {
+        if let Some(name) = container {
+            fs::create_dir_all(MARKERS)?;
+            fs::set_permissions(MARKERS, fs::Permissions::from_mode(0o755))?;
+            let mut staged = fs::File::create(path.with_extension("new"))?;
+            staged.write_all(name.as_bytes()).and_then(|()| staged.sync_all())?;
+            fs::rename(path.with_extension("new"), &path)?;
+        } else {
+            fs::remove_file(&path)?;
+        }
+        fs::File::open(MARKERS)?.sync_all()
+    };
+    write().map_err(|error| {
+        HostCallError::Other(format!("cannot write `{}`: {error}", path.display()))
+    })
+}
+
+/// Returns the port whose requests go to the stand-in of this container.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a fixed directory of root; engines are used only in `/`"
+)]
+fn marked_port(name: &str) -> Option<u16> {
+    let own = fs::read_dir(MARKERS)
+        .ok()?
+        .flatten()
+        .filter(|marker| fs::read(marker.path()).is_ok_and(|content| content == name.as_bytes()));
+    own.filter_map(|marker| marker.file_name().to_str()?.parse().ok()).next()
+}
+
+/// Fails unless the container with this name becomes ready.
+pub type ReadyCheck<'c> = &'c dyn Fn(&str) -> Result<(), HostCallError>;
+
+impl EngineApi<'_> {
+    pub fn has_stand_in(&self, name: &str) -> Result<bool, HostCallError> {
+        Ok(marked_port(name).is_some() || self.container(&stand_in(name))?.is_some())
+    }
+
+    /// Makes a change that stops the container `name`. Meanwhile, a container from `request` answers the site.
+    /// `change` must wait until the container is ready again.
+    pub fn behind_stand_in(
+        &self,
+        name: &str,
+        request: &CreateRequest,
+        deploy: Option<&Deploy>,
+        require_ready: ReadyCheck<'_>,
+        change: impl FnOnce() -> Result<(), HostCallError>,
+    ) -> Result<(), HostCallError> {
+        let Some(deploy) = deploy else {
+            return change().and_then(|()| self.dismiss_stand_in(name));
+        };
+        // After an interrupted deploy, the stand-in may be the only container that answers.
+        let is_serving = || {
+            marked_port(name) == Some(deploy.port)
+                && bad_answer(deploy, Some(STAND_IN_ADDRESS)).is_none()
+        };
+        if !is_serving() {
+            self.dismiss_stand_in(name)?;
+            let has_visitors = self.container(name)?.is_some_and(|old| {
+                old["State"]["Running"] == true && old["State"]["Restarting"] != true
+            }) && sockets::accepts((Ipv4Addr::LOCALHOST, deploy.port).into());
+            if has_visitors
+                && let Some(request) = request.of_stand_in(deploy.port)
+                && let Err(error) = self.bring_stand_in(name, &request, deploy, require_ready)
+            {
+                self.dismiss_stand_in(name)?;
+                return Err(HostCallError::Other(format!(
+                    "{error}; the old container keeps running"
+                )));
+            }
+        }
+        let changed = change();
+        // A failed change has started the old container again, which needs its time too.
+        if let Err(error) = &changed
+            && is_serving()
+            && require_ready(name).is_err()
+        {
+            return Err(HostCallError::Other(format!(
+                "{error}; `{}` answers the site until the next apply",
+                stand_in(name)
+            )));
+        }
+        self.dismiss_stand_in(name).and(changed)
+    }
+
+    fn bring_stand_in(
+        &self,
+        name: &str,
+        request: &CreateRequest,
+        deploy: &Deploy,
+        require_ready: ReadyCheck<'_>,
+    ) -> Result<(), HostCallError> {
+        let Deploy { site, port, .. } = deploy;
+        self.create(&stand_in(name), request)?;
+        self.start(&stand_in(name))?;
+        require_ready(&stand_in(name))?;
+        set_marker(*port, Some(name))?;
+        if let Some(problem) = bad_answer(deploy, None) {
+            return Err(self.failure(&format!("the proxy of {site} on this server {problem}")));
+        }
+        // The good answer may have come from the old container.
+        let location = get(deploy, None, MARKER_PATH)
+            .ok()
+            .and_then(|answer| answer.headers().get("Location").cloned());
+        if !location
+            .is_some_and(|location| location.as_bytes().ends_with(format!("/{port}").as_bytes()))
+        {
+            return Err(self.failure(&format!("{site} does not switch to the new container; it must be a site of the role `nginx` or `caddy` \
+                 with `proxy = \"http://127.0.0.1:{port}\"`. If this run has made that site, apply again")));
+        }
+        self.drain(name, Ipv4Addr::LOCALHOST, *port)
+    }
+
+    /// Sends the requests to the container itself again, and removes its stand-in, if it has one.
+    pub fn dismiss_stand_in(&self, name: &str) -> Result<(), HostCallError> {
+        if let Some(port) = marked_port(name) {
+            set_marker(port, None)?;
+            self.drain(&stand_in(name), STAND_IN_ADDRESS, port)?;
+        }
+        self.remove(&stand_in(name))
+    }
+
+    /// Waits a limited time until no connection leads to the container. Many programs drop their open requests at SIGTERM.
+    fn drain(&self, name: &str, address: Ipv4Addr, port: u16) -> Result<(), HostCallError> {
+        let stop_timeout =
+            self.container(name)?.and_then(|container| container["Config"]["StopTimeout"].as_u64());
+        let (start, limit) = (
+            Instant::now(),
+            Duration::from_secs(stop_timeout.unwrap_or_default().max(DRAIN_SECONDS)),
+        );
+        let mut idle_looks = 0;
+        // The kernel's list can miss a connection while it changes, and the proxy may be about to connect.
+        while idle_looks < 4 && start.elapsed() < limit {
+            self.pause(DRAIN_INTERVAL)?;
+            idle_looks =
+                if sockets::has_client((address, port).into()) { 0 } else { idle_looks + 1 };
+        }
+        Ok(())
+    }
+}

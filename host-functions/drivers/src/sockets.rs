@@ -1,0 +1,80 @@
+//! The sockets in the network of this process, as `/proc/net` lists them (proc_net(5)).
+
+use std::io;
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::time::Duration;
+
+const ESTABLISHED: &str = "01";
+
+/// Each file, its protocol, and the state of a socket that waits for clients.
+const LISTENING: [(&str, &str, &str); 4] =
+    [("tcp", "tcp", "0A"), ("tcp6", "tcp", "0A"), ("udp", "udp", "07"), ("udp6", "udp", "07")];
+
+/// Parses `0100007F:1F90`. Each word of the address has the byte order of the processor.
+fn parse_address(text: &str) -> Option<SocketAddr> {
+    let (address, port) = text.split_once(':')?;
+    let words = address
+        .as_bytes()
+        .chunks(8)
+        .map(|word| Some(u32::from_str_radix(str::from_utf8(word).ok()?, 16).ok()?.to_ne_bytes()));
+    let bytes = words.collect::<Option<Vec<_>>>()?.concat();
+    let address = <[u8; 4]>::try_from(&bytes[..])
+        .map(IpAddr::from)
+        .or(<[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from))
+        .ok()?;
+    Some(SocketAddr::new(address.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+}
+
+/// Returns the local and the remote address of each socket in this state.
+#[expect(clippy::disallowed_methods, reason = "reads the kernel's own list")]
+fn in_state(file: &str, state: &str) -> io::Result<Vec<[SocketAddr; 2]>> {
+    let text = match std::fs::read_to_string(format!("/proc/self/net/{file}")) {
+        // A kernel without IPv6.
+        Err(error) if error.kind() == io::ErrorKind::NotFound && file.ends_with('6') => {
+            String::new()
+        }
+        text => text?,
+    };
+    let socket = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+        [_, local, remote, found, ..] if found == state => {
+            Some([parse_address(local)?, parse_address(remote)?])
+        }
+        _ => None,
+    };
+    Ok(text.lines().filter_map(socket).collect())
+}
+
+/// Returns the protocol and the address of each socket that waits for clients.
+pub fn listening() -> io::Result<Vec<(&'static str, SocketAddr)>> {
+    let mut all = Vec::new();
+    for (file, protocol, state) in LISTENING {
+        all.extend(in_state(file, state)?.into_iter().map(|[local, _]| (protocol, local)));
+    }
+    Ok(all)
+}
+
+/// Returns true if a program of this machine may have a connection to this IPv4 server.
+pub(crate) fn has_client(server: SocketAddr) -> bool {
+    in_state("tcp", ESTABLISHED)
+        .map_or(true, |sockets| sockets.iter().any(|[_, remote]| *remote == server))
+}
+
+/// Returns false only if the server refuses connections.
+pub(crate) fn accepts(server: SocketAddr) -> bool {
+    !TcpStream::connect_timeout(&server, Duration::from_secs(1))
+        .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_show_server_and_its_client() {
+        let server = std::net::TcpListener::bind("127.0.0.9:0").unwrap();
+        let address = server.local_addr().unwrap();
+        assert!(listening().unwrap().contains(&("tcp", address)) && !has_client(address));
+        let _client = TcpStream::connect(address).unwrap();
+        assert!(has_client(address));
+    }
+}

@@ -1,0 +1,49 @@
+//! The last runs of a node, and what their health checks say now.
+
+use runtime_model::health::Health;
+use runtime_model::status::CheckStatus;
+use runtime_state::{MAX_STORED_RUNS, RunEnding, RunKind, RunRecord, StateSnapshot};
+
+use crate::context::RunContext;
+use crate::{NodeError, NodeRequest, known_health};
+
+/// Returns the newest apply or undo of each manifest that still manages something, and the result of each health check.
+///
+/// # Errors
+/// If a run holds the lock, or the state or the policy cannot be used.
+pub fn status(request: &NodeRequest) -> Result<(Vec<RunRecord>, Vec<CheckStatus>), NodeError> {
+    let (context, state) =
+        (RunContext::open(request)?, StateSnapshot::open(&request.location(), &request.scratch)?);
+    let (view, mut runs) = (state.view(), Vec::new());
+    request.require_policy(view)?;
+    for owner in view.owners()? {
+        let all = view.runs(Some(&owner), MAX_STORED_RUNS)?;
+        let is_disowned = all.first().is_some_and(|run| run.kind == RunKind::Disown)
+            && view.recorded_components(&owner)?.is_empty();
+        runs.extend(all.into_iter().find(|run| {
+            !is_disowned
+                && matches!(run.kind, RunKind::Apply | RunKind::Undo)
+                && run.ending != Some(RunEnding::Refused)
+        }));
+    }
+    let stored = known_health::allowed(request, &context, view)?;
+    // A slow check must not keep an apply out.
+    drop(state);
+    let secrets = context.node.known_secrets();
+    secrets.add(crate::secrets::texts_to_mask(&request.secrets_dir));
+    let mut results = Vec::new();
+    for (_, resource, checks) in stored {
+        for check in checks {
+            // Further tries wait for a service that starts, and would hide one that fails half of the time.
+            let mut found =
+                crate::apply::health::check(&context.node, &Health { tries: 1, ..check });
+            found.message.iter_mut().for_each(|text| secrets.mask(text));
+            results.push(CheckStatus {
+                resource: resource.clone(),
+                status: found.status,
+                message: found.message,
+            });
+        }
+    }
+    Ok((runs, results))
+}
