@@ -72,7 +72,7 @@ fn pages_describe_variables() {
 fn all_examples_without(node: &TestNode, name: &str) {
     let examples = BuiltinRole::ALL.into_iter().filter(|role| role.name != name).map(example);
     let site = String::from_iter(examples)
-        .replace("{ sensitive = true }", "{ default = sensitive(\"x\") }");
+        .replace("{ sensitive = true }", "{ default = sensitive(\"https://x\") }");
     node.write(
         "site.hcl",
         site.replace("role \"postgresql\" {", "role \"postgresql\" {\nversion = 17"),

@@ -11,14 +11,15 @@ const RAW: [&str; 2] = ["extra_config", "prepare"];
 
 /// A block for each role with all its texts. A line break, a quote and a `;` at each `§` must be refused.
 /// The text at a `¶` may have any of them: the scripts in `services/roles` show that the real reader gets one value.
-const BLOCKS: [&str; 12] = [
-    r#"repository = "/a¶"| password = "a¶"| paths = ["/a¶"]| schedule = "02:30§"| environment = { "A§" = "a¶" }| name = "a§""#,
+const BLOCKS: [&str; 13] = [
+    r#"url = "https://a§"| services = ["a§"]"#,
+    r#"repository = "/a¶"| password = "a¶"| paths = ["/a¶"]| schedule = "02:30§"| environment = { "A§" = "a¶" }| name = "a§"| ssh_key = "a¶"| host_key = "ssh-ed25519 AAAAa¶"| ping_url = "https://a§""#,
     r#"timezone = "UTC§"| time_servers = ["a§"]| journal_size = "1G§"| reboot_at = "04:00§"| packages = ["htop§"]"#,
-    r#"sites = { "a.test§" = { root = "/a§", aliases = ["b.test§"] }, c = { proxy = "a:1§" } }| email = "a@b.test§"| acme_server = "https://a§""#,
+    r#"sites = { "a.test§" = { root = "/a§", aliases = ["b.test§"] }, d = { redirect = "http://a§" }, c = { proxy = "a:1§" } }| email = "a@b.test§"| acme_server = "https://a§""#,
     r#"log_size = "1m§""#,
     r#"ban_time = "1h§"| ignore = ["10.0.0.1§"]"#,
     r#"provider = "ufw§"| ssh_port = "22-23§"| open = { "a§" = { port = "1-2§", protocol = "udp§", from = ["10.0.0.1§"], interface = "a§" } }"#,
-    r#"sites = { "a.test§" = { root = "/a§", aliases = ["b.test§"], certificate = "/a§", key = "/a§", max_body_size = "1m§" }, "c.test" = { proxy = "http://a§" } }| email = "a@b.test§"| acme_server = "https://a§""#,
+    r#"sites = { "a.test§" = { root = "/a§", aliases = ["b.test§"], certificate = "/a§", key = "/a§", max_body_size = "1m§" }, "d.test" = { redirect = "http://a§" }, "c.test" = { proxy = "http://a§" } }| email = "a@b.test§"| acme_server = "https://a§""#,
     r#"from = ["10.0.0.1§"]"#,
     r#"version = 17| databases = { "a§" = { password = sensitive("a¶"), owner = "a§", extensions = ["a§"] } }| from = ["10.0.0.1§"]"#,
     r#"from = ["10.0.0.1§"]| root_login = "no§""#,

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use insta::assert_snapshot;
 use test_fleet::{Fleet, Outcome, Process, site, wait_until};
 
-use super::{PUBLISH, as_broker, converged, put_secret, stable, stored};
+use super::{PUBLISH, as_broker, converged, put_secret, stored};
 use crate::services::fixture::resource;
 
 fn file(path: &str, content: &str) -> String {
@@ -303,7 +303,9 @@ fn lost_key_and_login_end_without_ssh() {
         .expect(0, "release 3 is complete");
     fleet.run("fleet status n002").expect(3, "silent");
     fleet.run_agent(2).expect(0, "");
-    assert_snapshot!(stable(&fleet.run("fleet status").expect(0, "")), @"3 nodes: 3 ok");
+    fleet
+        .run("fleet status")
+        .expect(3, "silent: does not answer\n  1 node: n002\n3 nodes: 1 silent, 2 ok");
 
     fleet.compile(&site("thief", 0, false));
     fleet

@@ -60,6 +60,7 @@ fn good_release_reaches_all_and_bad_one_halts() {
 fn silent_canary_halts() {
     let mut fleet = converged(3);
     fleet.listeners[0] = None;
+    fleet.run("fleet status").expect(3, "silent: does not answer\n  1 node: n000");
     fleet.compile(&site("two", 0, false));
     fleet
         .run(&format!("{PUBLISH} --timeout 2s"))

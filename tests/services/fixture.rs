@@ -54,14 +54,37 @@ impl ServiceTestMachine {
     pub fn with_neighbour(machine: Machine) -> Self {
         let node = Self::with(machine);
         repositories::offer_servers(&node.machine);
-        node.machine.shell(
+        node.add_neighbour();
+        node
+    }
+
+    /// Reboots a machine with a neighbour, and waits until its units have started.
+    pub fn reboot(&self) {
+        let _ = self.machine.run(&[
+            "sh",
+            "-c",
+            "touch /run/before-reboot; ip link delete eth0; systemctl reboot",
+        ]);
+        let booted = "test ! -e /run/before-reboot && systemctl is-system-running --wait";
+        let is_up = |_| {
+            std::thread::sleep(std::time::Duration::from_secs(1));
+            self.machine
+                .command(&["sh", "-c", booted])
+                .output()
+                .is_ok_and(|told| [&b"running\n"[..], b"degraded\n"].contains(&&told.stdout[..]))
+        };
+        assert!((0..300).any(is_up), "the machine does not come back");
+        self.add_neighbour();
+    }
+
+    fn add_neighbour(&self) {
+        self.machine.shell(
             "echo nameserver 127.0.0.53 > /etc/resolv.conf
             ip netns add outside; ip link add eth0 type veth peer name eth0 netns outside
             ip address add 10.0.0.2/24 dev eth0; ip address add fd00::2/64 dev eth0 nodad; ip link set eth0 up
             for address in 10.0.0.1/24 10.0.0.9/24 'fd00::1/64 nodad'; do ip -n outside address add $address dev eth0; done
             ip -n outside link set eth0 up; ip -n outside link set lo up",
         );
-        node
     }
 
     /// Returns what `curl` gets with these arguments in another network namespace. Empty if nothing answers.

@@ -125,30 +125,65 @@ impl Reader {
     }
 }
 
-#[test]
-fn tutorial_and_jobs_work_as_written() {
+/// Starts a server with a registry. The reader reaches it from another network.
+fn new_server() -> (Hosts, ServiceTestMachine) {
     let start =
         |setup: Setup| setup.on(System::Debian13).with_packages("pebble docker-registry").boot();
     let mut hosts = Hosts::with(&["web1"], start);
     let node = ServiceTestMachine::with_neighbour(hosts.machines.remove(0).1);
-    node.machine.shell(&PEBBLE.replace("www.test shop.test", "www.example.org shop.example.org"));
+    node.machine.shell("echo 127.0.0.1 localhost > /etc/hosts");
     node.machine.shell(include_str!("roles/registry.sh"));
-    let outside = format!("nsenter --net={}", node.machine.path("/run/netns/outside").display());
-    hosts.ssh = format!("{outside} {} -o ProxyCommand=none -o HostName=10.0.0.2", hosts.ssh);
+    hosts.ssh =
+        format!("{} {} -o ProxyCommand=none -o HostName=10.0.0.2", outside(&node), hosts.ssh);
+    (hosts, node)
+}
+
+fn outside(node: &ServiceTestMachine) -> String {
+    format!("nsenter --net={}", node.machine.path("/run/netns/outside").display())
+}
+
+/// Prints each file with its owner and its digest, and each row of the shop as the shop's login reads it.
+const DATA: &str = "find /srv/www -printf '%p %u %g %m %n %l\\n' -type f -exec sha256sum {} + | sort
+    PGPASSWORD=$(cat /etc/runtime/secrets/shop_db) nsenter -n -t $(docker inspect -f '{{.State.Pid}}' shop) \
+        psql -h 172.17.0.1 -U shop -c '\\dt' -c 'table orders'";
+
+#[test]
+fn tutorial_and_jobs_work_as_written() {
+    let (hosts, node) = new_server();
+    node.machine.shell(
+        &PEBBLE.replace("www.test shop.test", "example.org www.example.org shop.example.org"),
+    );
+    node.machine.shell(include_str!("roles/vault.sh"));
+    hosts.write("root.pem", node.machine.read("/root/root.pem"));
+    hosts.write("backup.key", node.machine.read("/var/vault/client"));
     let mut reader = Reader::new(&hosts);
     // nginx takes a moment to stop its old workers.
-    reader.prelude += &format!(
-        "curl() {{ sleep 1; {outside} curl -sS --noproxy '*' --retry 3 --retry-all-errors --connect-to ::10.0.0.2: --cacert {} \"$@\"; }}\n",
-        node.machine.path("/root/root.pem").display()
-    );
+    reader.prelude += &format!("outside='{}'; ssh-keyscan() {{ $outside ssh-keyscan 10.0.0.1; }}
+        curl() {{ sleep 1; $outside curl -sS --noproxy '*' --retry 3 --retry-all-errors --connect-to ::10.0.0.2: --cacert ~/root.pem \"$@\"; }}\n", outside(&node));
     reader.follow("start/tutorial");
     let key = std::fs::read_to_string(hosts.path("key.pub")).unwrap();
     ["ada.pub", "bob.pub"].iter().for_each(|name| reader.write(name, &key));
+    // A new server would give the number of this account to Ada.
+    node.machine.shell("useradd abe");
     for page in
         ["people", "web-application", "secrets", "updates", "bad-change", "ci", "troubleshooting"]
     {
         reader.follow(&format!("jobs/{page}"));
     }
+
+    node.machine.shell("cd /srv/www; for name in abe ada bob www-data; do echo $name > $name; chown $name: $name; done; ln ada hard; ln -s bob soft
+        runuser -u postgres -- psql shop -c 'set role shop; create table orders as select id, random() from generate_series(1, 1000) id'
+        systemctl start restic-backup");
+    let data = node.machine.shell(DATA);
+    // The new server has no certificate authority, as before a change of the DNS.
+    let (new_hosts, new_node) = new_server();
+    new_node.machine.copy_in(&node.machine.path("/var/vault"), "/var");
+    drop(node);
+    new_node.machine.shell(include_str!("roles/vault.sh"));
+    reader.prelude +=
+        &format!("outside='{}'; RUNTIME_SSH='{}'\n", outside(&new_node), new_hosts.ssh);
+    reader.follow("jobs/rebuild");
+    assert_eq!(new_node.machine.shell(DATA), data);
 }
 
 #[test]

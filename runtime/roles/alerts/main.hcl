@@ -22,7 +22,7 @@ variable "url" {
   description = "URL that gets the messages, such as `https://ntfy.sh/YOUR_SECRET_TOPIC`. Write a token as `https://:TOKEN@HOST/TOPIC`."
 
   validation {
-    condition     = can(regex("^https?://[^\\s\"\\\\]+$", var.url))
+    condition     = can(regex("^https?://[^;\\s\"\\\\]+$", var.url))
     error_message = "this must be one URL that starts with `https://` or `http://`"
   }
 }

@@ -71,7 +71,7 @@ variable "ping_url" {
   description = "URL of a check at Healthchecks, which alerts you if no backup comes. The job requests `URL/start`, and then `URL/EXIT_CODE`."
 
   validation {
-    condition     = can(regex("^(https?://[^\\s\"\\\\?]+)?$", var.ping_url))
+    condition     = can(regex("^(https?://[^;\\s\"\\\\?]+)?$", var.ping_url))
     error_message = "this must be one URL without `?`, such as `https://hc-ping.com/UUID`"
   }
 }

@@ -9,22 +9,28 @@ role "backup" {
 }
 END
 systemctl is-active restic-backup.timer
-for time in 1 2; do restic-backup backup --time "2001-01-0$time 00:00:00" /etc/hosts; done
+status 3 'no backup yet'
+# Snapshots of an earlier server with the same name. Its own job would keep only two of them.
+mkdir /var/lib/restic-backup
+for hour in 1 2 3; do restic-backup backup --tag restic-backup,server-old --time "2001-01-01 0$hour:00:00" '/srv/my data' /var/lib/restic-backup; done
 systemctl start restic-backup
 RESTIC_PASSWORD="it's \$ecret" restic -r /var/backups/restic restore latest --target /root/restored
 test "$(cat '/root/restored/srv/my data/file' /root/restored/var/lib/restic-backup/dump)" = "first
 dumped"
 
 for time in 2 3; do systemctl start restic-backup; done
-test "$(restic-backup snapshots | grep -c '/srv/my data')" = 3
+test "$(restic-backup snapshots | grep -c '/srv/my data')" = 6
 
 change '"/srv/my data"' '"/srv/my data", "/missing"'
-not systemctl start restic-backup; exits 1 apply; grep 'last backup has failed' output; not grep blocked output
-mkdir /moved; touch /moved/file; ln -s moved /missing; systemctl start restic-backup; exits 0 apply
+not systemctl start restic-backup; exits 0 apply; status 1 'last backup has failed'
+mkdir /moved; touch /moved/file; ln -s moved /missing; systemctl start restic-backup; status 0 'backup 0 h old'
 restic-backup ls latest | grep /moved/file
-test "$(restic-backup snapshots | grep -c 2001-01)" = 2
+test "$(restic-backup snapshots | grep -c 2001-01)" = 3
 
-cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; cp right.hcl site.hcl; exits 2 apply
+cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; grep 'key passwd' output; exits 1 apply
+restic-backup cat config; cp right.hcl site.hcl; exits 2 apply
+
+echo server-old > /var/lib/restic-backup.state/id; status 1 overdue
 
 # A rollback must not bring back a password that no longer opens the repository.
 echo "it's \$new" > password; restic-backup key passwd --new-password-file password

@@ -8,6 +8,11 @@ exits() {
     test $code = "$wanted" || { cat output; journalctl -q -o short-precise -n 80; exit 1; }
 }
 
+# Checks the exit code of `runtime status`, and a text in its output.
+status() { code=0; runtime status > output || code=$?; cat output; test $code = "$1"; grep "$2" output; }
+
+eventually() { for try in $(seq 1200); do if eval "$1"; then return; fi; sleep 0.1; done 2> /dev/null; false; }
+
 # Applies the manifest on standard input, which must then change nothing any more.
 settle() {
     { printf '%b\n' 'manifest {\nname = "site"\nremoved = "delete"\n}'; cat; } > site.hcl
@@ -25,6 +30,6 @@ get() { outside curl -sS --fail --max-time 3 --retry 40 --retry-delay 1 --retry-
 is_open() { outside timeout 1 bash -c "< /dev/tcp/10.0.0.2/$1"; }
 not() { if "$@"; then exit 1; fi; }
 
-ssh-keygen -qt ed25519 -N '' -f /root/key
+test -e /root/key || ssh-keygen -qt ed25519 -N '' -f /root/key
 # A ban in the middle of a login drops its packets, and TCP would wait for 15 minutes.
 login() { outside timeout 20 ssh -i /root/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o BatchMode=yes -o ConnectTimeout=2 -n "$@"; }

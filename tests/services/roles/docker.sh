@@ -10,7 +10,12 @@ change '{}' '{ log_size = "9m" }'
 start new; docker inspect new | grep '"max-size": "9m"'
 test "$(docker inspect -f '{{.State.Pid}}' old)" = "$before"; grep debug /etc/docker/daemon.json
 
-docker rm -f old new
+docker run -d --name open -p 81:80 busybox /bin/busybox sleep 999
+echo 'role "firewall" {}' > other.hcl; exits 2 plan other.hcl; grep '81/tcp stays open to everybody' output
+echo 'role "firewall" { open = { a = { port = 81, from = ["10.0.0.9"] } } }' > other.hcl; exits 1 plan other.hcl; grep 'publish it on' output
+docker run -d --name crashing --restart always busybox /bin/busybox false; sleep 3; status 1 'crashing keeps restarting'
+
+docker rm -f old new open crashing
 change 'role "docker"' 'resource "container" "app" {\nname = "app"\nimage = "busybox"\ncommand = ["/bin/busybox", "sleep", "999"]\noptions = ["--stop-timeout=0"]\n}\n&'
 # The unit allows three starts in a minute, and this test is faster.
 systemctl reset-failed

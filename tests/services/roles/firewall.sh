@@ -1,4 +1,5 @@
 for port in 81 82; do systemd-run busybox httpd -f -p $port; done
+echo 'role "firewall" { open = { web = { port = 81 } } }' > site.hcl; exits 2 plan; grep 'closes the port 82/tcp' output; not grep 'port \(81\|22\)/' output
 settle << 'END'
 role "firewall" { open = { web = { port = 81 } } }
 END

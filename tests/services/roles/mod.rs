@@ -24,8 +24,8 @@ for first in range(1, 10001, 1000):
         one.close()";
 
 #[test]
-fn production_server_takes_25_lines_and_one_apply() {
-    assert!(SERVER.lines().count() <= 25);
+fn production_server_takes_30_lines_and_one_apply() {
+    assert!(SERVER.lines().count() <= 30);
     let start = |setup: Setup| {
         setup.on(System::Debian13).with_packages("pebble docker-registry").without_overlay().boot()
     };
@@ -34,6 +34,7 @@ fn production_server_takes_25_lines_and_one_apply() {
     let shell = |script: &str| node.machine.shell(script);
     shell(PEBBLE);
     shell(include_str!("registry.sh"));
+    shell(include_str!("vault.sh"));
     shell("mkdir /srv/shop; echo welcome > /srv/shop/index.html");
     let outside = node.machine.path("/run/netns/outside");
     hosts.ssh = format!(
@@ -42,7 +43,9 @@ fn production_server_takes_25_lines_and_one_apply() {
         hosts.ssh
     );
     hosts.write("ada.pub", std::fs::read(hosts.path("key.pub")).unwrap());
-    hosts.write("secrets.hcl", "backup_password = \"correct-horse\"\n");
+    hosts.write("vault.pub", node.machine.read("/var/vault/host.pub"));
+    let key = node.machine.read("/var/vault/client");
+    hosts.write("secrets.hcl", format!("backup_password = \"correct-horse\"\nbackup_key = {key:?}\nalert_url = \"http://a.test\"\n"));
     let site = SERVER
         .replace("registry.example.org", "localhost:5000")
         .replace("shop.example.org", "shop.test");
@@ -78,7 +81,7 @@ fn production_server_takes_25_lines_and_one_apply() {
     assert_eq!(scan.success().stdout, "22\n80\n443\n");
     let restored = shell(
         "systemctl -q is-active restic-backup.timer; systemctl start restic-backup; rm -r /srv/shop
-        RESTIC_PASSWORD=correct-horse restic -q -r /var/backups/restic restore latest --target / --include /srv > /dev/null; cat /srv/shop/index.html",
+        RESTIC_PASSWORD=correct-horse restic -q -r /var/vault/data/shop restore latest --target / --include /srv > /dev/null; cat /srv/shop/index.html",
     );
     assert_eq!(restored, "welcome\n");
 
@@ -130,12 +133,19 @@ fn roles_pass_their_tests_on_debian_13() {
     run_tests_of_roles(System::Debian13);
 }
 
+/// A line `# REBOOT` in the script reboots the machine.
 fn run_script(system: System, role: &str, script: &str) {
     let node = ServiceTestMachine::with_neighbour(
-        crate::with_runtime(system).with_packages("pebble").boot(),
+        crate::with_runtime(system).with_packages("pebble python3").with_reboots().boot(),
     );
     node.machine.shell(PEBBLE);
-    node.machine.shell(&format!("ROLE={role}\n{}\n{}", read("common.sh"), read(script)));
+    let role = role.trim_end_matches("_deploy");
+    for (index, part) in read(script).split("# REBOOT\n").enumerate() {
+        if index > 0 {
+            node.reboot();
+        }
+        node.machine.shell(&format!("ROLE={role}\n{}\n{part}", read("common.sh")));
+    }
 }
 
 macro_rules! roles {
@@ -158,13 +168,16 @@ macro_rules! roles {
 }
 
 roles! {
+    alerts: "alerts.sh",
     backup: "backup.sh",
     baseline: "baseline.sh",
     caddy: "web.sh",
+    caddy_deploy: "deploy.sh",
     docker: "docker.sh",
     fail2ban: "fail2ban.sh",
     firewall: "firewall.sh",
     nginx: "web.sh",
+    nginx_deploy: "deploy.sh",
     node_exporter: "node_exporter.sh",
     postgresql: "postgresql.sh",
     ssh: "ssh.sh",

@@ -1,4 +1,4 @@
-# Puts the image `shop:1`, which serves /pages, into a registry on this machine. Docker is not installed yet.
+# Puts the images `shop:1` and `shop:2`, which serve /pages, into a registry on this machine. Docker is not installed yet.
 mkdir -p /root/image; cd /root/image
 printf 'version: 0.1\nstorage: { filesystem: { rootdirectory: /var/lib/docker-registry } }\nhttp: { addr: ":5000" }\n' > /etc/docker/registry/config.yml
 systemctl restart docker-registry
@@ -9,9 +9,11 @@ push() {
     echo "{\"mediaType\": \"application/vnd.oci.image.$2\", \"digest\": \"$(digest "$1")\", \"size\": $(wc -c < "$1")}"
 }
 tar -cf layer -C /usr bin/busybox
+for tag in 1 2; do
 cat > config << END
 {"architecture": "$(dpkg --print-architecture)", "os": "linux", "rootfs": {"type": "layers", "diff_ids": ["$(digest layer)"]},
- "config": {"Cmd": ["/bin/busybox", "httpd", "-f", "-h", "/pages"]}}
+ "config": {"Env": ["VERSION=$tag"], "StopSignal": "SIGKILL", "Cmd": ["/bin/busybox", "httpd", "-f", "-h", "/pages"]}}
 END
 echo "{\"schemaVersion\": 2, \"config\": $(push config config.v1+json), \"layers\": [$(push layer layer.v1.tar)]}" |
-    curl -sf -X PUT -H 'Content-Type: application/vnd.oci.image.manifest.v1+json' --data-binary @- localhost:5000/v2/shop/manifests/1
+    curl -sf -X PUT -H 'Content-Type: application/vnd.oci.image.manifest.v1+json' --data-binary @- localhost:5000/v2/shop/manifests/$tag
+done

@@ -1,17 +1,19 @@
 # For nginx and Caddy, as $ROLE says.
 mkdir -p /srv/www/.git /srv/app; echo static | tee /srv/www/index.html > /srv/www/.git/config; echo app > /srv/app/index.html
-systemd-run busybox httpd -f -p 127.0.0.1:8080 -h /srv/app
+systemd-run -u app busybox httpd -f -p 127.0.0.1:8080 -h /srv/app
 settle << END
 role "firewall" {}
 role "$ROLE" {
   acme_server = "https://acme.test:14000/dir"
   sites = {
     "www.test"   = { root = "/srv/www" }
+    "moved.test" = { redirect = "https://www.test", https = false }
     "plain.test" = { root = "/srv/www", https = false }
   }
 }
 END
 test "$(get -L www.test)" = static; test "$(get -H 'Host: plain.test' 10.0.0.2)" = static
+test "$(get -L --connect-to ::10.0.0.2: moved.test/index.html)" = static; status 0 'certificates last'
 not outside curl -sfk https://www.test/.git/config
 mkdir /srv/www/.well-known; echo a | tee /srv/www/.env.production > /srv/www/.well-known/a
 get https://www.test/.well-known/a; not outside curl -sfk https://www.test/.env.production
@@ -28,6 +30,11 @@ exits 1 apply; systemctl restart "$ROLE"; test "$(get https://www.test)" = stati
 cp right.hcl site.hcl
 
 if [ "$ROLE" = nginx ]; then
+    systemctl stop app; exits 1 apply; grep 'answers 502' output; systemd-run busybox httpd -f -p 127.0.0.1:8080 -h /srv/app
+    # `nginx -t` accepts a port that is in use, and the reload then fails silently.
+    sed -i 's|root = |extra_config = "listen 127.0.0.1:8080;", &|' site.hcl; exits 1 apply; grep 'has not loaded' output
+    cp right.hcl site.hcl; exits 2 apply
+
     # A hand-made site keeps the requests for unknown names, and is not replaced silently.
     rm /etc/nginx/sites-enabled/default
     echo 'server { listen 80; server_name old.test; return 200 old; }' > /etc/nginx/sites-enabled/old

@@ -75,7 +75,7 @@ fn get(
 /// Returns what is wrong with the answer, as the end of a sentence. A request for a login is a good answer.
 pub(super) fn bad_answer(deploy: &Deploy, address: Option<Ipv4Addr>) -> Option<String> {
     match get(deploy, address, &deploy.path).map(|answer| answer.status().as_u16()) {
-        Ok(200..400 | 401 | 403) => None,
+        Ok(200..=399 | 401 | 403) => None,
         Ok(status) => Some(format!("answers `{}` with {status}", deploy.path)),
         Err(error) => Some(format!("does not answer ({error})")),
     }

@@ -167,7 +167,7 @@ fn warn_of_ports(desired: &Desired) -> NodeResult<()> {
                 .split(|c: char| !c.is_ascii_digit())
                 .any(|number| number.parse() == Ok(port));
         // Clients of DHCP and of other services wait for answers on such ports, which the firewall lets in.
-        let is_client = protocol == "udp" && matches!(port, 68 | 546 | 32768..51820 | 51821..);
+        let is_client = protocol == "udp" && matches!(port, 68 | 546 | 32768..=51819 | 51821..);
         runtime_sdk::log::warning(&match container {
             Some(name) => format!(
                 "the port {port}/{protocol} stays open to everybody, since the container `{name}` publishes it; to close it, publish it on 127.0.0.1"

@@ -94,6 +94,7 @@ pub(crate) fn node_state(
     let facts = runtime_node::facts(root).ok();
     let fact = |path: &str| Some(facts.as_ref()?.get(path.split('.'))?.as_str()?.to_owned());
     NodeState {
+        answers_roll_call: false,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         system: Vec::from_iter(
             ["os.id", "os.version_id", "architecture"].into_iter().filter_map(fact),

@@ -72,7 +72,7 @@ pub struct CommandLine {
     pub everywhere: GlobalOptions,
 }
 
-/// The commands by their heading in the help. The first six are all that a colleague on call needs.
+/// The commands by their heading in the help. The first seven are all that a colleague on call needs.
 const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     ("Everyday commands", &["init", "plan", "apply", "undo", "status", "history", "help"]),
     (
@@ -207,7 +207,7 @@ pub enum NodeCommand {
     Apply(ApplyArgs),
     Undo(UndoArgs),
     Confirm(ConfirmArgs),
-    Recover(RecoverArgs, StatusArgs),
+    Recover(RecoverArgs),
     Status(StatusArgs),
     History(HistoryArgs),
     Show(ShowArgs),

@@ -218,7 +218,7 @@ Examples:
 pub struct UndoArgs {
     /// User and commit of the controller, as JSON
     #[arg(long, hide = true, value_parser = super::parse::author)]
-    pub author: Option<runtime_model::author::RunAuthor>,
+    pub author: Option<RunAuthor>,
     /// Id of the run, or its beginning, also that of an undo [default: the newest apply that is not
     /// undone]
     pub run: Option<String>,

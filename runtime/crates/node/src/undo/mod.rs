@@ -702,8 +702,7 @@ fn prune_images(
     logs: &UndoLogs,
 ) -> Result<(), NodeError> {
     let path = request.state_dir.join("images");
-    let earlier: std::collections::BTreeMap<_, _> =
-        runtime_state::undo_logs::read_json(&path).unwrap_or_default();
+    let earlier: BTreeMap<_, _> = runtime_state::undo_logs::read_json(&path).unwrap_or_default();
     let texts = std::cell::LazyCell::new(|| {
         Vec::from_iter(
             logs.list().iter().map(|log| std::fs::read_to_string(log.directory.join("log"))),

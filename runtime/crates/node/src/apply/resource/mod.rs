@@ -31,7 +31,6 @@ use runtime_engine::{
 };
 use runtime_model::catalog::{Claim, REST_QUALIFIER, Resource};
 use runtime_model::description::ABSENT;
-use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode};
 use runtime_policy::Refusal;

@@ -1,0 +1,44 @@
+cat > /root/receiver.py << 'END'
+from http.server import *
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
+        print(self.path, body, file=open("/root/received", "a"), flush=True)
+        self.send_response(200); self.end_headers()
+    do_POST = do_GET
+HTTPServer(("", 80), Handler).serve_forever()
+END
+systemd-run -p NetworkNamespacePath=/run/netns/outside python3 /root/receiver.py
+received() { eventually "grep '$1' /root/received"; }
+mkdir /srv/data
+settle << 'END'
+role "alerts" { url = "http://10.0.0.1/hidden-topic" }
+role "baseline" {}
+role "nginx" {
+  acme_server = "https://acme.test:14000/dir"
+  sites       = { "www.test" = { root = "/srv/data" } }
+}
+role "backup" {
+  repository = "/var/backups/restic"
+  password   = "correct-horse"
+  paths      = ["/srv/data"]
+  ping_url   = "http://10.0.0.1/hidden-check"
+}
+END
+systemctl start restic-backup; received hidden-check/start; received hidden-check/0
+status 0 'backup 0 h old'; grep 'certificates last' output
+
+# The job of apt is real, and the upgrade is a program that fails, and then one that succeeds.
+systemctl stop apt-daily-upgrade.timer apt-daily-upgrade; : > /root/received
+ln -sf /bin/true /usr/bin/unattended-upgrade; systemctl start apt-daily-upgrade; not test -s /root/received
+ln -sf /bin/false /usr/bin/unattended-upgrade; touch -d yesterday /var/lib/apt/periodic/upgrade-stamp
+not systemctl start apt-daily-upgrade; received 'hidden-topic apt-daily-upgrade has failed'
+
+systemctl stop authority; printf '\nforce-renewal = true\n' >> /etc/letsencrypt/cli.ini
+not systemctl start certbot; received 'certbot has failed'; status 3 'renewal has failed'
+
+rmdir /srv/data; not systemctl start restic-backup; received 'restic-backup has failed'; received 'hidden-check/[1-9]'
+runtime history > told; runtime show >> told; journalctl -u 'alert@*' -u restic-backup >> told; not grep hidden- told
+not runuser -u nobody -- grep -rqs 'hidden-\(topic\|check\)' /etc /usr/local/sbin
+# REBOOT
+status 1 'last backup has failed'; exits 0 apply
