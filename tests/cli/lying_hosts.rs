@@ -294,3 +294,10 @@ fn host_name_with_a_directive_reaches_no_file() {
         "{output}"
     );
 }
+
+#[test]
+fn secret_of_the_node_passes_through_for_each() {
+    let role = "role \"postgresql\" {\nversion = 17\ndatabases = { a = { password = generated_secret(\"a\") } }\n}\n";
+    let (output, sent) = compile(&with_host(), role);
+    assert!(!sent.is_empty(), "{output}");
+}

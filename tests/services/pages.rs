@@ -143,8 +143,9 @@ fn outside(node: &ServiceTestMachine) -> String {
 }
 
 /// Prints each file with its owner and its digest, and each row of the shop as the shop's login reads it.
-const DATA: &str = "find /srv/www -printf '%p %u %g %m %n %l\\n' -type f -exec sha256sum {} + | sort
-    PGPASSWORD=$(cat /etc/runtime/secrets/shop_db) nsenter -n -t $(docker inspect -f '{{.State.Pid}}' shop) \
+const DATA: &str =
+    "find /srv/www -printf '%p %u %g %m %n %l\\n' -type f -exec sha256sum {} + | sort
+    PGPASSWORD=battery-staple nsenter -n -t $(docker inspect -f '{{.State.Pid}}' shop) \
         psql -h 172.17.0.1 -U shop -c '\\dt' -c 'table orders'";
 
 #[test]

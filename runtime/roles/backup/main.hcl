@@ -143,11 +143,14 @@ variable "extra_config" {
 
 locals {
   job         = "restic-${var.name}"
-  environment = merge(var.environment, { RESTIC_REPOSITORY = var.repository, RESTIC_PASSWORD = var.password, RESTIC_JOB = local.job, PING_URL = trimsuffix(var.ping_url, "/") })
+  environment = merge(var.environment, { RESTIC_REPOSITORY = var.repository, RESTIC_PASSWORD = var.password, BACKUP_JOB = local.job, PING_URL = trimsuffix(var.ping_url, "/") })
   exports     = join("", [for name, value in local.environment : "export ${name}=${shellquote(value)}\n"])
   paths       = join(" ", [for path in var.paths : shellquote(path)])
   public_key  = "(?:ssh|ecdsa)-\\S+ AAAA\\S+"
-  ssh_files   = concat(nonsensitive(var.ssh_key == null) ? [] : ["key"], var.host_key == null ? [] : ["known_hosts"])
+  ssh_files   = concat(var.ssh_key == null ? [] : ["key"], var.host_key == null ? [] : ["known_hosts"])
+
+  # A reference to the resource would make the timer, and with it every service, wait for the repository.
+  settings = "/etc/restic/${var.name}.env"
 
   # No backup has this directory, so a rebuilt server gets an id of its own.
   state = "/var/lib/${local.job}.state"
@@ -172,8 +175,12 @@ resource "package" "restic" {
   name = "restic"
 }
 
+resource "package" "curl" {
+  name = "curl"
+}
+
 resource "package" "client" {
-  for_each = concat(nonsensitive(var.ping_url == "") ? [] : ["curl"], length(local.ssh_files) == 0 ? [] : ["openssh-client"])
+  for_each = length(local.ssh_files) == 0 ? [] : ["openssh-client"]
   name     = each.key
   # Removing the client of SSH would remove its server too.
   meta { removed = "keep" }
@@ -194,7 +201,7 @@ resource "file" "ssh_config" {
   path     = "/etc/ssh/ssh_config.d/${local.job}.conf"
   content  = <<-EOT
     # Managed by runtime, in the role backup. The next run replaces your changes.
-    Match localuser root exec "printenv RESTIC_JOB | grep -qxF ${local.job}"
+    Match localuser root exec "printenv BACKUP_JOB | grep -qxF ${local.job}"
       BatchMode yes
       ConnectTimeout 20
       ServerAliveInterval 60
@@ -227,7 +234,7 @@ resource "exec" "candidate" {
     . ${file.candidate.path}
     error=$(restic --no-cache --no-lock cat config 2>&1) || case $error in
       *'wrong password'*) echo 'the password does not open the repository; to change it, first run: ${local.job} key passwd' >&2; exit 1 ;;
-      *) restic --no-cache init ;;
+      *) error=$(restic --no-cache init 2>&1) || { echo "$error" | tr -s '\r\n' ' ' >&2; exit 1; } ;;
     esac
   EOT
   refresh_only = true
@@ -239,7 +246,7 @@ resource "exec" "candidate" {
 }
 
 resource "file" "environment" {
-  path    = "/etc/restic/${var.name}.env"
+  path    = local.settings
   parents = true
   mode    = "0600"
   content = local.exports
@@ -252,7 +259,7 @@ resource "file" "command" {
   content = <<-EOT
     #!/bin/sh
     # Managed by runtime, in the role backup. The next run replaces your changes.
-    . ${file.environment.path}
+    . ${local.settings}
     exec restic --cache-dir /var/cache/${local.job} "$@"
   EOT
 }
@@ -278,7 +285,7 @@ resource "file" "job" {
     # Managed by runtime, in the role backup. The next run replaces your changes.
     set -e -o pipefail
     ping_check() (
-      . ${file.environment.path}
+      . ${local.settings}
       [ -z "$PING_URL" ] || curl --config - --globoff --fail --silent --show-error --output /dev/null --max-time 10 --retry 5 <<< "url = \"$PING_URL/$1\"" || true
     )
     trap 'ping_check $?' EXIT

@@ -200,7 +200,7 @@ resource "file" "site" {
       client_max_body_size ${each.value.max_body_size};
       set $runtime_request $remote_addr$uri;
       if ($runtime_request = 127.0.0.1/.well-known/runtime/version) {
-        return 200 ${substr(sha256(jsonencode(each.value)), 0, 8)};
+        return 200 ${substr(sha256(nonsensitive(jsonencode(each.value))), 0, 4)};
       }
     %{ if each.value.redirect != null ~}
       location / {

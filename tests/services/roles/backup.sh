@@ -27,7 +27,7 @@ mkdir /moved; touch /moved/file; ln -s moved /missing; systemctl start restic-ba
 restic-backup ls latest | grep /moved/file
 test "$(restic-backup snapshots | grep -c 2001-01)" = 3
 
-cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; grep 'key passwd' output; exits 1 apply
+cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; grep 'key passwd' output; not grep 'service.* is blocked' output; exits 1 apply
 restic-backup cat config; cp right.hcl site.hcl; exits 2 apply
 
 echo server-old > /var/lib/restic-backup.state/id; status 1 overdue

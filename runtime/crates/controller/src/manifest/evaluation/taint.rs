@@ -84,6 +84,13 @@ impl Evaluation {
                     members.iter().map(|(name, value)| (key(name), member(value))).collect(),
                 )
             }
+            // A secret of the node gets its marks again. Behind a condition, it would count as chosen by the host.
+            ValueData::Deferred(call)
+                if !marks.is_selected()
+                    && matches!(&call.kind, ExpressionKind::Call { name, .. } if matches!(name.as_str(), "secret" | "generated_secret")) =>
+            {
+                call.kind.clone()
+            }
             // The marks of a condition pass to the result.
             _ => {
                 let condition = self.expression_keeping_marks(
