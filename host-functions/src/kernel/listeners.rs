@@ -17,14 +17,7 @@ pub(super) fn list(context: &HostContext) -> Result<Vec<Listener>, HostCallError
         public.map(|(protocol, address)| ((address.port(), protocol.to_owned()), (None, false))),
     );
     for engine in [Engine::Docker, Engine::Podman] {
-        let containers = match context.engine_api(engine).send(
-            "GET",
-            "/containers/json",
-            &serde_json::Value::Null,
-        ) {
-            Err(HostCallError::WrongKind(_)) => continue,
-            listed => listed?,
-        };
+let containers = context.engine_api(engine).running_containers()?;
         for container in items(&containers) {
             let name = text(&container["Names"][0]).trim_start_matches('/');
             for published in items(&container["Ports"]) {

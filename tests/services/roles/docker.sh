@@ -12,7 +12,7 @@ test "$(docker inspect -f '{{.State.Pid}}' old)" = "$before"; grep debug /etc/do
 
 docker run -d --name open -p 81:80 busybox /bin/busybox sleep 999
 echo 'role "firewall" {}' > other.hcl; exits 2 plan other.hcl; grep '81/tcp stays open to everybody' output
-echo 'resource "firewall_rule" "a" {\nport = 81\nfrom = ["10.0.0.9"]\nprovider = "nftables"\n}' > other.hcl; exits 1 plan other.hcl; grep 'can restrict the port 81' output
+echo 'role "firewall" { open = { a = { port = 81, from = ["10.0.0.9"] } } }' > other.hcl; exits 1 apply other.hcl --undo-on-failure; grep 'can restrict the port 81' output
 docker run -d --name crashing --restart always busybox /bin/busybox false; sleep 3; status 1 'crashing keeps restarting'
 
 docker rm -f old new open crashing
