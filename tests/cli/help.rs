@@ -61,6 +61,7 @@ fn short_help_names_every_command() {
       plan      Show the changes that `apply` would make
       apply     Make the changes, on this machine or over ssh
       undo      Roll back the changes of a run
+      status    Show the last run, the health and the backup of servers
       history   List the recorded runs of this node
       help      Show the page of a command, resource type, role or job
 
@@ -115,6 +116,7 @@ fn missing_command_is_usage_error() {
       plan      Show the changes that `apply` would make
       apply     Make the changes, on this machine or over ssh
       undo      Roll back the changes of a run
+      status    Show the last run, the health and the backup of servers
       history   List the recorded runs of this node
       help      Show the page of a command, resource type, role or job
 

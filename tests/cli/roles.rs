@@ -217,7 +217,7 @@ resource "file" "x" {
       |                     ^^^^^^^^
       |
       = note: for your own role, write `source = "./roles/NAME"` or `"git::URL//DIRECTORY?ref=NAME"`
-      = help: known here: `backup`, `baseline`, `caddy`, `docker`, `fail2ban`, `firewall`, `nginx`, `node_exporter`, `postgresql`, `ssh`, `users`, `wireguard`
+      = help: known here: `alerts`, `backup`, `baseline`, `caddy`, `docker`, `fail2ban`, `firewall`, `nginx`, `node_exporter`, `postgresql`, `ssh`, `users`, `wireguard`
     "#);
 }
 

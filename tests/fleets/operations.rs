@@ -116,7 +116,9 @@ fn rollback_undoes_releases_on_the_nodes() {
     assert_eq!([fleet.count_with(job, "rm"), fleet.count_with("/etc/motd", "three")], [0, 3]);
     fleet.run("fleet status").expect(3, "failed: cannot undo all of release 5");
     Outcome::of(fleet.agent("run", 1).arg("--again"), "").expect(0, "");
-    let history = fleet.run("fleet status --json").expect(0, "rollback to release 4, by ops");
+    // The listener of n002 is still down.
+    fleet.run("fleet status").expect(3, "3 nodes: 1 silent, 2 ok");
+    let history = fleet.run("fleet status --json").expect(3, "rollback to release 4, by ops");
     assert_eq!(history.matches("(rolled back)").count(), 2);
 }
 
@@ -214,7 +216,7 @@ fn removed_node_gets_no_secret_from_an_old_checkout() {
     checkout(&fleet, "old");
     fleet.listeners[0] = None;
     put_secret(&fleet, "old");
-    fleet.run("fleet --fleet old status n000").expect(3, "the last change of the secret `token`");
+    fleet.run("fleet --fleet old status n000 --json").expect(3, "the last change of the secret `token`");
     fleet.run("fleet remove n001").expect(0, "");
     fleet.run("fleet status").expect(3, "not enrolled: n001");
     let mut put = fleet.command("fleet --fleet old secret put token --to all --key ops.key");
@@ -305,7 +307,7 @@ fn lost_key_and_login_end_without_ssh() {
     fleet.run_agent(2).expect(0, "");
     fleet
         .run("fleet status")
-        .expect(3, "silent: does not answer\n  1 node: n002\n3 nodes: 1 silent, 2 ok");
+        .expect(3, "silent: does not answer\n  1 node: n002\nrelease 3: ");
 
     fleet.compile(&site("thief", 0, false));
     fleet

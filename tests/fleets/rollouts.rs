@@ -59,6 +59,7 @@ fn good_release_reaches_all_and_bad_one_halts() {
 #[test]
 fn silent_canary_halts() {
     let mut fleet = converged(3);
+    fleet.run_agents();
     fleet.listeners[0] = None;
     fleet.run("fleet status").expect(3, "silent: does not answer\n  1 node: n000");
     fleet.compile(&site("two", 0, false));

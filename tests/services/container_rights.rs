@@ -32,7 +32,7 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
     let site = resource(
         "container",
         "shop",
-        &format!("engine = \"{engine}\"{}", block.split('}').next().unwrap()),
+        &format!("engine = \"{engine}\"{}", block.split("zero_downtime").next().unwrap()),
     );
     let policy = suggest_policy(node, &site);
     assert_contains(&node.run(&["policy", "check", POLICY]), "reach: contained");

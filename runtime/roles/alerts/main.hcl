@@ -69,7 +69,7 @@ resource "file" "sender" {
     [Service]
     Type=oneshot
     ExecStart=/usr/bin/curl --config ${file.url.path} --globoff --fail --silent --show-error --output /dev/null \
-      --max-time 30 --retry 14 --retry-all-errors --header "Title: %i has failed on %H" --header "Tags: warning" \
+      --location --max-redirs 0 --max-time 30 --retry 14 --retry-all-errors --header "Title: %i has failed on %H" --header "Tags: warning" \
       --data-raw "%i has failed on %H; see journalctl -u %i"
   EOT
   meta {

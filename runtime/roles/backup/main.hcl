@@ -15,7 +15,7 @@
 # ```
 #
 # - **Keep a copy of the password elsewhere.** Without it, nobody can restore anything.
-# - The run creates the repository if there is none, and fails if it cannot open it. The job then keeps its working password.
+# - A run with new settings creates the repository if there is none, and fails if it cannot open it. The job then keeps its working password.
 #   To change the password, run `restic-backup key passwd` on the server, and then apply the new value.
 # - Each night, the job makes a snapshot, deletes old snapshots, and reads a twentieth of the repository to check it.
 #   It deletes only snapshots that it has made itself since this server was installed. Delete those of an earlier server with `restic-backup forget ID`.
@@ -24,7 +24,7 @@
 # - **To restore**, use the command `restic-backup`, which is restic with the repository and its password:
 #   `restic-backup restore latest --target /root/restored`. See also [Rebuild a server](../../jobs/rebuild.md).
 # - Files of a running database are no backup. Write a dump in `prepare`. A restore puts it into `var/lib/restic-backup` below the target.
-# - No removal deletes the repository.
+# - No removal deletes the repository. If the repository is lost later, `runtime status` fails, and `restic-backup init` creates an empty one.
 
 manifest {
   systems = ["debian-12", "debian-13"]
@@ -161,7 +161,7 @@ locals {
     [ ! -e ${local.state}/unfinished ] || [ $(systemctl is-active ${local.job}) = activating ] || say 2 "the last backup has failed; see journalctl -u ${local.job}, then $start"
     systemctl is-active --quiet ${local.job}.timer || say 2 "the timer of the backup is off; apply the manifest"
     [ -s ${local.state}/id ] || say 1 "this server has made no backup yet; $start"
-    list=$(/usr/local/sbin/${local.job} snapshots --no-lock --json --latest 1 --tag $(cat ${local.state}/id)) || say 2 "the repository does not open; run: ${local.job} snapshots"
+    list=$(/usr/local/sbin/${local.job} snapshots --no-lock --json --latest 1 --tag $(cat ${local.state}/id)) || say 2 "the repository does not open; see ${local.job} snapshots, and if it is lost, run: ${local.job} init"
     newest=$(echo "$list" | grep -o '"time":"[^"]*' | cut -c9- | date -f - +%s | sort -n | tail -n 1)
     [ -n "$newest" ] || say 1 "the repository has no snapshot of this server; $start"
     age="${var.name} $((($(date +%s) - newest) / 3600)) h old"

@@ -235,6 +235,10 @@ resource "service" "caddy" {
   meta {
     require   = [firewall_rule.web]
     subscribe = [block.admin]
+    health {
+      command = ["/usr/bin/caddy", "adapt", "--config", "/etc/caddy/Caddyfile"]
+      when    = "status"
+    }
   }
 }
 

@@ -134,6 +134,8 @@ locals {
       [ $days -ge 14 ] || [ $((left * 4)) -gt $(($(seconds expire) - $(seconds start))) ] || { echo "the certificate of $url expires in $days days"; exit 2; }
       [ "$${least:=$days}" -le $days ] || least=$days
     done
+    /usr/sbin/nginx -tq || { echo "nginx would not start again; run: nginx -t"; exit 2; }
+    [ ${length(local.acme_sites)} = 0 ] || systemctl is-active --quiet certbot.timer || { echo "the timer of certbot is off; apply the manifest"; exit 2; }
     ! systemctl is-failed --quiet certbot || { echo "the last renewal has failed; see journalctl -u certbot, then run: systemctl start certbot"; exit 1; }
     echo "$${least:+certificates last $least days}"
   EOT

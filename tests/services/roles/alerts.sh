@@ -4,7 +4,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
         print(self.path, body, file=open("/root/received", "a"), flush=True)
-        self.send_response(200); self.end_headers()
+        self.send_response(301 if "moved" in body else 200); self.send_header("Location", "/"); self.end_headers()
     do_POST = do_GET
 HTTPServer(("", 80), Handler).serve_forever()
 END
@@ -27,6 +27,9 @@ role "backup" {
 END
 systemctl start restic-backup; received hidden-check/start; received hidden-check/0
 status 0 'backup 0 h old'; grep 'certificates last' output
+
+systemctl stop certbot.timer; status 1 'timer of certbot is off'; systemctl start certbot.timer
+systemctl start --no-block alert@moved; received moved; sleep 1; status 3 'not been delivered'; systemctl stop alert@moved; systemctl reset-failed
 
 # The job of apt is real, and the upgrade is a program that fails, and then one that succeeds.
 systemctl stop apt-daily-upgrade.timer apt-daily-upgrade; : > /root/received

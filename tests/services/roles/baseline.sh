@@ -16,3 +16,8 @@ not test -e /etc/systemd/timesyncd.conf.d/60-baseline.conf
 
 remove
 not test -e /usr/bin/unattended-upgrade
+
+# The package that cannot be found is tried again at the end, and the other package must not wait for it.
+rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /var/lib/apt/lists/*; apt-mark auto python3
+printf 'resource "package" "a" {\nfor_each = ["python3", "samba"]\nname = each.key\n}\n' > other.hcl
+not timeout -s KILL 300 runtime apply other.hcl > output; grep 'python3.*updated' output

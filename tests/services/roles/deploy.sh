@@ -68,4 +68,5 @@ interrupt one "! $own"
 test "$(get https://shop.test)" = one; runtime apply; test "$(docker ps -a --format '{{.Names}}')" = shop; status 0 converged
 runtime undo --forget --yes; printf 'resource "group" "a" { name = "a" }\n' >> site.hcl; exits 2 apply
 test "$(docker images --format '{{.Repository}}:{{.Tag}}' | sort | xargs)" = 'foreign:latest shop:one'
+systemctl stop $ROLE; choose two; exits 2 apply; test "$(get https://shop.test)" = two
 docker stop shop; status 1 'answers 502'

@@ -25,6 +25,9 @@ printf '#!/bin/sh\necho; echo $HTTP_X_FORWARDED_HOST\n' | install -D /dev/stdin 
 test "$(get -H 'X-Forwarded-Host: forged' https://shop.test/cgi-bin/host)" = shop.test
 test "$(outside curl -s -H 'Host: plain.test' 10.0.0.2)" != static
 
+extra=/etc/nginx/conf.d/a.conf; [ $ROLE = nginx ] || extra=/etc/caddy/sites/a.caddy
+echo '}' > $extra; status 1 "service.$ROLE"; rm $extra
+
 cp site.hcl right.hcl; sed -i 's|root = |extra_config = "wrong", &|' site.hcl
 exits 1 apply; systemctl restart "$ROLE"; test "$(get https://www.test)" = static
 cp right.hcl site.hcl

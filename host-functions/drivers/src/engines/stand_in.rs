@@ -146,9 +146,10 @@ impl EngineApi<'_> {
         };
         if !is_serving() {
             self.dismiss_stand_in(name)?;
+let listens = |port: u16| sockets::accepts((Ipv4Addr::LOCALHOST, port).into());
             let has_visitors = self.container(name)?.is_some_and(|old| {
                 old["State"]["Running"] == true && old["State"]["Restarting"] != true
-            }) && sockets::accepts((Ipv4Addr::LOCALHOST, deploy.port).into());
+            }) && listens(deploy.port) && (listens(80) || listens(443));
             if has_visitors
                 && let Some(request) = request.of_stand_in(deploy.port)
                 && let Err(error) = self.bring_stand_in(name, &request, deploy, require_ready)

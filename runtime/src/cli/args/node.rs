@@ -568,8 +568,7 @@ pub struct RecoverArgs {
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
-  runtime status --on all
-  runtime status --json")]
+  runtime status --on all  # 1 if a server is broken, or does not answer")]
 pub struct StatusArgs {
     #[command(flatten)]
     pub node: NodeOptions,
