@@ -216,7 +216,9 @@ fn removed_node_gets_no_secret_from_an_old_checkout() {
     checkout(&fleet, "old");
     fleet.listeners[0] = None;
     put_secret(&fleet, "old");
-    fleet.run("fleet --fleet old status n000 --json").expect(3, "the last change of the secret `token`");
+    fleet
+        .run("fleet --fleet old status n000 --json")
+        .expect(3, "the last change of the secret `token`");
     fleet.run("fleet remove n001").expect(0, "");
     fleet.run("fleet status").expect(3, "not enrolled: n001");
     let mut put = fleet.command("fleet --fleet old secret put token --to all --key ops.key");
@@ -305,9 +307,7 @@ fn lost_key_and_login_end_without_ssh() {
         .expect(0, "release 3 is complete");
     fleet.run("fleet status n002").expect(3, "silent");
     fleet.run_agent(2).expect(0, "");
-    fleet
-        .run("fleet status")
-        .expect(3, "silent: does not answer\n  1 node: n002\nrelease 3: ");
+    fleet.run("fleet status").expect(3, "silent: does not answer\n  1 node: n002\nrelease 3: ");
 
     fleet.compile(&site("thief", 0, false));
     fleet

@@ -52,7 +52,7 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
         );
     }
     node.machine.shell("rmdir /srv/shop; ln -s /etc /srv/shop");
-    assert_contains(&node.manifest("apply", &site), "volumes = [\"/etc\"]");
+    assert_contains(&node.manifest("apply", &site), "volumes = [\"/etc:ro\"]");
     node.machine.shell(&format!("chown -h daemon /srv/shop; {engine} stop shop"));
     assert_contains(
         &node.manifest("apply", &site.replace("shop:1", "shop:2")).exits_with(1),

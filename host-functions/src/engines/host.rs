@@ -151,7 +151,7 @@ impl wit::Host for HostContext {
         let (settings, api) = (&declaration.settings, self.engine_api(declaration.settings.engine));
         let Some(reported) = api.container(&settings.name)? else { return Ok(None) };
         let mut inspection = api.inspection(&reported, settings.namespace_owner())?;
-        inspection.has_stand_in = api.has_stand_in(&settings.name)?;
+        api.inspect_deploy(settings, &mut inspection)?;
         if let Some(image) = &settings.image {
             inspection.declared_image = api.image_id(image)?;
         }

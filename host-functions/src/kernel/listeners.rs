@@ -17,7 +17,7 @@ pub(super) fn list(context: &HostContext) -> Result<Vec<Listener>, HostCallError
         public.map(|(protocol, address)| ((address.port(), protocol.to_owned()), (None, false))),
     );
     for engine in [Engine::Docker, Engine::Podman] {
-let containers = context.engine_api(engine).running_containers()?;
+        let containers = context.engine_api(engine).running_containers()?;
         for container in items(&containers) {
             let name = text(&container["Names"][0]).trim_start_matches('/');
             for published in items(&container["Ports"]) {

@@ -91,8 +91,9 @@ resource "file" "watched" {
   meta { removed = "delete" }
 }
 
+# A message that waits would keep trying the old URL.
 resource "exec" "reload" {
-  command      = ["/usr/bin/systemctl", "daemon-reload"]
+  shell        = "systemctl daemon-reload && systemctl try-restart --no-block 'alert@*'"
   refresh_only = true
-  meta { subscribe = [file.sender, file.watched] }
+  meta { subscribe = [file.url, file.sender, file.watched] }
 }

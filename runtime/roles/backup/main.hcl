@@ -15,7 +15,7 @@
 # ```
 #
 # - **Keep a copy of the password elsewhere.** Without it, nobody can restore anything.
-# - A run with new settings creates the repository if there is none, and fails if it cannot open it. The job then keeps its working password.
+# - A run with new settings creates the repository if there is none, and fails if it cannot open it. The job then keeps its working password and keys.
 #   To change the password, run `restic-backup key passwd` on the server, and then apply the new value.
 # - Each night, the job makes a snapshot, deletes old snapshots, and reads a twentieth of the repository to check it.
 #   It deletes only snapshots that it has made itself since this server was installed. Delete those of an earlier server with `restic-backup forget ID`.
@@ -23,6 +23,8 @@
 # - `runtime status` shows the age of the newest snapshot, and a backup that has failed or is overdue. The role `alerts` sends you a message.
 # - **To restore**, use the command `restic-backup`, which is restic with the repository and its password:
 #   `restic-backup restore latest --target /root/restored`. See also [Rebuild a server](../../jobs/rebuild.md).
+#   If you replace a directory that a container mounts, restart that container.
+# - If the job finds the repository damaged, its log names the commands of restic that repair it. Run them with `restic-backup`.
 # - Files of a running database are no backup. Write a dump in `prepare`. A restore puts it into `var/lib/restic-backup` below the target.
 # - No removal deletes the repository. If the repository is lost later, `runtime status` fails, and `restic-backup init` creates an empty one.
 
@@ -78,7 +80,7 @@ variable "ping_url" {
 
 variable "paths" {
   type        = list(string)
-  description = "Files and directories to back up. If one is missing, the job saves the others, and fails."
+  description = "Files and directories to back up. If one is missing or has become empty, the job saves the others, and fails."
 
   validation {
     condition     = alltrue([for path in var.paths : startswith(path, "/")])
@@ -89,7 +91,7 @@ variable "paths" {
 variable "prepare" {
   type        = string
   default     = ""
-  description = "Commands for bash, which run before each backup in a private directory. The backup includes the files that they write there."
+  description = "Commands for bash, which run before each backup in a private directory. The backup includes the files that they write there. If a command fails, the job fails without a snapshot."
 }
 
 variable "schedule" {
@@ -143,11 +145,16 @@ variable "extra_config" {
 
 locals {
   job         = "restic-${var.name}"
-  environment = merge(var.environment, { RESTIC_REPOSITORY = var.repository, RESTIC_PASSWORD = var.password, BACKUP_JOB = local.job, PING_URL = trimsuffix(var.ping_url, "/") })
+  environment = merge(var.environment, { RESTIC_REPOSITORY = var.repository, RESTIC_PASSWORD = var.password, BACKUP_JOB = var.name, PING_URL = trimsuffix(var.ping_url, "/") })
   exports     = join("", [for name, value in local.environment : "export ${name}=${shellquote(value)}\n"])
   paths       = join(" ", [for path in var.paths : shellquote(path)])
   public_key  = "(?:ssh|ecdsa)-\\S+ AAAA\\S+"
   ssh_files   = concat(var.ssh_key == null ? [] : ["key"], var.host_key == null ? [] : ["known_hosts"])
+
+  ssh_texts = {
+    key         = var.ssh_key == null ? "" : "${trimspace(var.ssh_key)}\n"
+    known_hosts = var.host_key == null ? "" : join("", formatlist("${local.job} %s\n", regexall(local.public_key, var.host_key)))
+  }
 
   # A reference to the resource would make the timer, and with it every service, wait for the repository.
   settings = "/etc/restic/${var.name}.env"
@@ -186,13 +193,25 @@ resource "package" "client" {
   meta { removed = "keep" }
 }
 
+resource "file" "ssh_candidate" {
+  for_each = local.ssh_files
+  path     = "/etc/restic/${var.name}.candidate.${each.key}"
+  parents  = true
+  mode     = "0600"
+  content  = local.ssh_texts[each.key]
+  meta { removed = "delete" }
+}
+
 resource "file" "ssh" {
   for_each = local.ssh_files
   path     = "/etc/restic/${var.name}.${each.key}"
   parents  = true
   mode     = "0600"
-  content  = each.key == "key" ? "${trimspace(var.ssh_key)}\n" : join("", formatlist("${local.job} %s\n", regexall(local.public_key, var.host_key)))
-  meta { removed = "delete" }
+  content  = local.ssh_texts[each.key]
+  meta {
+    require = [exec.candidate]
+    removed = "delete"
+  }
 }
 
 # The restic of Debian 12 passes no options to ssh.
@@ -201,22 +220,24 @@ resource "file" "ssh_config" {
   path     = "/etc/ssh/ssh_config.d/${local.job}.conf"
   content  = <<-EOT
     # Managed by runtime, in the role backup. The next run replaces your changes.
-    Match localuser root exec "printenv BACKUP_JOB | grep -qxF ${local.job}"
+    %{ for name in [var.name, "${var.name}.candidate"] ~}
+    Match localuser root exec "printenv BACKUP_JOB | grep -qxF ${name}"
       BatchMode yes
       ConnectTimeout 20
       ServerAliveInterval 60
     %{ if contains(local.ssh_files, "key") ~}
-      IdentityFile /etc/restic/${var.name}.key
+      IdentityFile /etc/restic/${name}.key
       IdentitiesOnly yes
     %{ endif ~}
     %{ if var.host_key != null ~}
-      UserKnownHostsFile /etc/restic/${var.name}.known_hosts
+      UserKnownHostsFile /etc/restic/${name}.known_hosts
       HostKeyAlias ${local.job}
       UpdateHostKeys no
     %{ endif ~}
+    %{ endfor ~}
   EOT
   meta {
-    require = [package.client, file.ssh]
+    require = [package.client]
     removed = "delete"
   }
 }
@@ -231,7 +252,7 @@ resource "file" "candidate" {
 
 resource "exec" "candidate" {
   shell        = <<-EOT
-    . ${file.candidate.path}
+    . ${file.candidate.path}; BACKUP_JOB=$BACKUP_JOB.candidate
     error=$(restic --no-cache --no-lock cat config 2>&1) || case $error in
       *'wrong password'*) echo 'the password does not open the repository; to change it, first run: ${local.job} key passwd' >&2; exit 1 ;;
       *) error=$(restic --no-cache init 2>&1) || { echo "$error" | tr -s '\r\n' ' ' >&2; exit 1; } ;;
@@ -240,7 +261,7 @@ resource "exec" "candidate" {
   refresh_only = true
   meta {
     require   = [package.restic]
-    subscribe = [file.candidate, file.ssh, file.ssh_config]
+    subscribe = [file.candidate, file.ssh_candidate, file.ssh_config]
     needs     = ["network"]
   }
 }
@@ -270,7 +291,7 @@ resource "exec" "repository" {
   refresh_only = true
   meta {
     require   = [package.restic]
-    subscribe = [file.environment]
+    subscribe = [file.environment, file.ssh]
     needs     = ["network"]
   }
 }
@@ -294,7 +315,7 @@ resource "file" "job" {
     mkdir -p ${local.state}; cd ${local.state}
     [ -s id ] || echo "server-$(cut -c-8 /proc/sys/kernel/random/uuid)" > id
     tags=${local.job},$(cat id)
-    touch unfinished; sync id .
+    touch filled unfinished; sync id .
     cd /var/lib/${local.job}
     find . -mindepth 1 -delete
     (
@@ -306,7 +327,12 @@ resource "file" "job" {
     ${local.job} unlock
     ${local.job} backup --tag $tags --exclude ${local.state} --exclude-caches ${join(" ", [for option in var.extra_config : shellquote(option)])} "$PWD" ${local.paths} "$${targets[@]}"
     # restic only warns about a missing path.
-    ls -d ${local.paths} > /dev/null
+    ls -dL ${local.paths} > /dev/null
+    # Without its disk, a mount point is an empty directory. Such snapshots must not push the good ones out.
+    if find -H ${local.paths} -maxdepth 0 -type d -empty | grep -sxFf ${local.state}/filled; then
+      echo "this directory has become empty; if that is right, delete ${local.state}/filled"; exit 1
+    fi
+    find -H ${local.paths} -maxdepth 0 ! -empty > ${local.state}/filled
     ${local.job} forget --prune --tag $tags --keep-within 2d ${join(" ", [for period, count in var.keep : "--keep-${period} ${count}"])}
     ${local.job} check --read-data-subset 5%
     rm ${local.state}/unfinished

@@ -14,7 +14,7 @@
 # - The role installs Debian's Docker. If Docker's own packages are installed, the role keeps them.
 # - Containers keep running while Docker restarts. In a swarm, set `extra_config = { live-restore = false }`.
 # - The limit for logs applies to new containers. Other values in `daemon.json` stay.
-# - `runtime status` shows a container that is unhealthy, or keeps restarting.
+# - `runtime status` shows a container that is unhealthy, keeps restarting, or does not answer the URL in its `zero_downtime`.
 # - Members of the group `docker` are as powerful as root.
 # - **Published ports bypass the firewall.** Publish them on `127.0.0.1`, behind the role `nginx` or `caddy`.
 # - The Docker of Debian 12 cannot check `daemon.json` before it uses the file.
@@ -43,10 +43,17 @@ variable "extra_config" {
 
 locals {
   check_containers = <<-EOT
-    docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.RestartCount}} {{.State.StartedAt}} {{.State.Status}}' | while read -r name restarts started status; do
+    docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.RestartCount}} {{.State.StartedAt}} {{.State.Status}} {{index .Config.Labels "runtime.declared"}}' |
+    while read -r name restarts started status declared; do
       if [ $status = restarting ] || [ $restarts -ge 3 -a $(($(date +%s) - $(date +%s -d $started))) -lt 60 ]; then
         echo "the container $${name#/} keeps restarting; see docker logs $${name#/}"; exit 2
       fi
+      # A container with `zero_downtime` has its URL in its label.
+      case $declared in *'"is_https":true'*) url=https ;; *'"is_https":false'*) url=http ;; *) continue ;; esac
+      part() { printf %s "$declared" | sed "s/.*\"$1\":\"\([^\"]*\).*/\1/"; }
+      url=$url://$(part site)$(part path)
+      code=$(curl --silent --globoff --insecure --max-time 10 --noproxy '*' --connect-to ::127.0.0.1: --output /dev/null --write-out '%%{http_code}' "$url")
+      case $code in 2?? | 3?? | 401 | 403) ;; *) echo "$url answers $code; see docker logs $${name#/}"; exit 2 ;; esac
     done || exit
     ! docker ps --filter health=unhealthy --format 'the container {{.Names}} is unhealthy' | grep . || exit 2
   EOT
@@ -98,6 +105,7 @@ resource "service" "docker" {
       command = ["/bin/sh", "-c", local.check_containers]
       format  = "nagios"
       when    = "status"
+      timeout = "2m"
     }
   }
 }

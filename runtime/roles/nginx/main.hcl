@@ -22,6 +22,8 @@
 # - Other sites stay. If one has the same name as a site of the role, the run fails until you delete the old site.
 # - A request for an unknown name goes to the first site that listens on its address and port. Your hand-made sites come before those of the role.
 # - A proxy site already has `location /`, so `extra_config` can only add other locations.
+# - If a certificate is lost, restore it from the backup. For a new certificate, delete `/etc/nginx/sites-enabled/zz-NAME` and what is left
+#   of NAME in `live`, `archive` and `renewal` of `/etc/letsencrypt`, and apply.
 # - If you remove a site from `sites`, its configuration and its certificate are deleted.
 
 manifest {

@@ -29,7 +29,8 @@ systemctl start restic-backup; received hidden-check/start; received hidden-chec
 status 0 'backup 0 h old'; grep 'certificates last' output
 
 systemctl stop certbot.timer; status 1 'timer of certbot is off'; systemctl start certbot.timer
-systemctl start --no-block alert@moved; received moved; sleep 1; status 3 'not been delivered'; systemctl stop alert@moved; systemctl reset-failed
+systemctl start --no-block alert@moved; received moved; sleep 1; status 3 'not been delivered'
+change hidden-topic new/hidden-topic; received 'new/hidden-topic moved'; systemctl stop alert@moved; systemctl reset-failed
 
 # The job of apt is real, and the upgrade is a program that fails, and then one that succeeds.
 systemctl stop apt-daily-upgrade.timer apt-daily-upgrade; : > /root/received

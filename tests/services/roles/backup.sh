@@ -25,6 +25,9 @@ change '"/srv/my data"' '"/srv/my data", "/missing"'
 not systemctl start restic-backup; exits 0 apply; status 1 'last backup has failed'
 mkdir /moved; touch /moved/file; ln -s moved /missing; systemctl start restic-backup; status 0 'backup 0 h old'
 restic-backup ls latest | grep /moved/file
+# The disk behind a link is missing, and then only its mount point is there.
+systemctl reset-failed; mv /moved /away; not systemctl start restic-backup; mkdir /moved; not systemctl start restic-backup
+touch /moved/file; systemctl start restic-backup
 test "$(restic-backup snapshots | grep -c 2001-01)" = 3
 
 cp site.hcl right.hcl; sed -i s/ecret/wrong/ site.hcl; exits 1 apply; grep 'key passwd' output; not grep 'service.* is blocked' output; exits 1 apply

@@ -68,5 +68,6 @@ interrupt one "! $own"
 test "$(get https://shop.test)" = one; runtime apply; test "$(docker ps -a --format '{{.Names}}')" = shop; status 0 converged
 runtime undo --forget --yes; printf 'resource "group" "a" { name = "a" }\n' >> site.hcl; exits 2 apply
 test "$(docker images --format '{{.Repository}}:{{.Tag}}' | sort | xargs)" = 'foreign:latest shop:one'
-systemctl stop $ROLE; choose two; exits 2 apply; test "$(get https://shop.test)" = two
+systemctl stop $ROLE; sed -i 's/"one"/"two"/' site.hcl; exits 2 apply; test "$(get https://shop.test)" = two
+docker exec shop /bin/busybox rm /index.html /cgi-bin/index.cgi; status 1 'answers 404'; exits 2 plan; grep 'with 404' output
 docker stop shop; status 1 'answers 502'

@@ -91,6 +91,12 @@ fn production_server_takes_30_lines_and_one_apply() {
         code == Some(3) && output.contains("not rehearsed") && !output.contains("problem"),
         "{output}"
     );
+
+    // A wrong key must not replace the working key.
+    hosts.write("vault.pub", node.machine.read("/var/vault/client.pub"));
+    let (code, output) = hosts.typed("apply --on web1 --var-file secrets.hcl --only role.backup");
+    assert!(code == Some(1) && output.contains("exec.candidate failed"), "{output}");
+    shell("restic-backup snapshots");
 }
 
 fn read(name: &str) -> String {

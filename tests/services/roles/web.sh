@@ -38,6 +38,8 @@ if [ "$ROLE" = nginx ]; then
     sed -i 's|root = |extra_config = "listen 127.0.0.1:8080;", &|' site.hcl; exits 1 apply; grep 'has not loaded' output
     cp right.hcl site.hcl; exits 2 apply
 
+    rm -r /etc/nginx/sites-enabled/zz-www.test /etc/letsencrypt/*/www.test*; exits 2 apply; get https://www.test
+
     # A hand-made site keeps the requests for unknown names, and is not replaced silently.
     rm /etc/nginx/sites-enabled/default
     echo 'server { listen 80; server_name old.test; return 200 old; }' > /etc/nginx/sites-enabled/old

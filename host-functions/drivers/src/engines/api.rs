@@ -69,12 +69,17 @@ impl EngineApi<'_> {
         }
     }
 
-/// Lists the running containers. Unlike other requests, this one does not make systemd start a stopped Docker.
-pub fn running_containers(&self) -> Result<Value, HostCallError> {
-let pid_file = resolve::open(self.root, b"/run/docker.pid", OFlags::PATH)?;
-if self.engine == Engine::Docker && !matches!(pid_file, PathTarget::Opened { .. }) { return Ok(Value::Null); }
-match self.send("GET", "/containers/json", &Value::Null) { Err(HostCallError::WrongKind(_)) => Ok(Value::Null), listed => listed }
-}
+    /// Lists the running containers. Unlike other requests, this one does not make systemd start a stopped Docker.
+    pub fn running_containers(&self) -> Result<Value, HostCallError> {
+        let pid_file = resolve::open(self.root, b"/run/docker.pid", OFlags::PATH)?;
+        if self.engine == Engine::Docker && !matches!(pid_file, PathTarget::Opened { .. }) {
+            return Ok(Value::Null);
+        }
+        match self.send("GET", "/containers/json", &Value::Null) {
+            Err(HostCallError::WrongKind(_)) => Ok(Value::Null),
+            listed => listed,
+        }
+    }
 
     pub(super) fn exchange_bytes(
         &self,

@@ -166,6 +166,11 @@ impl EngineApi<'_> {
     pub fn stop(&self, name: &str) -> Result<(), HostCallError> {
         let Some(found) = self.unpaused(name)? else { return Ok(()) };
         let id = text(&found["Id"]);
+        // Between two restarts, podman has nothing to stop, and still holds the ports.
+        if self.engine == Engine::Podman && found["RestartCount"].as_u64() > Some(0) {
+            self.act(id, "stop")?;
+            self.pause(HEALTH_INTERVAL)?;
+        }
         if found["HostConfig"]["AutoRemove"] != true || found["State"]["Status"] == "created" {
             return self.act(id, "stop");
         }

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use container_settings::{CreateRequest, Deploy, STAND_IN_ADDRESS};
+use container_settings::{CreateRequest, Deploy, Inspection, STAND_IN_ADDRESS, Settings};
 use host_base::error::HostCallError;
 use ureq::Agent;
 use ureq::http::Response;
@@ -122,8 +122,23 @@ fn marked_port(name: &str) -> Option<u16> {
 pub type ReadyCheck<'c> = &'c dyn Fn(&str) -> Result<(), HostCallError>;
 
 impl EngineApi<'_> {
-    pub fn has_stand_in(&self, name: &str) -> Result<bool, HostCallError> {
-        Ok(marked_port(name).is_some() || self.container(&stand_in(name))?.is_some())
+    /// Adds to `found` whether the container has a stand-in, and how it answers.
+    pub fn inspect_deploy(
+        &self,
+        settings: &Settings,
+        found: &mut Inspection,
+    ) -> Result<(), HostCallError> {
+        let name = &settings.name;
+        found.has_stand_in =
+            marked_port(name).is_some() || self.container(&stand_in(name))?.is_some();
+        if let Some(deploy) = settings.deploy()
+            && found.status() == "running"
+        {
+            // One bad answer is no reason for a restart.
+            let ask = || bad_answer(&deploy, Some(Ipv4Addr::LOCALHOST));
+            found.bad_answer = ask().and_then(|_| ask());
+        }
+        Ok(())
     }
 
     /// Makes a change that stops the container `name`. Meanwhile, a container from `request` answers the site.
@@ -146,10 +161,11 @@ impl EngineApi<'_> {
         };
         if !is_serving() {
             self.dismiss_stand_in(name)?;
-let listens = |port: u16| sockets::accepts((Ipv4Addr::LOCALHOST, port).into());
+            let listens = |port: u16| sockets::accepts((Ipv4Addr::LOCALHOST, port).into());
             let has_visitors = self.container(name)?.is_some_and(|old| {
                 old["State"]["Running"] == true && old["State"]["Restarting"] != true
-            }) && listens(deploy.port) && (listens(80) || listens(443));
+            }) && listens(deploy.port)
+                && (listens(80) || listens(443));
             if has_visitors
                 && let Some(request) = request.of_stand_in(deploy.port)
                 && let Err(error) = self.bring_stand_in(name, &request, deploy, require_ready)

@@ -99,6 +99,8 @@ pub struct Inspection {
     pub keeps_restarting: bool,
     /// True if an interrupted deploy has left its stand-in.
     pub has_stand_in: bool,
+    /// What is wrong with its answer for `zero_downtime`, as the end of a sentence.
+    pub bad_answer: Option<String>,
     /// Names of the declared variables that it has with the declared value.
     pub equal_variables: BTreeSet<String>,
     declared: Option<Declared>,
@@ -179,6 +181,7 @@ impl Inspection {
             has_log_defaults: false,
             keeps_restarting: false,
             has_stand_in: false,
+            bad_answer: None,
             equal_variables: BTreeSet::new(),
         }
     }
@@ -519,6 +522,7 @@ impl Inspection {
                         && !self.is_unhealthy()
                         && !self.keeps_restarting
                         && !self.has_stand_in
+                        && self.bad_answer.is_none()
                 }
                 false => self.is_started(),
             },

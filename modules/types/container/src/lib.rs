@@ -396,6 +396,9 @@ impl Simple for Container {
         if found.keeps_restarting {
             log::warning("the container exits and restarts again and again");
         }
+        if let Some(problem) = &found.bad_answer {
+            log::warning(&format!("the container {problem}"));
+        }
         if found.has_stand_in {
             log::warning(
                 "an interrupted deploy has left a second container, which an apply removes",

@@ -102,8 +102,8 @@ pub(crate) fn failing(
     let left_out = request.selection.left_out(catalog);
     let selected = catalog.resources.iter().filter(|resource| !left_out.contains_key(&resource.id));
     let declared = Vec::from_iter(selected.flat_map(|resource| &resource.health));
-// Many tries are for a service that starts. Here they would only delay its repair.
-let briefly = |check: &Health| Health { tries: check.tries.min(3), ..check.clone() };
+    // Many tries are for a service that starts. Here they would only delay its repair.
+    let briefly = |check: &Health| Health { tries: check.tries.min(3), ..check.clone() };
     let mut failing = Vec::new();
     for (id, checks) in all.remove(&catalog.owner).unwrap_or_default() {
         // An undo may have removed the resource since.

@@ -159,10 +159,11 @@ impl Survey {
             if is_known { unit } else { secrecy.new_name(unit) }.to_owned()
         };
         // The earlier survey can miss a unit that keeps restarting. A socket fails with its service.
-        let failed = self
-            .failed_units
-            .difference(&before.failed_units)
-            .filter(|unit| [(*unit).clone(), unit.replace(".socket", ".service")].iter().all(|name| !copy.settings.borrow().unstartable_units.contains(name)));
+        let failed = self.failed_units.difference(&before.failed_units).filter(|unit| {
+            [(*unit).clone(), unit.replace(".socket", ".service")]
+                .iter()
+                .all(|name| !copy.settings.borrow().unstartable_units.contains(name))
+        });
         let mut findings = BTreeSet::from_iter(
             failed.map(|unit| finding(FindingKind::FailedUnit, &unit_name(unit), "has failed")),
         );

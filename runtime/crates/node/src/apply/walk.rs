@@ -194,8 +194,8 @@ impl Drop for ActiveJob<'_, '_> {
             Some(Ok(ended))
                 if (ended.has_obstacle || walk.is_unknown(&ended)) && !walk.fail_fast =>
             {
-// It is tried again after all others, so a transaction of packages must not wait for it.
-walk.run.node.end(&ended.report.id.to_string(), false);
+                // It is tried again after all others, so a transaction of packages must not wait for it.
+                walk.run.node.end(&ended.report.id.to_string(), false);
                 walk.postponed.push_back((self.job.clone(), ended));
             }
             Some(ended) => walk.finish(self.job.index, ended),
