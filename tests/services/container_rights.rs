@@ -33,7 +33,8 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
         "container",
         "shop",
         &format!("engine = \"{engine}\"{}", block.split("zero_downtime").next().unwrap()),
-    );
+    )
+    .replace(":ro", "");
     let policy = suggest_policy(node, &site);
     assert_contains(&node.run(&["policy", "check", POLICY]), "reach: contained");
     let _ = (node.converges(&site), node.converges(&site.replace("shop:1", "shop:2")));
@@ -52,7 +53,7 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
         );
     }
     node.machine.shell("rmdir /srv/shop; ln -s /etc /srv/shop");
-    assert_contains(&node.manifest("apply", &site), "volumes = [\"/etc:ro\"]");
+    assert_contains(&node.manifest("apply", &site), "volumes = [\"/etc\"]");
     node.machine.shell(&format!("chown -h daemon /srv/shop; {engine} stop shop"));
     assert_contains(
         &node.manifest("apply", &site.replace("shop:1", "shop:2")).exits_with(1),
