@@ -34,7 +34,7 @@ pub fn command(program: &str, search_path: &str, locale: &str) -> Command {
     command
 }
 
-/// What happens to a tool that still runs at its deadline.
+/// Treatment of a tool that still runs at its deadline.
 #[derive(Clone, Copy)]
 pub enum AtDeadline<'a> {
     /// Its process group gets SIGTERM, and after this time SIGKILL.

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{CreateRequest, InvalidSetting, LABEL, Settings, require, syntax};
 
-/// Where the stand-in of a container publishes its port. The roles `nginx` and `caddy` have the same address.
+/// Address on which the stand-in of a container publishes its port. The roles `nginx` and `caddy` have the same address.
 pub const STAND_IN_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 250);
 
 /// Options that two containers cannot share, or that bring a container requests past the proxy.
 const EXCLUSIVE_OPTIONS: [&str; 6] =
     ["--ip", "--ip6", "--mac-address", "--network-alias", "--publish-all", "--rm"];
 
-/// How to reach a container, directly and through its proxy.
+/// The port of a container, and the URL at which its proxy serves it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deploy {
     pub is_https: bool,
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn check_accepts_only_what_two_containers_can_share() {
+    fn check_refuses_exclusive_settings() {
         let cases = [
             ("https://a.org", "127.0.0.1:80:81", "--init", true),
             ("http://a.org/up?x=1", "127.0.0.1:80:81", "--init", true),

@@ -99,7 +99,7 @@ pub struct Inspection {
     pub keeps_restarting: bool,
     /// True if an interrupted deploy has left its stand-in.
     pub has_stand_in: bool,
-    /// What is wrong with its answer for `zero_downtime`, as the end of a sentence.
+    /// Fault in its answer to the URL of `zero_downtime`, such as "answers `/` with 500".
     pub bad_answer: Option<String>,
     /// Names of the declared variables that it has with the declared value.
     pub equal_variables: BTreeSet<String>,

@@ -19,7 +19,7 @@ pub const MAX_COMPONENT_BYTES: u64 = 64 << 20;
 /// Reason why a command returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
-    /// Every error that no code tells apart from others.
+    /// An error that callers only print, and never match on.
     #[error(transparent)]
     User(#[from] UserError),
     #[error(transparent)]

@@ -13,7 +13,7 @@ use crate::sources::AcquireError;
 /// Reason why a command of the controller returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
-    /// Every error that no code tells apart from others.
+    /// An error that callers only print, and never match on.
     #[error(transparent)]
     User(#[from] UserError),
     /// The manifest is invalid. The text shows every error with its location.

@@ -24,7 +24,7 @@ pub struct LastRun {
     pub by: Option<String>,
 }
 
-/// What one health check says now.
+/// Current result of one health check.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct CheckStatus {
     pub resource: ResourceId,

@@ -20,7 +20,7 @@ use crate::secrets::SecretError;
 /// Reason why a command on the node returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// Every error that no code tells apart from others.
+    /// An error that callers only print, and never match on.
     #[error(transparent)]
     User(#[from] UserError),
     /// A refusal that `option` lifts. The hint says to pass it, after the words in `advice`.

@@ -49,7 +49,7 @@ pub struct ResourceClaims {
     pub digest: Option<[u8; 32]>,
 }
 
-/// What the last admission has stored with the claims of a resource.
+/// Data that the last admission has stored with the claims of a resource.
 pub struct StoredDeclaration {
     pub attributes: CanonicalJson,
     /// [`ResourceClaims::digest`]. Any other write of the resource's claims clears it.

@@ -13,7 +13,7 @@ use runtime_state::journal::ResourceRecord;
 /// A row has the position of its resource in the catalog. A plan and an apply make the same rows.
 #[derive(Default)]
 pub struct Row {
-    /// What the last run has left, also if the resource had another address then.
+    /// Record of the last run, also if the resource had another address then.
     pub record: Option<ResourceRecord>,
     /// Reason why this version of the module cannot read the record.
     pub incompatibility: Option<String>,
