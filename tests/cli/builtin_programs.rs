@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::cli::node;
 
 /// Types, what they request, and why.
-const EXCEPTIONS: [(&str, &str, &str); 16] = [
+const EXCEPTIONS: [(&str, &str, &str); 19] = [
     ("exec", "unconfined *", "its job is the command of the manifest"),
     (
         "block exec file line query setting tree",
@@ -33,6 +33,9 @@ const EXCEPTIONS: [(&str, &str, &str); 16] = [
     ("mount", "unconfined *mount", "a mount in the sandbox would not reach the node"),
     ("repository", "unconfined apt-get", "it tests a new source with `update`"),
     ("repository", "unconfined pacman-key", "pacman has its keys in a keyring of GnuPG"),
+    ("selinux_boolean", "unconfined setsebool", "it loads the policy into the kernel"),
+    ("selinux_fcontext selinux_port", "unconfined semanage", "it loads the policy into the kernel"),
+    ("selinux_fcontext", "unconfined restorecon", "SELinux seems to be off in the sandbox"),
     ("swap", "unconfined *swap*", "it changes the kernel"),
     ("swap", "unconfined fallocate", "a swap file must have no holes"),
     (

@@ -97,14 +97,20 @@ fn roles_fit_together_unless_they_need_one_port() {
 #[test]
 fn other_system_is_refused_by_name() {
     let node = node();
-    node.write("root/etc/os-release", "ID=ubuntu\nVERSION_ID=24.04\n");
-    node.write("site.hcl", "role \"login\" { source = \"ssh\" }\n");
+    node.write("root/etc/os-release", "ID=ubuntu\nVERSION_ID=22.04\n");
+    node.write("site.hcl", "role \"login\" { source = \"ssh\" }\nrole \"docker\" {}\n");
     let _ = node.run(&["compile", "-o", "site.wasm.tar"]).success();
     for subject in ["site.hcl", "site.wasm.tar"] {
         let errors = node.run(&["apply", subject]).exits_with(4).stderr;
         assert!(
-            errors.contains("`role.login` supports `debian-12`")
-                && errors.contains("`ubuntu-24.04`"),
+            [
+                "`role.login`",
+                "`role.docker`",
+                "`debian-12`",
+                "untested_systems = [\"ubuntu-22.04\"]"
+            ]
+            .iter()
+            .all(|part| errors.contains(part)),
             "{errors}"
         );
     }
@@ -113,8 +119,23 @@ fn other_system_is_refused_by_name() {
         "role \"ssh\" {\n meta {\n control { if = facts.os.id == \"debian\" }\n }\n}\n",
     );
     let _ = node.run(&["plan"]).success();
-    node.write("site.hcl", "manifest { systems = [\"debian\", \"ubuntu-24\"] }\n");
+    node.write("own/main.hcl", "manifest { systems = [\"debian\"] }\n");
+    node.write(
+        "site.hcl",
+        "manifest { untested_systems = [\"ubuntu-22.04\"] }\nrole \"own\" { source = \"./own\" }\n",
+    );
     let _ = node.run(&["plan"]).success();
+    node.write("site.hcl", "manifest { systems = [\"debian\", \"ubuntu-22\"] }\n");
+    let _ = node.run(&["plan"]).success();
+}
+
+#[test]
+fn roles_have_their_rows_for_ubuntu() {
+    let node = node();
+    node.write("key.pub", include_str!("../../docs/examples/server/ada.pub"));
+    node.write("site.hcl", include_str!("../services/ubuntu/all_roles.hcl"));
+    node.write("site.test.hcl", include_str!("../services/ubuntu/all_roles.test.hcl"));
+    let _ = node.run(&["test"]).success();
 }
 
 #[test]

@@ -291,6 +291,7 @@ fn effects(paths: &str) -> Vec<PermittedEffect> {
         Domain::User | Domain::Group => "web",
         Domain::Process | Domain::Http => "*",
         Domain::Parameter => "net.ipv4.ip_forward",
+        Domain::Device => "/dev/none",
         Domain::Firewall => "filter",
         Domain::UserUnit => "web/demo.service",
         Domain::Container

@@ -234,6 +234,7 @@ mod root {
             "openrc",
             "containers",
             "user-units",
+            "disks",
             "tools",
         ]);
     }
@@ -265,6 +266,7 @@ mod root {
             "openrc",
             "containers",
             "user-units",
+            "disks",
             "tools",
             "kernel",
             "assets",

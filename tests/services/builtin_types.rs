@@ -331,6 +331,37 @@ const ON_DEBIAN_13: &[Case] = &[
     },
 ];
 
+const WITH_POLICY_AND_DISKS: &[Case] = &[
+    Case {
+        module: "filesystem",
+        prepare: "",
+        manifest: r#"resource "filesystem" "a" {; device = "/dev/blank"; fstype = "ext4"; label = "new"; }"#,
+        reader: "e2fsck -fn /dev/blank > /dev/null && e2label /dev/blank",
+        expected: "new",
+    },
+    Case {
+        module: "selinux_boolean",
+        prepare: "",
+        manifest: r#"resource "selinux_boolean" "a" {; name = "httpd_can_sendmail"; value = true; }"#,
+        reader: "semanage boolean -E",
+        expected: "boolean -m -1 httpd_can_sendmail",
+    },
+    Case {
+        module: "selinux_fcontext",
+        prepare: "",
+        manifest: r#"resource "selinux_fcontext" "a" {; path = "/srv/a.b"; setype = "httpd_sys_content_t"; }"#,
+        reader: "matchpathcon -n /srv/a.b/c /srv/a-b | cut -d: -f3",
+        expected: "httpd_sys_content_t var_t",
+    },
+    Case {
+        module: "selinux_port",
+        prepare: "",
+        manifest: r#"resource "selinux_port" "a" {; port = "8089-8090"; setype = "http_port_t"; }"#,
+        reader: "semanage port -lnC",
+        expected: "http_port_t tcp 8089-8090",
+    },
+];
+
 const WITH_OPENRC: &[Case] = &[Case {
     module: "service_openrc",
     prepare: "printf '#!/sbin/openrc-run\\ncommand=/bin/sleep\\ncommand_args=1d\\ncommand_background=true\\npidfile=/run/demo.pid\\n' > /etc/init.d/demo; chmod +x /etc/init.d/demo",
@@ -378,7 +409,8 @@ const fn installs(module: &'static str, reader: &'static str, expected: &'static
 
 type StartMachine = fn() -> Machine;
 
-const MACHINES: [(&[Case], StartMachine); 9] = [
+const MACHINES: [(&[Case], StartMachine); 10] = [
+    (WITH_POLICY_AND_DISKS, || ServiceTestMachine::with_policy_and_disks().machine),
     (ON_DEBIAN_13, || {
         let machine = ServiceTestMachine::debian_13(DEBIAN_13_PACKAGES).machine;
         machine.shell(&format!("{IMAGE}; import docker localhost:5000/web:1"));

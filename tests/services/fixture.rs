@@ -15,6 +15,10 @@ pub const APPLICATION_PACKAGES: &str =
 pub const DEBIAN_13_PACKAGES: &str =
     "docker.io docker-cli docker-compose docker-registry apache2-utils pebble certbot nftables";
 
+/// Packages that the types for SELinux and for disks need, on Debian 13.
+pub const SELINUX_AND_DISK_PACKAGES: &str =
+    "selinux-policy-default policycoreutils-python-utils e2fsprogs xfsprogs";
+
 pub struct ServiceTestMachine {
     pub machine: Machine,
 }
@@ -50,6 +54,16 @@ impl ServiceTestMachine {
         Self::with_neighbour(crate::with_runtime(System::Debian13).with_packages(packages).boot())
     }
 
+    /// Returns a Debian 13 with a stored SELinux policy, and two loop devices: `/dev/data` has ext4, and `/dev/blank` nothing.
+    pub fn with_policy_and_disks() -> Self {
+        let node = Self::with(
+            crate::with_runtime(System::Debian13).with_packages(SELINUX_AND_DISK_PACKAGES).boot(),
+        );
+        // This is the least size for XFS.
+        node.machine.shell(&include_str!("safeguards/disks.sh").replace("8M", "300M"));
+        node
+    }
+
     /// Gives a booted machine its repository and a neighbour.
     pub fn with_neighbour(machine: Machine) -> Self {
         let node = Self::with(machine);
@@ -75,6 +89,16 @@ impl ServiceTestMachine {
         };
         assert!((0..300).any(is_up), "the machine does not come back");
         self.add_neighbour();
+    }
+
+    /// Runs a script, in which a line `# REBOOT` reboots the machine. Each part starts with `functions`.
+    pub fn shell_with_reboots(&self, functions: &str, script: &str) {
+        for (index, part) in script.split("# REBOOT\n").enumerate() {
+            if index > 0 {
+                self.reboot();
+            }
+            self.machine.shell(&format!("{functions}\n{part}"));
+        }
     }
 
     fn add_neighbour(&self) {

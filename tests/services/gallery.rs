@@ -17,12 +17,17 @@ fn examples_have_these_plans() {
     let with_docker = ServiceTestMachine::debian_13(DEBIAN_13_PACKAGES);
     with_docker.machine.shell("nft 'table inet filter { chain firewall_rules {}; chain input { jump firewall_rules; }; }'");
     let with_ufw = ServiceTestMachine::debian_13("nftables ufw");
+    let with_disks = ServiceTestMachine::with_policy_and_disks();
+    with_disks
+        .machine
+        .shell("mkdir /dev/disk/by-id; ln -s ../../blank /dev/disk/by-id/virtio-data");
     for builtin in runtime::builtins::ALL.iter() {
         let on = match builtin.name {
             name if name.starts_with("mysql") || name.starts_with("postgres") => &with_servers,
             "acme_certificate" | "compose" | "container" | "firewall_rule" | "registry_login" => {
                 &with_docker
             }
+            name if name == "filesystem" || name.starts_with("selinux") => &with_disks,
             "firewall" => &with_ufw,
             _ => &on,
         };

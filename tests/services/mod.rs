@@ -15,6 +15,7 @@ mod certificates;
 mod confined_undo;
 mod container_rights;
 mod containers;
+mod disks;
 mod downloads;
 mod edits;
 mod everyday;
@@ -61,5 +62,14 @@ mod text_files;
 mod traces;
 mod trees;
 mod troubled_hosts;
+mod ubuntu;
 mod undo;
 mod unsupported_init;
+mod virtual_machines;
+
+/// Returns the text of a file below this directory. An edit of a script then needs no build.
+#[allow(clippy::disallowed_methods, reason = "reads the source tree")]
+fn read_script(path: &str) -> String {
+    std::fs::read_to_string(format!("{}/../tests/services/{path}", env!("CARGO_MANIFEST_DIR")))
+        .unwrap()
+}

@@ -12,7 +12,7 @@ type Step = fn() -> Result<(), Failure>;
 /// The name of a part, and its steps.
 type Part = (&'static str, &'static [Step]);
 
-const PARTS: [Part; 5] = [
+const PARTS: [Part; 6] = [
     ("all-cases", &[all_cases]),
     (
         "slow",
@@ -23,6 +23,7 @@ const PARTS: [Part; 5] = [
         "package",
         &[sdk_crate, cargo_install, migration, || package::build(&[]), static_package, arm64],
     ),
+    ("virtual-machines", &[virtual_machines]),
     ("cross", &[cross::all]),
 ];
 
@@ -34,6 +35,8 @@ const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_arch
 const MIGRATION_FILTER: &str = "test(=upgrades::killed_migration_loses_nothing)";
 
 const DOWNLOADS_FILTER: &str = "test(/^services::downloads::/)";
+
+const VIRTUAL_MACHINES_FILTER: &str = "test(/^services::virtual_machines::/)";
 
 /// Selects the tests that kill runs at random times, and at random steps.
 const SOAK_FILTER: &str = "test(=recovery::soak::killed_runs_recover_without_loss) \
@@ -68,7 +71,7 @@ fn run_parts(parts: &[Part]) -> Result<(), Failure> {
 
 fn summary_line(name: &str, has_passed: bool, duration: Duration) -> String {
     let result = if has_passed { "passed" } else { "FAILED" };
-    format!("{name:10} {result} {:5.1} min\n", duration.as_secs_f64() / 60.0)
+    format!("{name:16} {result} {:5.1} min\n", duration.as_secs_f64() / 60.0)
 }
 
 fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
@@ -102,11 +105,18 @@ fn slow_tests() -> Result<(), Failure> {
         ARM64_FILTER,
         MIGRATION_FILTER,
         DOWNLOADS_FILTER,
+        VIRTUAL_MACHINES_FILTER,
         test::GUIDE_FILTER,
         &of_root,
     ];
     let filter = format!("not ({})", of_others.join(" | "));
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
+}
+
+/// Runs a small server and SELinux on Debian's own kernel.
+fn virtual_machines() -> Result<(), Failure> {
+    test::build()?;
+    test::run_long(&["--run-ignored", "only", "--filterset", VIRTUAL_MACHINES_FILTER], &[])
 }
 
 /// Repeats the property tests, with new cases each time.

@@ -8,6 +8,7 @@
 
 pub mod accounts;
 pub mod archives;
+pub mod disks;
 pub mod engines;
 pub mod facts;
 pub mod hashes;

@@ -25,7 +25,7 @@ use crate::bindings::runtime::host::{assets, http, providers, secrets, types};
 use crate::bindings::runtime::unstable::backups::Host as _;
 use crate::bindings::runtime::unstable::permissions::{self, Host as _};
 use crate::bindings::runtime::unstable::{
-    archives, checks, containers, kernel, logins, openrc, tools, upgrades, user_units,
+    archives, checks, containers, disks, kernel, logins, openrc, tools, upgrades, user_units,
 };
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
 
@@ -419,6 +419,15 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
             is_denied(kernel::Host::try_firewall(context, "x".into(), String::new())),
         ),
         ("kernel#set-firewall", is_denied(kernel::Host::set_firewall(context, "x".into(), None))),
+        ("disks#probe", is_denied(disks::Host::probe(context, "/dev/none".into()))),
+        (
+            "disks#format",
+            is_denied(disks::Host::format(
+                context,
+                "/dev/none".into(),
+                disks::Signature { kind: "ext4".into(), label: None },
+            )),
+        ),
         ("kernel#local-time", is_denied(kernel::Host::local_time(context))),
         ("log#write", context.write(WitLevel::Info, "x".into()).is_err()),
         ("log#panic", !context.panic("x".into()).unwrap_err().is::<crate::log::Panic>()),

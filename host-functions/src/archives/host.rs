@@ -42,7 +42,18 @@ impl archives::Host for HostContext {
         let request = requests::unpack(&path, &archive);
         self.authorize(&request)?;
         self.refuse_protected_members(&request, &path, members.iter().chain(&obsolete))?;
-        let unpacked = self.unpack_archive(&request, &path, &archive, &members, &obsolete);
+        let paths = |context: &Self| {
+            let beneath = members.iter().map(|name| {
+                host_access::join(path.as_bytes(), name.trim_end_matches('/').as_bytes())
+            });
+            Ok(beneath
+                .chain([path.as_bytes().to_vec()])
+                .filter_map(|path| context.node().real_entry(&path))
+                .collect())
+        };
+        let unpacked = self.labelling_new(paths, |context| {
+            context.unpack_archive(&request, &path, &archive, &members, &obsolete)
+        });
         self.node().packages().file_changed(path.as_bytes());
         unpacked
     }

@@ -134,6 +134,7 @@ impl StagingDirectory {
         parent: BorrowedFd<'_>,
         name: &str,
     ) -> Result<(), Errno> {
+        host_base::files::selinux::keep_label((self.fd.as_fd(), staged), (parent, name))?;
         rustix::fs::renameat(&self.fd, staged, parent, name)
     }
 

@@ -2,6 +2,7 @@
 
 use host_access::{AccessRequest, Attributes, DenialRule};
 use host_base::error::HostCallError;
+use host_base::files::atomic_replace::changed_error;
 use host_base::files::extended::ExtendedAttributes;
 use host_base::files::labels::Label;
 use host_base::files::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
@@ -14,7 +15,6 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
-use super::atomic_replace::changed_error;
 use crate::context::HostContext;
 use crate::undo::Extent;
 

@@ -13,6 +13,7 @@
 use host_access::paths::{backup_count, backup_name};
 use host_access::{AccessRequest, Attributes, NodePath};
 use host_base::error::HostCallError;
+use host_base::files::atomic_replace::{changed_error, remove_name, rename};
 use host_base::files::extended::CAPABILITY;
 use host_base::files::object::{LastObservation, MatchLevel, SET_ID_BITS};
 use host_base::files::proc_link::ProcLink;
@@ -22,7 +23,6 @@ use rustix::fd::AsFd as _;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
 
-use super::atomic_replace::{changed_error, remove_name, rename};
 use super::attributes::set_attributes_on_fd;
 use super::copy::copy_file;
 use super::requests;

@@ -3,6 +3,7 @@
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, Attributes, NodePath};
 use host_base::error::HostCallError;
+use host_base::files::atomic_replace::{StagedObject, staging_name_taken_error};
 use host_base::files::new_mode::mode_of_new;
 use host_base::files::object::FileHandle;
 use host_base::files::resolved_path::ResolvedPath;
@@ -12,7 +13,6 @@ use rustix::fd::AsFd as _;
 use rustix::fs::Mode;
 use rustix::io::Errno;
 
-use super::atomic_replace::{StagedObject, staging_name_taken_error};
 use super::attributes::set_attributes_on_fd;
 use super::requests;
 use crate::context::HostContext;

@@ -9,7 +9,6 @@
 //! list of the file that it replaces, unless it gets a secret and another user could have planted
 //! that file.
 
-mod atomic_replace;
 pub(crate) mod attributes;
 mod backups;
 mod copy;
@@ -27,6 +26,7 @@ mod remove;
 pub(crate) mod requests;
 mod restore;
 mod secret_files;
+mod selinux;
 mod stage;
 pub(crate) mod staged;
 mod symlink;

@@ -2,6 +2,7 @@
 
 use host_access::{AccessRequest, NodePath};
 use host_base::error::HostCallError;
+use host_base::files::atomic_replace;
 use host_base::files::object::{FileHandle, FileKind, LastObservation, MatchLevel};
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::tree::identity::FileIdentity;
@@ -9,7 +10,7 @@ use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Stat};
 use rustix::io::Errno;
 
-use super::{atomic_replace, requests, tree};
+use super::{requests, tree};
 use crate::context::HostContext;
 use crate::undo::Extent;
 

@@ -2,6 +2,7 @@
 
 use host_access::{AccessRequest, AssetName, Attributes};
 use host_base::error::HostCallError;
+use host_base::files::atomic_replace::{StagedObject, staging_name_taken_error};
 use host_base::files::extended::{ACCESS_LIST, CAPABILITY, ExtendedAttributes};
 use host_base::files::new_mode::mode_of_new;
 use host_base::files::object::{FileHandle, FileKind, MatchLevel};
@@ -12,7 +13,6 @@ use rustix::fs::{Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::FileContent;
-use super::atomic_replace::{StagedObject, staging_name_taken_error};
 use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
 use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;

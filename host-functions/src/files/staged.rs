@@ -2,11 +2,10 @@
 
 use host_access::NodePath;
 use host_base::error::HostCallError;
+use host_base::files::atomic_replace::StagedObject;
 use host_base::files::object::{LastObservation, SharedObservation};
 use host_base::tree::identity::StatFingerprint;
 use rustix::fd::OwnedFd;
-
-use super::atomic_replace::StagedObject;
 
 /// File that is written but not yet in place. Dropping it without a commit removes it.
 #[derive(Debug)]

@@ -4,13 +4,13 @@
 use host_access::text::escape_bytes;
 use host_access::{AccessRequest, Attributes, MAX_PATH_BYTES};
 use host_base::error::HostCallError;
+use host_base::files::atomic_replace::{StagedObject, staging_name_taken_error};
 use host_base::files::object::{FileHandle, FileKind, MatchLevel};
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::tree::resolve::{self, PathTarget};
 use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 
-use super::atomic_replace::{StagedObject, staging_name_taken_error};
 use super::attributes::{chown_handle, with_defaults_from_stat};
 use crate::context::HostContext;
 use crate::undo::Extent;

@@ -27,7 +27,21 @@ pub(crate) fn parameter_value(name: &str) -> Result<Option<String>, HostCallErro
 }
 
 pub(crate) fn restore_parameter(name: &str, value: &str) -> Result<(), HostCallError> {
+    // 0 says that the other one of the pair is in force. The kernel sets that 0 by itself, and refuses to take it.
+    if value == "0" && alternative_parameter(name).is_some() {
+        return Ok(());
+    }
     super::set(&ParameterName::parse(name)?, value)
+}
+
+/// Returns the parameter that states the same limit in another unit.
+fn alternative_parameter(name: &str) -> Option<&'static str> {
+    const PAIRS: [[&str; 2]; 3] = [
+        ["vm.dirty_bytes", "vm.dirty_ratio"],
+        ["vm.dirty_background_bytes", "vm.dirty_background_ratio"],
+        ["vm.overcommit_kbytes", "vm.overcommit_ratio"],
+    ];
+    PAIRS.into_iter().find(|pair| pair.contains(&name))?.into_iter().find(|other| *other != name)
 }
 
 /// Returns the parameters that the kernel resets when this one changes.
@@ -36,7 +50,7 @@ pub(crate) fn coupled_parameters(name: &str) -> Vec<String> {
     let family = match name {
         "net.ipv4.ip_forward" | "net.ipv4.conf.all.forwarding" => "ipv4",
         "net.ipv6.conf.all.forwarding" => "ipv6",
-        _ => return Vec::new(),
+        _ => return Vec::from_iter(alternative_parameter(name).map(str::to_owned)),
     };
     let entries =
         std::fs::read_dir(format!("/proc/sys/net/{family}/conf")).into_iter().flatten().flatten();

@@ -44,7 +44,16 @@ impl wit::Host for HostContext {
         let request = requests::run(&command, self.inputs_of_run(&command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, &command)?;
-        let report = self.run_program(&command);
+        let written = |context: &Self| {
+            let tops = command
+                .writes
+                .iter()
+                .flatten()
+                .map(NodePath::as_bytes)
+                .chain(context.program_outputs.keys().map(Vec::as_slice));
+            Ok(tops.map(|top| context.tree_paths(top)).collect::<Result<Vec<_>, _>>()?.concat())
+        };
+        let report = self.labelling_new(written, |context| context.run_program(&command));
         // The program may have changed any package.
         self.node().packages().invalidate();
         self.record_new_outputs()?;

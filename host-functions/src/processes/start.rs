@@ -40,6 +40,8 @@ impl HostContext {
             // Nothing watches which files it opens. Its output is still searched for the secrets of the run.
             return Ok(ProcessReport { opened_moved_secret: Some(false), ..report });
         }
+        // The program's own time limit starts after this wait.
+        let _slot = host_base::native::slots::take(self.deadline());
         let confined = self.spec(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
             Ok(report) => {
@@ -184,6 +186,13 @@ impl HostContext {
         let ended = group.map_or(Ok(()), |group| group.end());
         let report = result.map_err(|error| call_error(error, command))?;
         ended.map_err(|error| HostCallError::Other(escaped_error_text(&error)))?;
+        if command.program.as_bytes() == crate::kernel::MOUNT.as_bytes()
+            && self.permissions().grant.builtin
+            && let Some(Some(mount_point)) = command.line().last()
+            && mount_point.starts_with('/')
+        {
+            self.label_new_filesystem(mount_point.as_bytes())?;
+        }
         Ok(report)
     }
 

@@ -115,10 +115,18 @@ impl Undo {
                     self.steps[position].warning =
                         Some("the command has failed, since the undo has removed what it needs");
                 }
+                Err(HostCallError::InvalidArgument(_)) if self.restores_parameter(position) => {
+                    self.steps[position].effect = StepEffect::Keep("the kernel refuses the earlier value, so the new value stays until the next boot".to_owned());
+                }
                 Err(error) => self.steps[position].effect = StepEffect::Failed(error.to_string()),
                 Ok(()) => {}
             }
         }
+    }
+
+    fn restores_parameter(&self, position: usize) -> bool {
+        let LogPosition::Object(index) = self.steps[position].source else { return false };
+        matches!(self.log.objects[index].name, ObjectName::Parameter(_))
     }
 
     /// Returns true for a refreshed command whose program the undo has removed, or all that has caused it.

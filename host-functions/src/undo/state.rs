@@ -189,6 +189,11 @@ pub(crate) struct ServiceState {
 }
 
 impl PathState {
+    /// Returns the extended attributes without the SELinux label. A boot may label the whole disk anew, and that is no edit.
+    fn compared_attributes(&self) -> impl Iterator<Item = &(TextOrBytes, TextOrBytes)> {
+        self.extended.iter().filter(|(name, _)| name.0 != host_base::files::selinux::ATTRIBUTE)
+    }
+
     /// Returns the extent with which to read a state that is compared with this one.
     pub(crate) fn extent(&self) -> Extent {
         if self.kind == PathKind::File(None) { Extent::Attributes } else { Extent::Whole }
@@ -213,8 +218,8 @@ impl ObjectState {
             (own, other) => own == other,
         };
         is_same_kind
-            && (own.owner, own.group, own.mode, &own.extended)
-                == (other.owner, other.group, other.mode, &other.extended)
+            && (own.owner, own.group, own.mode) == (other.owner, other.group, other.mode)
+            && own.compared_attributes().eq(other.compared_attributes())
     }
 
     pub(crate) fn path_kind(&self) -> Option<&PathKind> {

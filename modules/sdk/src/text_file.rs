@@ -210,6 +210,11 @@ impl TextFile<'_> {
         if text == before {
             return Ok(());
         }
+        if text.lines().any(|line| line.starts_with('#') && line.contains(CLOUD_INIT_NOTICE)) {
+            crate::log::warning(&format!(
+                "cloud-init writes `{path}` again at each boot; change its template in `/etc/cloud/templates` too, or turn `manage_etc_hosts` off"
+            ));
+        }
         let (object, found) = progress.open(path)?;
         if found.is_some_and(|found| found.links > 1) {
             let error = Diagnostic::at(
@@ -229,6 +234,9 @@ impl TextFile<'_> {
         progress.whole(&format!("replace `{path}`"), staged.commit())
     }
 }
+
+/// Part of the comment at the top of an `/etc/hosts` that cloud-init has made from its template.
+const CLOUD_INIT_NOTICE: &str = "'manage_etc_hosts' as True";
 
 /// Character that stands for the byte 0. Those for the other bytes follow it.
 const FIRST_ESCAPE: u32 = 0x10_fe00;

@@ -13,7 +13,7 @@
 # - A server that is down sends nothing. To hear of that, set `ping_url` in the role `backup`.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "url" {

@@ -29,7 +29,7 @@
 # - No removal deletes the repository. If the repository is lost later, `runtime status` fails, and `restic-backup init` creates an empty one.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "repository" {

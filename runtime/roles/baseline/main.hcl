@@ -9,10 +9,11 @@
 # ```
 #
 # - systemd-timesyncd keeps the time, unless chrony or ntpsec is installed. A container has the time of its host.
-# - Debian's unattended-upgrades installs updates once a day. The server reboots for them only if you set `reboot_at`, or if its own configuration says so.
+# - unattended-upgrades installs updates once a day. The server reboots for them only if you set `reboot_at`, or if its own configuration says so.
+#   Ubuntu also restarts the services that an update affects.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "timezone" {
@@ -24,7 +25,7 @@ variable "timezone" {
 variable "time_servers" {
   type        = list(string)
   default     = []
-  description = "NTP servers for systemd-timesyncd, in place of those of Debian."
+  description = "NTP servers. systemd-timesyncd uses only these, and chrony prefers them."
 
   validation {
     condition     = alltrue([for text in var.time_servers : can(regex("^[[:alnum:]_.:/-]+$", text))])
@@ -68,7 +69,8 @@ variable "extra_config" {
 
 locals {
   header     = "# Managed by runtime, in the role baseline. The next run replaces your changes."
-  keeps_time = facts.virtualization.container == null && package_version("chrony") == null && package_version("ntpsec") == null
+  has_chrony = contains(var.packages, "chrony") || package_version("chrony") != null
+  keeps_time = facts.virtualization.container == null && !local.has_chrony && package_version("ntpsec") == null
 }
 
 resource "package" "wanted" {
@@ -106,6 +108,26 @@ resource "service" "time" {
     require   = [package.time]
     subscribe = [file.time]
     control { if = local.keeps_time }
+  }
+}
+
+# Ubuntu's own servers use NTS. By default, chrony would take no other server while it cannot reach them.
+resource "file" "chrony" {
+  for_each = length(var.time_servers) > 0 ? ["servers"] : []
+  path     = "/etc/chrony/conf.d/60-baseline.conf"
+  content  = "${local.header}\nauthselectmode ignore\n${join("", formatlist("server %s iburst prefer trust\n", var.time_servers))}"
+  meta {
+    require = [package.wanted]
+    removed = "delete"
+    control { if = local.has_chrony }
+  }
+}
+
+resource "service" "chrony" {
+  name = "chrony"
+  meta {
+    subscribe = [file.chrony]
+    control { if = local.has_chrony }
   }
 }
 

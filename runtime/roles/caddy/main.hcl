@@ -23,7 +23,7 @@
 # - A site that leaves `sites` is deleted.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "sites" {

@@ -11,17 +11,17 @@
 # ```
 #
 # - Declare containers with the types `container` and `compose`. They come after this role by themselves.
-# - The role installs Debian's Docker. If Docker's own packages are installed, the role keeps them.
+# - The role installs the Docker of Debian or Ubuntu. If Docker's own packages are installed, the role keeps them.
 # - Containers keep running while Docker restarts. In a swarm, set `extra_config = { live-restore = false }`.
 # - The limit for logs applies to new containers. Other values in `daemon.json` stay.
 # - `runtime status` shows a container that is unhealthy, keeps restarting, or does not answer the URL in its `zero_downtime`.
 # - Members of the group `docker` are as powerful as root.
 # - **Published ports bypass the firewall.** Publish them on `127.0.0.1`, behind the role `nginx` or `caddy`.
 # - The Docker of Debian 12 cannot check `daemon.json` before it uses the file.
-# - Debian 12 lacks Compose 2, so the type `compose` needs Debian 13, or Docker's own packages.
+# - Debian 12 lacks Compose 2, so the type `compose` needs Debian 13, Ubuntu, or Docker's own packages.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "log_size" {
@@ -42,6 +42,13 @@ variable "extra_config" {
 }
 
 locals {
+  packages = try({
+    "debian-12"    = ["docker.io"]
+    "debian-13"    = ["docker.io", "docker-cli", "docker-compose"]
+    "ubuntu-24.04" = ["docker.io", "docker-compose-v2"]
+    "ubuntu-26.04" = ["docker.io", "docker-compose-v2"]
+  }["${facts.os.id}-${facts.os.version_id}"], ["docker.io"])
+
   check_containers = <<-EOT
     docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.RestartCount}} {{.State.StartedAt}} {{.State.Status}} {{index .Config.Labels "runtime.declared"}}' |
     while read -r name restarts started status declared; do
@@ -60,11 +67,11 @@ locals {
 }
 
 resource "package" "docker" {
-  for_each = ["docker.io", "docker-cli", "docker-compose"]
+  for_each = ["docker.io", "docker-cli", "docker-compose", "docker-compose-v2"]
   name     = each.key
   meta {
     control {
-      if     = each.key == "docker.io" || facts.os.version_id != "12"
+      if     = contains(local.packages, each.key)
       unless = package_version("docker-ce") != null
     }
   }

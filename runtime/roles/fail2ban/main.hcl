@@ -11,7 +11,7 @@
 # - The role sets only the jail `sshd`. Other jails stay as they are, but their default ban lasts one hour too.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "tries" {

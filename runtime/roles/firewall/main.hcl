@@ -15,7 +15,7 @@
 # - **Ports that Docker publishes bypass the firewall.** Publish them on `127.0.0.1`, behind the role `nginx` or `caddy`.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "provider" {

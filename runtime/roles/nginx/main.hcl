@@ -16,7 +16,7 @@
 #   `runtime status` also shows how long the certificates last.
 # - A `container` with `zero_downtime` is [deployed without an outage](../../jobs/web-application.md#deploy-a-new-version).
 # - HTTP is redirected to HTTPS. A proxy passes on WebSockets, and the headers `Host` and `X-Forwarded-*`.
-# - The versions of TLS are those of `nginx.conf`. On Debian 12, whose default includes TLS 1.0, they are 1.2 and 1.3.
+# - The versions of TLS are those of `nginx.conf`. On Debian 12 and Ubuntu 24.04, whose defaults include TLS 1.0, they are 1.2 and 1.3.
 # - Put the files of a static site there with the type `tree`, or in any other way.
 # - Each site is a file in `/etc/nginx/sites-enabled`, which nginx checks before the file is written.
 # - Other sites stay. If one has the same name as a site of the role, the run fails until you delete the old site.
@@ -27,7 +27,7 @@
 # - If you remove a site from `sites`, its configuration and its certificate are deleted.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "sites" {
@@ -105,6 +105,14 @@ variable "acme_server" {
 }
 
 locals {
+  # `http2` needs nginx 1.25.1. The older packages allow TLS 1.0.
+  tls_line = try({
+    "debian-12"    = "ssl_protocols TLSv1.2 TLSv1.3;"
+    "debian-13"    = "http2 on;"
+    "ubuntu-24.04" = "ssl_protocols TLSv1.2 TLSv1.3;"
+    "ubuntu-26.04" = "http2 on;"
+  }["${facts.os.id}-${facts.os.version_id}"], "ssl_protocols TLSv1.2 TLSv1.3;")
+
   # One word of the configuration.
   word = "^[^\\s[:cntrl:]\"'`;,{}#\\\\]+$"
 
@@ -194,11 +202,7 @@ resource "file" "site" {
       server_name ${join(" ", [each.key], each.value.aliases)};
       ssl_certificate ${coalesce(each.value.certificate, "/etc/letsencrypt/live/${each.key}/fullchain.pem")};
       ssl_certificate_key ${coalesce(each.value.key, "/etc/letsencrypt/live/${each.key}/privkey.pem")};
-    %{ if facts.os.version_id == "12" ~}
-      ssl_protocols TLSv1.2 TLSv1.3;
-    %{ else ~}
-      http2 on;
-    %{ endif ~}
+      ${local.tls_line}
     %{ endif ~}
       server_tokens off;
       client_max_body_size ${each.value.max_body_size};

@@ -11,7 +11,7 @@
 # - Scripts can add metrics with files in `/var/lib/prometheus/node-exporter`.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "from" {

@@ -16,11 +16,11 @@
 #   For containers on this server, use `172.16.0.0/12`.
 # - A change of `extra_config`, and the first or last network in `from`, restart the server. A value from `ALTER SYSTEM` overrides `extra_config`.
 # - **No database is ever deleted.** If one leaves `databases`, its login is turned off.
-# - Debian 12 has version 15, and Debian 13 has 17. `validate` and `compile` do not know the system, so they need `version` or `--target`.
+# - Debian 12 has version 15, Debian 13 has 17, Ubuntu 24.04 has 16, and Ubuntu 26.04 has 18. `validate` and `compile` do not know the system, so they need `version` or `--target`.
 # - For backups, see `prepare` in the role `backup`.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "databases" {
@@ -51,8 +51,8 @@ variable "from" {
 
 variable "version" {
   type        = integer
-  default     = facts.os.version_id == "12" ? 15 : 17
-  description = "Major version. Set it if the server has another one, from PostgreSQL's own repository. The role upgrades no data."
+  default     = null
+  description = "Major version. Without it, the role installs the version of the system. Set it for one from PostgreSQL's own repository. The role upgrades no data."
 }
 
 variable "extra_config" {
@@ -62,7 +62,14 @@ variable "extra_config" {
 }
 
 locals {
-  directory = "/etc/postgresql/${var.version}/main"
+  version = var.version != null ? var.version : try({
+    "debian-12"    = 15
+    "debian-13"    = 17
+    "ubuntu-24.04" = 16
+    "ubuntu-26.04" = 18
+  }["${facts.os.id}-${facts.os.version_id}"], 17)
+
+  directory = "/etc/postgresql/${local.version}/main"
   owners    = { for name, database in var.databases : name => coalesce(database.owner, name) }
   networks  = [for source in var.from : source == "any" ? "all" : strcontains(source, "/") ? source : "${source}/${strcontains(source, ":") ? 128 : 32}"]
   is_open   = length(var.from) > 0
@@ -70,7 +77,7 @@ locals {
 }
 
 resource "package" "postgresql" {
-  name = "postgresql-${var.version}"
+  name = "postgresql-${local.version}"
 }
 
 # The last value of a setting counts, and a new block goes to the end of the file.
@@ -79,7 +86,7 @@ resource "block" "settings" {
   path     = "${local.directory}/postgresql.conf"
   name     = "role postgresql"
   content  = "${local.settings}\n"
-  validate = ["/usr/lib/postgresql/${var.version}/bin/postgres", "-C", "port", "-D", local.directory]
+  validate = ["/usr/lib/postgresql/${local.version}/bin/postgres", "-C", "port", "-D", local.directory]
   meta {
     require = [package.postgresql]
     removed = "delete"

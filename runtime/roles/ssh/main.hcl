@@ -11,10 +11,11 @@
 #   If another file opens a second port, the run fails and names it.
 # - With `--on`, the run is rolled back unless a new login works. That login may use the new port, and a user that the run has set up.
 #   Afterwards, write them into `hosts.hcl`.
+# - On Ubuntu, `ssh.socket` stays on, and gets the new port at once.
 # - If you set `port` or `from`, and use the role `firewall`, give that role `ssh_port = null`.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "port" {
@@ -53,6 +54,13 @@ variable "extra_config" {
 }
 
 locals {
+  has_socket_generator = try({
+    "debian-12"    = false
+    "debian-13"    = false
+    "ubuntu-24.04" = true
+    "ubuntu-26.04" = true
+  }["${facts.os.id}-${facts.os.version_id}"], true)
+
   path       = "/etc/ssh/sshd_config.d/00-role.conf"
   own_value  = var.root_login == null ? query.root_login["own"].text : ""
   root_login = coalesce(var.root_login, contains(["no", "forced-commands-only"], local.own_value) ? local.own_value : "prohibit-password")
@@ -108,11 +116,22 @@ resource "firewall_rule" "ssh" {
   from    = var.from
 }
 
+# systemd holds the port, and learns it from `sshd_config` only at a reload. A socket that is off stays off.
+resource "exec" "socket" {
+  shell        = "! systemctl --quiet is-active ssh.socket || { systemctl daemon-reload && systemctl restart ssh.socket; }"
+  refresh_only = true
+  meta {
+    subscribe = [file.config]
+    control { if = local.has_socket_generator }
+  }
+}
+
 resource "service" "ssh" {
   name    = "ssh"
   ensure  = "running"
   enabled = true
   meta {
+    require   = [exec.socket]
     subscribe = [file.config]
     health {
       command = ["/bin/sh", "-c", "ss -Hltnp sport = :${var.port} | grep sshd"]

@@ -17,7 +17,7 @@
 #   If you only drop the name, the keys and sudo are revoked, but no session ends. An account that the role has created is then deleted.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "people" {

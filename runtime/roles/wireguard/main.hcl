@@ -18,7 +18,7 @@
 # - A container whose kernel lacks WireGuard needs the package `wireguard-go`.
 
 manifest {
-  systems = ["debian-12", "debian-13"]
+  systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 }
 
 variable "addresses" {

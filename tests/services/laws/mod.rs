@@ -98,6 +98,10 @@ fn with_authority() -> Machine {
     machine
 }
 
+fn with_policy_and_disks() -> Machine {
+    ServiceTestMachine::with_policy_and_disks().machine
+}
+
 macro_rules! laws {
     ($($machine:ident: $($name:ident $count:literal),+;)+) => {
         const TYPES: &[&str] = &[$($(stringify!($name)),+),+];
@@ -119,6 +123,7 @@ laws! {
     with_repository: package 10, repository 20, upgrade 5;
     debian_13: firewall 10, firewall_rule 20, user_service 10;
     with_docker: compose 3, container 5, registry_login 10;
+    with_policy_and_disks: filesystem 10, selinux_boolean 3, selinux_fcontext 3, selinux_port 3;
     with_authority: acme_certificate 2;
 }
 

@@ -100,11 +100,7 @@ fn production_server_takes_30_lines_and_one_apply() {
 }
 
 fn read(name: &str) -> String {
-    std::fs::read_to_string(format!(
-        "{}/../tests/services/roles/{name}",
-        env!("CARGO_MANIFEST_DIR")
-    ))
-    .unwrap()
+    super::read_script(&format!("roles/{name}"))
 }
 
 /// The machine of `runtime test` can run neither Docker nor WireGuard.
@@ -139,19 +135,13 @@ fn roles_pass_their_tests_on_debian_13() {
     run_tests_of_roles(System::Debian13);
 }
 
-/// A line `# REBOOT` in the script reboots the machine.
 fn run_script(system: System, role: &str, script: &str) {
     let node = ServiceTestMachine::with_neighbour(
         crate::with_runtime(system).with_packages("pebble python3").with_reboots().boot(),
     );
     node.machine.shell(PEBBLE);
     let role = role.trim_end_matches("_deploy");
-    for (index, part) in read(script).split("# REBOOT\n").enumerate() {
-        if index > 0 {
-            node.reboot();
-        }
-        node.machine.shell(&format!("ROLE={role}\n{}\n{part}", read("common.sh")));
-    }
+    node.shell_with_reboots(&format!("ROLE={role}\n{}", read("common.sh")), &read(script));
 }
 
 macro_rules! roles {

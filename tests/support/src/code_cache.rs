@@ -116,14 +116,14 @@ fn ensure_builtins_layer() -> PathBuf {
 pub fn stripped_program(program: &Path) -> (PathBuf, PathBuf) {
     let directory = once_for_build("program", program, |directory| {
         let received = create_directory(directory.join("layer/var/cache/runtime/programs"));
-        let stripped = directory.join("program");
+        let stripped = directory.join("runtime");
         let status = Command::new("strip").arg("-o").arg(&stripped).arg(program).status();
         assert!(status.expect("`strip` can be run").success());
         let digest = hex::encode(Sha256::digest(fs::read(&stripped).expect("it can be read")));
         fs::hard_link(stripped, received.join(format!("program-{digest}")))
             .expect("a link can be made");
     });
-    (directory.join("program"), directory.join("layer"))
+    (directory.join("runtime"), directory.join("layer"))
 }
 
 /// Returns a directory that `fill` has made for the current build of `program`.

@@ -28,7 +28,7 @@ pub struct ObjectGrant {
     pub requests: BTreeMap<&'static str, Vec<RequestPattern>>,
     /// Allows queries to run unconfined where the node cannot confine them.
     pub unconfined_queries: bool,
-    /// Adds `check` and `kill` to `everything`. These verbs are newer, and a policy never allows more than it did.
+    /// Adds `check`, `kill` and `format` to `everything`. These verbs are newer, and a policy never allows more than it did.
     pub is_without_policy: bool,
     /// Names without any access. They override every grant.
     pub deny: BTreeMap<Domain, Vec<NamePattern>>,
@@ -108,7 +108,7 @@ impl ObjectGrant {
             |request: &RequestPattern| name == super::ANY || request.origin().matches(name);
         (verb == "read" && interface.is_public())
             || (self.everything.contains(&interface)
-                && (verb != super::KILL || self.is_without_policy))
+                && (![super::KILL, super::FORMAT].contains(&verb) || self.is_without_policy))
             || self.rules.iter().any(rule)
             || (domain == Domain::Http && requests.any(has_origin))
     }

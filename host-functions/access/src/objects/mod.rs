@@ -43,11 +43,13 @@ pub enum HostInterface {
     Containers,
     /// `user-units`.
     UserUnits,
+    /// `disks`.
+    Disks,
 }
 
 impl HostInterface {
     /// All interfaces.
-    pub const ALL: [HostInterface; 8] = [
+    pub const ALL: [HostInterface; 9] = [
         HostInterface::Packages,
         HostInterface::Systemd,
         HostInterface::Accounts,
@@ -56,6 +58,7 @@ impl HostInterface {
         HostInterface::Http,
         HostInterface::Containers,
         HostInterface::UserUnits,
+        HostInterface::Disks,
     ];
 
     /// Returns the name used in the WIT, in policy and in requested capabilities.
@@ -69,6 +72,7 @@ impl HostInterface {
             HostInterface::Http => "http",
             HostInterface::Containers => "containers",
             HostInterface::UserUnits => "user_units",
+            HostInterface::Disks => "disks",
         }
     }
 
@@ -98,6 +102,7 @@ impl HostInterface {
             HostInterface::Accounts => &["read", "create", "modify", "delete", JOIN, KILL],
             HostInterface::Processes => &["query", "run", CONNECT, CHECK],
             HostInterface::Kernel => &["read", "write"],
+            HostInterface::Disks => &["read", FORMAT],
             HostInterface::Http => &["read", "change"],
             HostInterface::Containers => &[USE, PRIVILEGED],
             HostInterface::UserUnits => &["read", "start", "stop", "restart", "enable", "disable"],
@@ -115,6 +120,7 @@ impl HostInterface {
             | HostInterface::Kernel
             | HostInterface::Http
             | HostInterface::Containers
+            | HostInterface::Disks
             | HostInterface::UserUnits => &[],
         }
     }
@@ -164,11 +170,13 @@ pub enum Domain {
     Registry,
     /// Unit of a user's own systemd, as `USER/UNIT`.
     UserUnit,
+    /// Block device, by its path below `/dev`.
+    Device,
 }
 
 impl Domain {
     /// All domains.
-    pub const ALL: [Domain; 15] = [
+    pub const ALL: [Domain; 16] = [
         Domain::Package,
         Domain::Unit,
         Domain::User,
@@ -184,6 +192,7 @@ impl Domain {
         Domain::Network,
         Domain::Registry,
         Domain::UserUnit,
+        Domain::Device,
     ];
 
     /// Returns the name used in effects and claims.
@@ -204,6 +213,7 @@ impl Domain {
             Domain::Network => "container-network",
             Domain::Registry => "container-registry",
             Domain::UserUnit => "user-unit",
+            Domain::Device => "device",
         }
     }
 
@@ -230,6 +240,7 @@ impl Domain {
             Domain::Volume => "volumes",
             Domain::Network => "networks",
             Domain::Registry => "registries",
+            Domain::Device => "devices",
         }
     }
 
@@ -249,6 +260,7 @@ impl Domain {
             | Domain::Network
             | Domain::Registry => HostInterface::Containers,
             Domain::UserUnit => HostInterface::UserUnits,
+            Domain::Device => HostInterface::Disks,
         }
     }
 
@@ -267,6 +279,7 @@ impl Domain {
                 | HostInterface::Systemd
                 | HostInterface::Accounts
                 | HostInterface::Kernel
+                | HostInterface::Disks
         )
     }
 
@@ -292,6 +305,9 @@ impl Domain {
             | Domain::Port
             | Domain::Volume
             | Domain::UserUnit => !text.contains('*'),
+            Domain::Device => text.strip_prefix("/dev/").is_some_and(|rest| {
+                rest.split('/').all(|name| !matches!(name, "" | "." | "..") && !name.contains('*'))
+            }),
             _ => !text.starts_with('-') && !text.contains(['/', '*']),
         };
         !text.is_empty() && text.len() <= MAX_NAME && text.chars().all(sound) && shaped
@@ -325,6 +341,9 @@ pub const CHECK: &str = "check";
 
 /// Verb that ends the processes of a user.
 pub const KILL: &str = "kill";
+
+/// Verb that creates a file system on a blank device.
+pub const FORMAT: &str = "format";
 
 /// Verb for a container, and for all that it refers to.
 pub const USE: &str = "use";

@@ -87,13 +87,15 @@ impl ExtendedAttributes {
             remove_access_list(resolved, file)?;
         }
         for (name, value) in &self.0 {
-            rustix::fs::fsetxattr(file, name.as_slice(), value, XattrFlags::empty()).map_err(
-                |errno| {
-                    let doing =
-                        format!("copying the extended attribute `{}` of", escape_bytes(name));
-                    resolved.failed(&doing, errno)
-                },
-            )?;
+            let set = rustix::fs::fsetxattr(file, name.as_slice(), value, XattrFlags::empty());
+            // A file system with one label for all files shows that label, and takes none.
+            if set == Err(Errno::OPNOTSUPP) && name == super::selinux::ATTRIBUTE {
+                continue;
+            }
+            set.map_err(|errno| {
+                let doing = format!("copying the extended attribute `{}` of", escape_bytes(name));
+                resolved.failed(&doing, errno)
+            })?;
         }
         Ok(())
     }

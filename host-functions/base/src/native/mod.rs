@@ -16,6 +16,7 @@ mod launch;
 pub mod own;
 pub mod own_root;
 mod runner;
+pub mod slots;
 pub mod spec;
 mod timed_output;
 mod tree;

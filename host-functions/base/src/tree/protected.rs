@@ -115,8 +115,10 @@ impl ProtectedObjects {
         }
         let (existing, missing) = real_path(&absolute);
         for directory in existing.ancestors().skip(usize::from(missing.as_os_str().is_empty())) {
-            if let Ok(fd) =
-                rustix::fs::open(directory, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())
+            // Under the overlay of a rehearsal, all subvolumes of Btrfs have one identity. The check by path remains there.
+            if crate::rehearsal::settings().is_none()
+                && let Ok(fd) =
+                    rustix::fs::open(directory, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())
             {
                 inner.ancestors.insert(FileIdentity::of_fd(&fd)?, name.clone());
             }

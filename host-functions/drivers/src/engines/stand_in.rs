@@ -110,12 +110,26 @@ fn set_marker(port: u16, container: Option<&str>) -> Result<(), HostCallError> {
     clippy::disallowed_methods,
     reason = "a fixed directory of root; engines are used only in `/`"
 )]
-fn marked_port(name: &str) -> Option<u16> {
-    let own = fs::read_dir(MARKERS)
-        .ok()?
-        .flatten()
-        .filter(|marker| fs::read(marker.path()).is_ok_and(|content| content == name.as_bytes()));
-    own.filter_map(|marker| marker.file_name().to_str()?.parse().ok()).next()
+fn marked_port(name: &str) -> Result<Option<u16>, HostCallError> {
+    let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+    let failed = |error| HostCallError::Other(format!("cannot read `{MARKERS}`: {error}"));
+    let markers = match fs::read_dir(MARKERS) {
+        Err(error) if is_gone(&error) => return Ok(None),
+        markers => markers.map_err(failed)?,
+    };
+    for marker in markers {
+        let marker = marker.map_err(failed)?;
+        let Some(port) = marker.file_name().to_str().and_then(|port| port.parse().ok()) else {
+            continue;
+        };
+        match fs::read(marker.path()) {
+            Ok(content) if content == name.as_bytes() => return Ok(Some(port)),
+            // The deploy of another container may just have ended.
+            Err(error) if !is_gone(&error) => return Err(failed(error)),
+            _ => {}
+        }
+    }
+    Ok(None)
 }
 
 /// Fails unless the container with this name becomes ready.
@@ -130,7 +144,7 @@ impl EngineApi<'_> {
     ) -> Result<(), HostCallError> {
         let name = &settings.name;
         found.has_stand_in =
-            marked_port(name).is_some() || self.container(&stand_in(name))?.is_some();
+            marked_port(name)?.is_some() || self.container(&stand_in(name))?.is_some();
         if let Some(deploy) = settings.deploy()
             && found.status() == "running"
         {
@@ -155,10 +169,9 @@ impl EngineApi<'_> {
             return change().and_then(|()| self.dismiss_stand_in(name));
         };
         // After an interrupted deploy, the stand-in may be the only container that answers.
-        let is_serving = || {
-            marked_port(name) == Some(deploy.port)
-                && bad_answer(deploy, Some(STAND_IN_ADDRESS)).is_none()
-        };
+        let marked = marked_port(name)?;
+        let is_serving =
+            || marked == Some(deploy.port) && bad_answer(deploy, Some(STAND_IN_ADDRESS)).is_none();
         if !is_serving() {
             self.dismiss_stand_in(name)?;
             let listens = |port: u16| sockets::accepts((Ipv4Addr::LOCALHOST, port).into());
@@ -220,7 +233,7 @@ impl EngineApi<'_> {
 
     /// Sends the requests to the container itself again, and removes its stand-in, if it has one.
     pub fn dismiss_stand_in(&self, name: &str) -> Result<(), HostCallError> {
-        if let Some(port) = marked_port(name) {
+        if let Some(port) = marked_port(name)? {
             set_marker(port, None)?;
             self.drain(&stand_in(name), STAND_IN_ADDRESS, port)?;
         }

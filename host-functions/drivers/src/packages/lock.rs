@@ -37,6 +37,7 @@ pub fn wait(tools: &dyn Tools, files: &[&str]) -> Result<(), HostCallError> {
         if Instant::now() >= until {
             return Err(HostCallError::Busy(held));
         }
+        let _shown = super::tools::phase::RunningTool::show(format!("waiting: {held}"), None);
         std::thread::sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now())));
     }
 }

@@ -72,6 +72,9 @@ impl Provider {
         Diagnostic::new(format!(
             "{name} and {other_name} would both filter, so a port must be open in both"
         ))
-        .hint(format!("keep one of the two; to keep {name}, run `{}`", other.off_switch()))
+        .hint(format!(
+            "to keep {other_name}, declare `provider = \"{other_name}\"`; to keep {name}, run `{}`",
+            other.off_switch()
+        ))
     }
 }

@@ -92,7 +92,7 @@ pub struct Attributes {
     #[attribute(default = 0)]
     pub try_sleep: u32,
     /// Time limit of one attempt, in seconds. After that, the command is killed with all processes
-    /// that it started, and is not tried again.
+    /// that it started, and is not tried again. A guard has this limit too, but at least 30 seconds.
     #[attribute(default = 300)]
     pub timeout: u32,
     /// If true, the output of the command is sensitive: it is neither shown nor stored in `stdout`

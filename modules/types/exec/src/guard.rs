@@ -168,10 +168,13 @@ fn interpret_exit(attribute: &str, finished: &Finished) -> NodeResult<GuardResul
     match finished.status {
         Status::Exited(0) => Ok(GuardResult::Succeeded),
         Status::Exited(_) => Ok(GuardResult::Failed(finished.status.words())),
-        Status::Killed(_) | Status::TimedOut => Err(unchanged(Diagnostic::at(
-            attribute,
-            format!("the guard `{attribute}` did not finish: {}", finished.status.words()),
-        ))),
+        Status::Killed(_) | Status::TimedOut => Err(unchanged(
+            Diagnostic::at(
+                attribute,
+                format!("the guard `{attribute}` did not finish: {}", finished.status.words()),
+            )
+            .hint("if the guard needs more time, raise `timeout`"),
+        )),
     }
 }
 

@@ -13,8 +13,8 @@ const SHELL: &str = "/bin/sh";
 /// Default `PATH` of the command.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Time limit of a guard, in milliseconds.
-const GUARD_TIMEOUT_MS: u64 = 30_000;
+/// Least time limit of a guard, in milliseconds. A short `timeout` is meant for the command.
+const MIN_GUARD_TIMEOUT_MS: u64 = 30_000;
 
 /// Numeric ids of `user` and `group` on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub fn command(desired: &Desired, ids: Ids) -> Command {
 /// input.
 pub fn guard(words: &[Word], desired: &Desired, ids: Ids) -> Command {
     Command {
-        timeout_ms: Some(GUARD_TIMEOUT_MS),
+        timeout_ms: Some(MIN_GUARD_TIMEOUT_MS.max(u64::from(desired.timeout) * 1000)),
         sockets: desired.sockets.clone(),
         ..with_shared_settings(command_from_words(words), desired, ids)
     }

@@ -264,10 +264,10 @@ fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> Lifecycl
         });
     }
     let codes = desired.success_codes().iter().map(u8::to_string).collect::<Vec<_>>().join(" or ");
-    let expected = if matches!(finished.status, Status::Exited(_)) {
-        format!(", expected {codes}")
-    } else {
-        String::new()
+    let expected = match finished.status {
+        Status::Exited(_) => format!(", expected {codes}"),
+        Status::TimedOut => "; `timeout` raises the limit".to_owned(),
+        Status::Killed(_) => String::new(),
     };
     let diagnostic = Diagnostic::new(format!(
         "the command failed{after_attempts}: {}{expected}",
@@ -373,7 +373,7 @@ mod tests {
         assert_eq!(hint.as_deref(), Some("the command printed: no"));
         assert_eq!(
             message_and_hint(shell(), &finished(Status::TimedOut)).0,
-            "the command failed: timed out"
+            "the command failed: timed out; `timeout` raises the limit"
         );
         let message = "the command failed: its output contains `out`";
         assert_eq!(

@@ -124,7 +124,7 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
 fn has_timezone(zone: &str) -> NodeResult<bool> {
     let file = observe(&format!("{ZONEINFO_DIRECTORY}/{zone}"))?;
     if file.is_none_or(|file| file.kind == runtime_sdk::files::Kind::Directory) {
-        let hint = "`timedatectl list-timezones` lists all; they may need the package `tzdata`";
+        let hint = "`timedatectl list-timezones` lists all; they may need the package `tzdata` or `tzdata-legacy`";
         return Err(unchanged(
             Diagnostic::at("timezone", "the node does not have this time zone").hint(hint),
         ));

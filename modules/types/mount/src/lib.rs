@@ -104,7 +104,7 @@ impl Definition for Mount {
         desired.test_view()
     }
 
-    /// A mount point comes after the directories above it, and before everything in it.
+    /// A mount point comes after its file system and the directories above it, and before everything in it.
     fn relationships(
         id: &ResourceId,
         desired: Option<&Desired>,
@@ -131,7 +131,16 @@ impl Definition for Mount {
             Edge::after(&peer.id, id, "a file system is mounted before its files are changed")
                 .way_out("a `mount` creates its directory, so it need not require one")
         });
-        Ok(above.chain(within).collect())
+        let is_source = |claim: &runtime_sdk::Claim| {
+            desired.entry.as_ref().is_some_and(|entry| claim.key == entry.device.as_bytes())
+        };
+        let formatted = catalog
+            .of_type("filesystem")
+            .into_iter()
+            .filter(|peer| peer.claims.iter().any(is_source));
+        let formatted = formatted
+            .map(|peer| Edge::after(id, &peer.id, "a file system is created before it is mounted"));
+        Ok(above.chain(within).chain(formatted).collect())
     }
 }
 

@@ -18,8 +18,8 @@ use runtime_sdk::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Time limit of a command.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limit, unless `meta` has a `timeout`.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const MAX_ANSWER_BYTES: u32 = 64 * 1024;
 
@@ -127,13 +127,8 @@ impl Desired {
         let command = arguments
             .iter()
             .fold(Command::new(program), |command, word| command.argument(word.as_str()));
-        let (sockets, timeout_ms) = (
-            self.sockets.iter().flatten().map(|socket| socket.0.clone()).collect(),
-            Some(TIMEOUT.as_secs() * 1000),
-        );
         Some(Command {
-            sockets,
-            timeout_ms,
+            sockets: self.sockets.iter().flatten().map(|socket| socket.0.clone()).collect(),
             output_limit: MAX_ANSWER_BYTES,
             login_variables: true,
             ..command.variable("PATH", PATH)
@@ -328,7 +323,7 @@ impl Definition for Query {
         ];
         let needed = needs.into_iter().filter_map(|(name, is_needed)| is_needed.then_some(name));
         let semantics =
-            needed.fold(Semantics::of::<Self>(desired, 2 * TIMEOUT)?, Semantics::capability);
+            needed.fold(Semantics::of::<Self>(desired, TIMEOUT)?, Semantics::capability);
         let user = desired.user.clone().map(|user| user.0);
         let program = desired.program().map(|command| Command { user, ..command });
         Ok(program.into_iter().fold(semantics, Semantics::query))

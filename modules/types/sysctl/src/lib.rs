@@ -188,6 +188,16 @@ fn resets_others(name: &str) -> bool {
     )
 }
 
+/// Returns the module that adds a parameter, for those modules that usually load after the boot has set the parameters.
+fn late_module(name: &str) -> Option<&'static str> {
+    let modules = [
+        ("net.netfilter.nf_conntrack", "nf_conntrack"),
+        ("net.nf_conntrack", "nf_conntrack"),
+        ("net.bridge.", "br_netfilter"),
+    ];
+    modules.into_iter().find(|(prefix, _)| name.starts_with(prefix)).map(|(_, module)| module)
+}
+
 /// Returns true for a parameter that starts an action, and has no value to read.
 fn is_action(name: &str) -> bool {
     name.ends_with(".route.flush") || matches!(name, "vm.drop_caches" | "vm.compact_memory")
@@ -358,6 +368,13 @@ impl StateType for Sysctl {
         let differs = |(name, value): &(&String, &String)| {
             state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value))
         };
+        for module in BTreeSet::from_iter(
+            desired.live_parameters().filter(differs).filter_map(|(name, _)| late_module(name)),
+        ) {
+            runtime_sdk::log::warning(&format!(
+                "the values of `{module}` last beyond a reboot only if the manifest has a `kernel_module` with that name"
+            ));
+        }
         let is_reset =
             desired.live_parameters().filter(differs).any(|(name, _)| resets_others(name));
         for (name, value) in desired.live_parameters().filter(|parameter| {

@@ -23,6 +23,11 @@ pub enum EngineError {
         #[source]
         source: wasmtime::Error,
     },
+    #[error(
+        "the system forbids executable memory, which WebAssembly needs: under SELinux, allow `execmem` with `setsebool -P allow_execmem on` \
+        (on Red Hat, `setsebool -P deny_execmem off`); in a unit of systemd, remove `MemoryDenyWriteExecute`"
+    )]
+    ExecutableMemory,
     #[error("the module {digest} is not what its author has signed")]
     Signature {
         digest: ComponentDigest,
@@ -99,9 +104,9 @@ pub enum EngineError {
 }
 
 impl EngineError {
-    /// Returns true if the module may be valid, but is not what its signature says.
+    /// Returns true if the module may be valid, but is not what its signature says, or the system forbids it.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Self::Signature { .. } | Self::FalseMetadata { .. })
+        matches!(self, Self::Signature { .. } | Self::FalseMetadata { .. } | Self::ExecutableMemory)
     }
 }
 
@@ -158,6 +163,8 @@ pub enum Fault {
 }
 
 impl Fault {
+    pub const DEADLINE_HINT: &str = "increase `meta { timeout }` if the work needs more time";
+
     /// Returns the exceeded limit as reports name it.
     pub fn limit(&self) -> Option<String> {
         match self {
@@ -176,7 +183,7 @@ impl Fault {
     /// Returns advice for the operator.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Deadline { .. } => Some("increase `meta { timeout }` if the work needs more time".into()),
+            Self::Deadline { .. } => Some(Self::DEADLINE_HINT.into()),
             Self::Memory { .. } => {
                 Some("increase `limits { memory }` in the module's policy rule if the module may use more".into())
             }

@@ -524,18 +524,19 @@ impl<'r> Convergence<'r> {
         let matches = |listed: &String| {
             *listed == id || *listed == system || system.starts_with(&format!("{listed}."))
         };
-        if let Some((part, supported)) =
-            catalog.systems.iter().find(|(_, listed)| !listed.iter().any(matches))
+        let mut refusing = BTreeMap::<&Vec<String>, Vec<String>>::new();
+        for (part, listed) in
+            catalog.systems.iter().filter(|(_, listed)| !listed.iter().any(matches))
         {
+            refusing.entry(listed).or_default().push(part.clone());
+        }
+        if !refusing.is_empty() {
+            let reasons = refusing.iter().map(|(listed, parts)| {
+                format!("{} can run only on {}", quoted_list(parts), quoted_list(listed))
+            });
             return Err(ErrorKind::Refused
-                .error(format!(
-                    "`{part}` supports {}, and this node runs `{system}`",
-                    quoted_list(supported)
-                ))
-                .hint(
-                    "adapt it, and add the system to `systems` in its `manifest` block; \
-             `runtime role copy NAME` copies a built-in role",
-                )
+                .error(format!("this node runs `{system}`, but {}", Vec::from_iter(reasons).join("; ")))
+                .hint(format!("to try anyway, write `untested_systems = [\"{system}\"]` into your `manifest` block, and read the plan"))
                 .into());
         }
         let newest = view.newest_receipt(&catalog.owner)?.map_or(0, |receipt| receipt.serial);

@@ -156,6 +156,7 @@ fn block(group: &[&Capability]) -> Option<String> {
                 )
             }
             HostInterface::Packages | HostInterface::UserUnits => with_verb(&["names"]),
+            HostInterface::Disks => with_verb(&["devices"]),
             HostInterface::Systemd => with_verb(&["units"]),
             HostInterface::Accounts => with_verb(&["users", "groups"]),
             _ => with_verb(&["parameters", "tables"]),

@@ -53,9 +53,10 @@ pub fn prepare(
 ) -> Result<Vec<Note>, CommandError> {
     let mut notes = Vec::new();
     let left_out = copy.machine.left_out();
-    if !left_out.is_empty() {
-        let mounts =
-            list(left_out.iter().map(|mount| format!("`{}` ({})", mount.point, mount.kind)));
+    // Each running container has an overlay, which no manifest manages.
+    let named = Vec::from_iter(left_out.iter().filter(|mount| mount.kind != "overlay"));
+    if !named.is_empty() {
+        let mounts = list(named.iter().map(|mount| format!("`{}` ({})", mount.point, mount.kind)));
         notes.push(note(
             Severity::Warning,
             format!("the copy lacks these file systems: {mounts}"),

@@ -20,7 +20,7 @@ use crate::written::WrittenFile;
 const LOW_SPACE_BYTES: u64 = 1 << 30;
 
 /// Estimate of the most that a program can write and delete again between two samples.
-const UNSAMPLED_BYTES: u64 = 256 << 20;
+const UNSAMPLED_BYTES: u64 = 64 << 20;
 
 /// Bytes and files that a run adds to a file system.
 #[derive(Default)]

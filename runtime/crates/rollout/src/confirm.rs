@@ -105,7 +105,7 @@ impl HostRun<'_> {
         }
         Err(RemoteError::Failed(format!(
             "no new login worked after the run ({}), so the host has rolled it back, and the login works again; \
-             if you meant to end this login, pass `--again --confirm off`",
+             if you meant to end this login, pass `--again --confirm off`; if the host is only slow, pass `--again --confirm 5m`",
             message(&cause).trim_end_matches('.')
         )))
     }
@@ -126,6 +126,12 @@ impl HostRun<'_> {
             .and_then(|session| session.status().ok())
             .map(|status| status.ssh_ports)
             .unwrap_or_default();
+        // A socket of systemd keeps the old port open until the next boot. A login there would prove nothing.
+        let has_moved = before.is_some_and(|before| {
+            !before.ssh_ports.is_empty()
+                && !ports.is_empty()
+                && before.ssh_ports.is_disjoint(&ports)
+        });
         let new_ports = ports
             .into_iter()
             .filter(|port| before.is_some_and(|before| !before.ssh_ports.contains(port)));
@@ -133,7 +139,7 @@ impl HostRun<'_> {
         let users =
             Vec::from_iter([None].into_iter().chain(users.iter().map(|user| Some(user.as_str()))));
         // A closed port may not answer at all, so a new one comes first.
-        let ports = new_ports.take(2).map(Some).chain([None]);
+        let ports = new_ports.take(2).map(Some).chain((!has_moved).then_some(None));
         let mut logins =
             Vec::from_iter(ports.flat_map(|port| users.iter().map(move |user| (*user, port))));
         let (estate, mut cause) = (self.settings.estate, None);
@@ -150,7 +156,7 @@ impl HostRun<'_> {
                     Err(error) => error,
                 };
             // Only a server that restarts may answer differently the next time.
-            if !matches!(error, RemoteError::SudoPassword)
+            if !matches!(error, RemoteError::SudoPassword | RemoteError::WrongSudoPassword)
                 && !message(&error).contains("Permission denied")
             {
                 logins.push((user, port));

@@ -669,7 +669,7 @@ impl HostRun<'_> {
             self.log_in_again(Instant::now() + timeout, is_back).map_err(|error| match error {
                 RemoteError::Interrupted => error,
                 _ => RemoteError::Failed(format!(
-                    "lost after its change, and not back within {} s: {}",
+                    "lost after its change, and not back within {} s: {}; for a slow host, raise `--set host_timeout`",
                     timeout.as_secs(),
                     message(&error)
                 )),

@@ -31,7 +31,7 @@ const GUIDES: &[(&str, &str)] = pages!(
     "docs/security": "security";
     "docs/authors": "declared-types" "module-authoring" "publishing");
 const REFERENCE: &[(&str, &str)] = pages!("docs/reference":
-    "language" "hosts" "settings" "ansible" "facts" "jinja" "tests" "policy" "exit-codes");
+    "language" "hosts" "settings" "systems" "ansible" "facts" "jinja" "tests" "policy" "exit-codes");
 
 /// Pages by their name.
 type Pages = Vec<(&'static str, &'static str)>;

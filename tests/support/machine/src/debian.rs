@@ -176,6 +176,26 @@ const OFFERED_13: &[&str] = &[
     "wireguard-tools",
 ];
 
+/// Further packages of that repository: the parts of Ubuntu, SELinux, tools for disks, and a virtual machine.
+const ONLY_13: &[&str] = &[
+    "apparmor",
+    "btrfs-progs",
+    "chrony",
+    "cloud-init",
+    "cryptsetup-bin",
+    "e2fsprogs",
+    "fdisk",
+    "linux-image-cloud-amd64",
+    "lvm2",
+    "policycoreutils-python-utils",
+    "qemu-system-x86",
+    "rust-coreutils",
+    "selinux-policy-default",
+    "sudo-rs",
+    "xfsprogs",
+    "zstd",
+];
+
 /// Python packages in `SERVERS/wheels`, with their dependencies.
 const WHEELS: [&str; 3] = ["django==5.2.1", "gunicorn==23.0.0", "psycopg==3.2.9"];
 
@@ -230,7 +250,7 @@ const NEEDS: &str = "tests on real machines need `mmdebstrap` and Debian's archi
 pub(crate) fn make(system: System, directory: &Path) {
     let parent = directory.parent().expect("a root has a parent directory");
     let (suite, packages, usual, offered) = match system {
-        System::Debian13 => ("trixie", PACKAGES_13, &[][..], OFFERED_13),
+        System::Debian13 => ("trixie", PACKAGES_13, ONLY_13, OFFERED_13),
         System::Debian12Server => ("bookworm", PACKAGES_13, &[][..], &OFFERED_13[2..]),
         _ => ("bookworm", PACKAGES, &USUAL[..], OFFERED),
     };

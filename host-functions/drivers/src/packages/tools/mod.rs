@@ -9,7 +9,7 @@
 //! only after a syntax check.
 
 mod mount_flags;
-mod phase;
+pub(super) mod phase;
 mod sandbox;
 
 pub use phase::current_phase;

@@ -4,15 +4,20 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::sync::{Mutex, PoisonError};
 
-/// Name of the running program, and the file with its output.
+/// The text for the progress bar, and the file whose last line may follow it.
 static RUNNING: Mutex<Option<(String, Option<File>)>> = Mutex::new(None);
 
 /// Marks a program as running, until it is dropped.
-pub(super) struct RunningTool;
+pub(crate) struct RunningTool;
 
 impl RunningTool {
     pub(super) fn new(name: &str, stdout: Option<&File>) -> Self {
-        let running = (name.to_owned(), stdout.and_then(|file| file.try_clone().ok()));
+        Self::show(format!("{name}: downloading"), stdout)
+    }
+
+    /// Shows `text` until the output has a line. The words of that line then replace what follows the colon.
+    pub(crate) fn show(text: String, stdout: Option<&File>) -> Self {
+        let running = (text, stdout.and_then(|file| file.try_clone().ok()));
         *RUNNING.lock().unwrap_or_else(PoisonError::into_inner) = Some(running);
         Self
     }
@@ -27,9 +32,10 @@ impl Drop for RunningTool {
 /// Returns a text such as `apt-get: Unpacking nginx`, while a package manager downloads or changes something.
 pub fn current_phase() -> Option<String> {
     let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
-    let (name, stdout) = running.as_ref()?;
+    let (text, stdout) = running.as_ref()?;
     let words = stdout.as_ref().and_then(last_words).filter(|words| !words.is_empty());
-    Some(format!("{name}: {}", words.as_deref().unwrap_or("downloading")))
+    let name = text.split(':').next()?;
+    Some(words.map_or_else(|| text.clone(), |words| format!("{name}: {words}")))
 }
 
 /// Returns the first words of the last line. They end before anything like a URL, which may hold a password.

@@ -285,6 +285,9 @@ impl Evaluation {
         let mut systems = self.state().systems.clone();
         systems.insert(self.manifest.name.to_string(), self.manifest.systems.clone());
         systems.retain(|_, supported| !supported.is_empty());
+        for supported in systems.values_mut() {
+            supported.extend_from_slice(&self.manifest.untested_systems);
+        }
         systems
     }
 

@@ -72,6 +72,8 @@ pub struct Manifest {
     pub audience: Vec<String>,
     /// Systems that it supports, such as `debian-13`. Empty for all.
     pub systems: Vec<String>,
+    /// Systems on which all roles may run, although they do not list them.
+    pub untested_systems: Vec<String>,
     /// Default of `removed` for the resources.
     pub removed: Removed,
     /// `variable` blocks by name.

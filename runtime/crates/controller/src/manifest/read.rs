@@ -53,7 +53,7 @@ const TOP_LEVEL_NAMES: AllowedNames = AllowedNames {
 
 const MANIFEST_NAMES: AllowedNames = AllowedNames {
     block: "a `manifest` block",
-    attributes: &["name", "serial", "audience", "systems", "removed"],
+    attributes: &["name", "serial", "audience", "systems", "untested_systems", "removed"],
     blocks: &[],
     later: &[],
 };
@@ -585,8 +585,8 @@ impl<'s> ManifestReader<'s> {
         let found =
             header.map(|block| self.content(&block.body, &MANIFEST_NAMES)).unwrap_or_default();
         let (name, serial) = self.name_and_serial(file, &found);
-        let [audience, systems] =
-            ["audience", "systems"].map(|name| self.list_of_texts(&found, name));
+        let [audience, systems, untested_systems] = ["audience", "systems", "untested_systems"]
+            .map(|name| self.list_of_texts(&found, name));
         let removed = self.removed_by_default(&found);
         let mut variables = BTreeMap::new();
         for (name, block) in &blocks.variables {
@@ -663,6 +663,7 @@ impl<'s> ManifestReader<'s> {
             serial,
             audience,
             systems,
+            untested_systems,
             removed,
             variables,
             locals,

@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use host_base::subprocess::OwnedChild;
+use zeroize::Zeroizing;
 
 use super::RemoteError;
 use super::answer::MemoryMeter;
@@ -47,6 +48,10 @@ pub(super) struct Channel {
     write_error: Receiver<io::Error>,
     chunks: Receiver<Vec<u8>>,
     stderr: Receiver<Vec<u8>>,
+    /// The standard error so far, after the last prompt.
+    errors: Vec<u8>,
+    /// A prompt to look for on standard error, and its answer until that is sent.
+    prompt: Option<(&'static str, Option<Zeroizing<String>>)>,
     /// Bytes that have arrived, and the number of those that are consumed.
     received: Vec<u8>,
     consumed: usize,
@@ -91,6 +96,8 @@ impl Channel {
             write_error,
             chunks,
             stderr,
+            errors: Vec::new(),
+            prompt: None,
             received: Vec::new(),
             consumed: 0,
             interrupts,
@@ -106,8 +113,30 @@ impl Channel {
     }
 
     pub(super) fn write_line(&self, line: String) {
-        let line = zeroize::Zeroizing::new(line);
+        let line = Zeroizing::new(line);
         self.write(move |stdin| writeln!(stdin, "{}", *line));
+    }
+
+    /// Makes later reads send the `password` when the `prompt` appears, and fail if it appears again.
+    pub(super) fn answer_prompt(&mut self, prompt: &'static str, password: Zeroizing<String>) {
+        self.prompt = Some((prompt, Some(password)));
+    }
+
+    pub(super) fn ignore_prompt(&mut self) {
+        self.prompt = None;
+    }
+
+    fn look_for_prompt(&mut self) -> Result<(), RemoteError> {
+        let Some((prompt, password)) = &mut self.prompt else { return Ok(()) };
+        self.errors.extend(self.stderr.try_iter().flatten());
+        let text = String::from_utf8_lossy(&self.errors);
+        // `ssh -v` prints the command, and the option with it.
+        if text.replace(&format!("-p {prompt}"), "").contains(*prompt) {
+            self.errors.clear();
+            let password = password.take().ok_or(RemoteError::WrongSudoPassword)?;
+            self.write(move |stdin| writeln!(stdin, "{}", *password));
+        }
+        Ok(())
     }
 
     pub(super) fn limits(&self, time: Duration, memory_bytes: u64) -> AnswerLimits {
@@ -139,6 +168,7 @@ impl Channel {
             if Instant::now() > limits.deadline {
                 return Err(RemoteError::Silent(limits.time));
             }
+            self.look_for_prompt()?;
             match self.chunks.recv_timeout(POLL_INTERVAL) {
                 Ok(chunk) if limits.meter.fits(&chunk, limits.memory_bytes) => {
                     self.received.extend(chunk)
@@ -162,7 +192,7 @@ impl Channel {
         }
         // A proxy of `ssh` may keep the pipe open.
         let chunks = std::iter::from_fn(|| self.stderr.recv_timeout(CLOSING_TIME).ok());
-        let stderr = Vec::from_iter(chunks.flatten());
+        let stderr = Vec::from_iter(self.errors.drain(..).chain(chunks.flatten()));
         RemoteError::Closed(String::from_utf8_lossy(&stderr).trim().to_owned())
     }
 }

@@ -51,11 +51,13 @@ pub enum RemoteError {
     System { found: String },
     #[error("`sudo` needs a password: pass `--ask-sudo-password`")]
     SudoPassword,
+    #[error("`sudo` has refused the password")]
+    WrongSudoPassword,
     #[error("the answer of the host is too large")]
     TooLarge,
     #[error("the answer of the host is invalid")]
     Invalid,
-    #[error("the host has not answered within {} s", .0.as_secs())]
+    #[error("the host has not answered within {} s; for a slow host, raise `--set host_timeout` and `--set login_timeout`", .0.as_secs())]
     Silent(Duration),
     #[error("another rollout has this host: {0}")]
     Locked(String),
@@ -135,32 +137,24 @@ impl Connector {
                 "the address has a character that no host name has".to_owned(),
             ));
         }
-        let start =
-            |password| self.start(destination, login, password, on_copy).map_err(login_error);
-        match (start(None), &self.settings.sudo_password) {
-            // Only a host that asks gets the password.
-            (Err(RemoteError::SudoPassword), Some(password)) => start(Some(password)),
-            (session, _) => session,
-        }
+        self.start(destination, login, on_copy).map_err(login_error)
     }
 
     fn start(
         &self,
         destination: &str,
         login: Login<'_>,
-        password: Option<&str>,
         on_copy: &dyn Fn(),
     ) -> Result<Session, RemoteError> {
+        let password = self.settings.sudo_password.as_ref();
         let (ssh, timeout) =
             (self.ssh(destination, login, password.is_some()), self.settings.login_timeout);
         let program = ssh.get_program().to_string_lossy().into_owned();
         let mut channel = Channel::open(ssh, &self.settings.interrupts)
             .map_err(|source| RemoteError::Ssh { program, source })?;
-        // `sudo -S` reads one line, and leaves the rest of the input to the script. It gives up on
-        // a wrong password only after its third try.
-        let tries = password.into_iter().flat_map(|password| [password; SUDO_TRIES]);
-        tries.for_each(|password| channel.write_line(password.to_owned()));
-        channel.write_line(END_OF_PASSWORDS.to_owned());
+        if let Some(password) = password {
+            channel.answer_prompt(SUDO_PROMPT, password.clone());
+        }
         let mut limits = channel.limits(timeout, MAX_GREETING_BYTES);
         // The user's profile may print something first.
         let found = loop {
@@ -169,6 +163,11 @@ impl Connector {
                 break system.chars().take(80).collect::<String>();
             }
         };
+        channel.ignore_prompt();
+        // The shell has started, but could not run `uname`.
+        if found.trim().is_empty() {
+            return Err(RemoteError::Connection("`sudo` lets the shell start no program; add `Defaults:USER !noexec` to the sudoers".to_owned()));
+        }
         let program = self.programs.iter().find(|program| program.system == found);
         let program = program.ok_or(RemoteError::System { found })?;
         channel.write_line(program.identity(self.settings.cache.as_deref())?);
@@ -191,7 +190,7 @@ impl Connector {
             .ssh
             .split_first()
             .map_or(("ssh", &[][..]), |(program, options)| (program, options));
-        let sudo = if has_password { "-k -S -p \"\"" } else { "-n" };
+        let sudo = if has_password { &format!("-S -p {SUDO_PROMPT}") } else { "-n" };
         let as_root = format!(
             "[ \"$(id -u)\" != 0 ] || exec sh -c \"$0\"; LC_ALL=C exec sudo {sudo} -- sh -c \"$0\""
         );
@@ -215,11 +214,11 @@ impl Connector {
     }
 }
 
-/// Number of passwords that `sudo` reads by default before it fails.
-const SUDO_TRIES: usize = 3;
+/// The password is sent only after this prompt, and once. `sudo` would write input that it has not asked for to its log.
+const SUDO_PROMPT: &str = "runtime-asks-for-the-password:";
 
-/// Line up to which `start.sh` discards its input.
-const END_OF_PASSWORDS: &str = "runtime: start";
+/// The messages of `sudo -n`, and of sudo-rs.
+const PASSWORD_NEEDED: [&str; 2] = ["a password is required", "authentication is required"];
 
 /// Quotes an argument for a shell.
 fn quoted(argument: &str) -> String {
@@ -230,16 +229,22 @@ fn quoted(argument: &str) -> String {
 fn login_error(error: RemoteError) -> RemoteError {
     let reason = match &error {
         RemoteError::Silent(time) => {
-            format!("the login or `sudo` has not answered within {} s", time.as_secs())
+            format!("the login or `sudo` has not answered within {} s; for a slow host, raise `--set login_timeout`", time.as_secs())
         }
-        RemoteError::Closed(stderr) if stderr.contains("sudo: a password is required") => {
+        RemoteError::Closed(stderr) if PASSWORD_NEEDED.iter().any(|message| stderr.contains(message)) => {
             return RemoteError::SudoPassword;
+        }
+        RemoteError::Closed(stderr) if stderr.contains("must have a tty") => {
+            "`sudo` wants a terminal; add `Defaults:USER !requiretty` to the sudoers".to_owned()
         }
         RemoteError::Closed(stderr) if stderr.contains("HOST IDENTIFICATION HAS CHANGED") => {
             "the host key has CHANGED, which may be an attack; if the host is new, remove its old key with `ssh-keygen -R`".to_owned()
         }
         RemoteError::Closed(stderr) if stderr.contains("Host key verification failed") => {
             "the host key is unknown; log in with `ssh` once, and check it".to_owned()
+        }
+        RemoteError::Closed(stderr) if stderr.contains("timed out during banner exchange") => {
+            "sshd has not answered in time; for a slow host, raise `--set login_timeout`".to_owned()
         }
         RemoteError::Closed(stderr) => last_error(stderr).to_owned(),
         _ => return error,

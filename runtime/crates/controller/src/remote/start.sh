@@ -2,9 +2,6 @@
 # Each line is one command, because the C shells take no line end in an argument.
 umask 077
 d=/var/cache/runtime/programs
-# This skips the passwords that `sudo` has not read.
-while read -r line && [ "$line" != 'runtime: start' ]; do :; done
-unset line
 echo "runtime: system $(uname -sm)"
 read digest size
 p=$d/program-$digest

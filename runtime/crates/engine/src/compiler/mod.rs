@@ -58,7 +58,14 @@ impl Compiler {
         bytes: &[u8],
         is_builtin: bool,
     ) -> Result<Component, EngineError> {
-        let invalid = |source| EngineError::Invalid { digest, source };
+        let invalid = |source: wasmtime::Error| {
+            // wasmtime has no type for this error.
+            if source.chain().any(|cause| cause.to_string().contains("make memory executable")) {
+                EngineError::ExecutableMemory
+            } else {
+                EngineError::Invalid { digest, source }
+            }
+        };
         match &self.program {
             Some(program) if !is_builtin => {
                 let mut spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner);

@@ -103,13 +103,20 @@ fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
 }
 
 fn parse_result(format: HealthFormat, report: &ProcessReport) -> (HealthStatus, Option<String>) {
-    let code = match report.ended {
-        ProcessStatus::Exited(code) => code,
-        ProcessStatus::Killed(signal) => {
-            return (HealthStatus::Unknown, Some(format!("killed by signal {signal}")));
-        }
-        ProcessStatus::TimedOut => return (HealthStatus::Unknown, Some("timed out".to_owned())),
-    };
+    let code =
+        match report.ended {
+            ProcessStatus::Exited(code) => code,
+            ProcessStatus::Killed(signal) => {
+                return (HealthStatus::Unknown, Some(format!("killed by signal {signal}")));
+            }
+            ProcessStatus::TimedOut => return (
+                HealthStatus::Unknown,
+                Some(
+                    "timed out; raise `timeout` in the `health` block, or in `meta` of the role"
+                        .to_owned(),
+                ),
+            ),
+        };
     match format {
         HealthFormat::Exit => parse_exit_code(code, report),
         HealthFormat::Nagios => parse_nagios(code, &report.stdout),

@@ -68,6 +68,15 @@ impl PolicyParser<'_> {
         );
     }
 
+    pub(super) fn disks(&mut self, block: &Block, rules: &mut ObjectRules) {
+        self.parse_names_and_verbs(
+            block,
+            HostInterface::Disks,
+            &[("devices", Domain::Device)],
+            rules,
+        );
+    }
+
     /// Parses `containers`, which has a list for each kind of object, and no verbs.
     pub(super) fn containers(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.reader.labels::<0>(block);

@@ -55,7 +55,9 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
         "processes" | "checks" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
         "accounts" | "logins" => accounts::call(function, &input),
-        "containers" | "user-units" | "tools" | "copies" => containers::call(function, &input),
+        "containers" | "user-units" | "tools" | "disks" | "copies" => {
+            containers::call(function, &input)
+        }
         "packages" | "upgrades" => packages::call(function, &input),
         "systemd" | "openrc" => services::call(function, &input),
         _ => rest::call(function, &input),

@@ -578,7 +578,12 @@ fn meta_in_role(
         health: own
             .health
             .iter()
-            .map(|(health, command)| (health.clone(), qualify_role_names(command, id)))
+            .map(|(health, command)| {
+                // The user of a role has no other way to give its checks more time.
+                let mut health = health.clone();
+                health.timeout_ms = health.timeout_ms.max(outer.timeout_ms.unwrap_or_default());
+                (health, qualify_role_names(command, id))
+            })
             .collect(),
         timeout_ms: own.timeout_ms.or(outer.timeout_ms),
         control: (if_.is_some() || unless.is_some()).then(|| Arc::new(Gate { if_, unless })),

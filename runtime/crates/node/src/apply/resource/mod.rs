@@ -643,7 +643,12 @@ impl<'a> ResourceTurn<'a> {
 
     fn fail_call(&mut self, phase: ReportedPhase, error: AttemptError, attempt: &mut Attempt) {
         let activity = denials::attempt_activity(attempt);
-        self.fail(verdict::of_error(self.module(), phase, error, &activity));
+        let mut verdict = verdict::of_error(self.module(), phase, error, &activity);
+        // A module may report the end of its time in its own words.
+        if verdict.failure.hint.is_none() && attempt.host().remaining().is_zero() {
+            verdict.failure.hint = Some(runtime_engine::Fault::DEADLINE_HINT.to_owned());
+        }
+        self.fail(verdict);
     }
 
     fn fail_denied(&mut self, phase: ReportedPhase, attempt: &mut Attempt) {

@@ -167,7 +167,9 @@ fn failure_message(result: &ValidatorResult) -> String {
     let ended = match result.ended {
         ProcessStatus::Exited(code) => format!("the program exited with code {code}"),
         ProcessStatus::Killed(signal) => format!("the program was killed by signal {signal}"),
-        ProcessStatus::TimedOut => "the program timed out".to_owned(),
+        ProcessStatus::TimedOut => {
+            format!("the program timed out; {}", runtime_engine::Fault::DEADLINE_HINT)
+        }
     };
     let Some(output) = &result.output else {
         return format!("{ended}; its output may be sensitive: `--reveal` shows it");

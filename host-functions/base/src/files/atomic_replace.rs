@@ -7,10 +7,10 @@
 //! by a plain rename. Readers still see one step, but a change by another process in between is
 //! lost.
 
-use host_base::error::HostCallError;
-use host_base::files::object::{LastObservation, MatchLevel};
-use host_base::files::resolved_path::ResolvedPath;
-use host_base::tree::identity::{FileIdentity, StatFingerprint};
+use crate::error::HostCallError;
+use crate::files::object::{LastObservation, MatchLevel};
+use crate::files::resolved_path::ResolvedPath;
+use crate::tree::identity::{FileIdentity, StatFingerprint};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
@@ -22,7 +22,7 @@ const MAX_REVERT_ATTEMPTS: u32 = 100;
 /// Object created next to its target, under the staging name. Dropping it removes the object if it
 /// is neither in place nor replaced by another process.
 #[derive(Debug)]
-pub(super) struct StagedObject {
+pub struct StagedObject {
     pub resolved: ResolvedPath,
     name: Vec<u8>,
     identity: FileIdentity,
@@ -33,12 +33,8 @@ pub(super) struct StagedObject {
 }
 
 impl StagedObject {
-    /// Takes ownership of the object that was just created under `name`, next to `resolved`.
-    pub(super) fn new(
-        resolved: ResolvedPath,
-        name: &str,
-        stat: &Stat,
-    ) -> Result<Self, HostCallError> {
+    /// Takes ownership of the object that was just created under `name`, next to `resolved`, and gives it its SELinux label.
+    pub fn new(resolved: ResolvedPath, name: &str, stat: &Stat) -> Result<Self, HostCallError> {
         let is_directory = FileType::from_raw_mode(stat.st_mode) == FileType::Directory;
         let identity = FileIdentity::of(stat);
         let mut staging = Self {
@@ -60,33 +56,34 @@ impl StagedObject {
                 resolved.display_path
             )));
         }
+        super::selinux::label_staged(resolved, object.as_fd(), stat)?;
         staging.object = Some(object);
         Ok(staging)
     }
 
     /// Returns a handle of the staged object, whichever name it has by now.
-    pub(super) fn handle(&self) -> BorrowedFd<'_> {
+    pub fn handle(&self) -> BorrowedFd<'_> {
         self.object.as_ref().expect("`new` has opened it").as_fd()
     }
 
     /// Returns true if `object` refers to the staged object.
-    pub(super) fn is_same_object(&self, object: impl AsFd) -> bool {
+    pub fn is_same_object(&self, object: impl AsFd) -> bool {
         FileIdentity::of_fd(object).is_ok_and(|identity| identity == self.identity)
     }
 
     /// Returns the state of the target, if it is the staged object.
-    pub(super) fn observation(&self) -> Result<LastObservation, HostCallError> {
+    pub fn observation(&self) -> Result<LastObservation, HostCallError> {
         Ok(LastObservation::from(
             self.resolved.stat()?.filter(|stat| FileIdentity::of(stat) == self.identity).as_ref(),
         ))
     }
 
-    pub(super) fn is_in_place(&self) -> bool {
+    pub fn is_in_place(&self) -> bool {
         self.in_place
     }
 
     /// Puts the object in place, where nothing may exist.
-    pub(super) fn create(&mut self) -> Result<(), HostCallError> {
+    pub fn create(&mut self) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
         let renamed = rename(resolved, &self.name, &resolved.name, RenameFlags::NOREPLACE);
         renamed.map_err(|errno| resolved.failed("renaming the staged file to", errno))?;
@@ -96,7 +93,7 @@ impl StagedObject {
 
     /// Puts the object in place if the target is still in the state `observed`. An existing object
     /// is replaced.
-    pub(super) fn replace(&mut self, observed: LastObservation) -> Result<(), HostCallError> {
+    pub fn replace(&mut self, observed: LastObservation) -> Result<(), HostCallError> {
         let now = self.resolved.stat()?;
         observed.expect(now.as_ref(), MatchLevel::State, &self.resolved.display_path)?;
         match observed {
@@ -180,7 +177,7 @@ impl StagedObject {
 
 impl StagedObject {
     /// Removes the staged object if it is not in place. Returns true if it is certainly gone.
-    pub(super) fn undo(mut self) -> bool {
+    pub fn undo(mut self) -> bool {
         !self.in_place && self.remove()
     }
 
@@ -210,7 +207,7 @@ impl Drop for StagedObject {
 
 /// Removes the object at `resolved`, which must not be a directory. The object is renamed first
 /// and compared with `observed`. If it differs, it is put back.
-pub(super) fn remove_if_unchanged(
+pub fn remove_if_unchanged(
     resolved: &ResolvedPath,
     staging: &str,
     observed: LastObservation,
@@ -244,7 +241,7 @@ pub(super) fn remove_if_unchanged(
     resolved.sync_directory()
 }
 
-pub(super) fn remove_name(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
+pub fn remove_name(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
     rustix::fs::unlinkat(&resolved.parent, name, AtFlags::empty()).map_err(|errno| {
         let doing = format!("removing `{}` next to", host_access::text::escape_bytes(name));
         resolved.failed(&doing, errno)
@@ -253,7 +250,7 @@ pub(super) fn remove_name(resolved: &ResolvedPath, name: &[u8]) -> Result<(), Ho
 
 /// Renames an entry within the directory of `resolved`. If the file system does not support
 /// `NOREPLACE`, the target is checked first.
-pub(super) fn rename(
+pub fn rename(
     resolved: &ResolvedPath,
     from: &[u8],
     to: &[u8],
@@ -279,14 +276,14 @@ fn is_unsupported(errno: Errno) -> bool {
 }
 
 /// Returns the error for a staging name that is already in use.
-pub(super) fn staging_name_taken_error(resolved: &ResolvedPath) -> HostCallError {
+pub fn staging_name_taken_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Busy(format!(
         "a staged file for `{}` already exists: commit or drop it first",
         resolved.display_path
     ))
 }
 
-pub(super) fn changed_error(resolved: &ResolvedPath) -> HostCallError {
+pub fn changed_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path))
 }
 
@@ -313,7 +310,8 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::testing::{STAGING, assert_error};
+
+    const STAGING: &str = ".staged";
 
     fn resolved(directory: &Path) -> ResolvedPath {
         let parent =
@@ -366,7 +364,7 @@ mod tests {
         fs::write(directory.join("g"), "theirs").unwrap();
         fs::rename(directory.join("g"), directory.join("f")).unwrap();
         let mut staging = staged(directory);
-        assert_error!(staging.exchange(old), HostCallError::Changed(_));
+        assert!(matches!(staging.exchange(old), Err(HostCallError::Changed(_))));
         drop(staging);
         assert_eq!(content(directory), only("theirs"));
     }
@@ -395,10 +393,10 @@ mod tests {
         fs::write(directory.join("f"), "old").unwrap();
         let old = LastObservation::Present(fingerprint(directory, "f"));
         fs::write(directory.join("f"), "theirs").unwrap();
-        assert_error!(
+        assert!(matches!(
             remove_if_unchanged(&resolved(directory), STAGING, old),
-            HostCallError::Changed(_)
-        );
+            Err(HostCallError::Changed(_))
+        ));
         assert_eq!(content(directory), only("theirs"));
         remove_if_unchanged(
             &resolved(directory),

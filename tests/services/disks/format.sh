@@ -1,0 +1,43 @@
+apt-get install -qq cryptsetup-bin lvm2 fdisk
+declare_filesystem() { printf 'manifest { removed = "delete" }\nresource "filesystem" "a" {\ndevice = "%s"\nfstype = "%s"\n%s\n}\n' "$@" > site.hcl; }
+clear() { blkdiscard --force --quiet /dev/blank; }
+bytes() { cksum < /dev/blank; }
+
+# Runs a command on the blank device. A plan and an apply must then fail with this text, and change no byte.
+refuses() {
+    clear; eval "$2"; before=$(bytes); declare_filesystem /dev/blank "$1" "$4"
+    for command in plan apply; do exits 1 $command; grep "$3" output; done
+    test "$(bytes)" = "$before"
+}
+put() { printf x | dd of=/dev/blank bs=1 seek="$1" conv=notrunc,fsync; }
+luks() { echo a | cryptsetup luksFormat --batch-mode --pbkdf pbkdf2 --pbkdf-force-iterations 1000 /dev/blank; }
+refuses xfs 'mkfs.ext4 -q /dev/blank' 'holds `ext4`'
+refuses ext4 'mkfs.xfs -q /dev/blank' 'holds `xfs`'
+refuses ext4 luks 'holds `crypto_LUKS`'
+refuses ext4 'pvcreate --devices /dev/blank /dev/blank' 'holds `LVM2_member`'
+refuses ext4 'echo label: gpt | sfdisk -q /dev/blank' 'holds `gpt`'
+refuses ext4 'echo label: dos | sfdisk -q /dev/blank' 'holds `dos`'
+refuses ext4 'mkfs.ext4 -q /dev/blank; wipefs -a /dev/blank' 'first MiB'
+refuses ext4 'put 1048575' 'first MiB'
+refuses ext4 'put $((299 << 20))' 'last MiB'
+refuses ext4 'mkfs.ext4 -qL old /dev/blank' 'the label `old`' 'label = "new"'
+refuses ext4 'exec 8<> /dev/blank' 'in use by the process'; exec 8>&-
+refuses ext4 'mount --bind /bin/false /usr/sbin/wipefs' 'wipefs failed'; umount /usr/sbin/wipefs
+
+blank=$(bytes)
+declare_filesystem /dev/null ext4; exits 1 apply; grep 'not a block device' output
+ln -s /dev/blank /dev/shm/link; declare_filesystem /dev/shm/link ext4; exits 1 apply; grep 'other than root' output
+declare_filesystem /dev/blank ext4 'label = "precious"'; exits 1 apply; grep 'has the label `precious` already' output
+declare_filesystem /dev/blank xfs; exits 2 plan
+mkdir -p /srv/root/dev; cp -a /dev/blank /srv/root/dev; exits 0 apply --root /srv/root --state-dir /root/state; grep skipped output
+echo 'builtins { allow = ["*"] }' > policy.hcl; exits 4 apply --policy policy.hcl; grep 'devices *= \["/dev/blank"\]' output
+test "$(bytes)" = "$blank"
+
+# An undo, another device and a removal all leave the data.
+printf 'resource "mount" "a" {\npath = "/srv/data"\ndevice = "/dev/blank"\nfstype = "xfs"\n}\n' >> site.hcl
+exits 2 apply; exits 0 apply; echo kept > /srv/data/file
+runtime undo --yes || test $? = 3
+exits 2 apply --again; grep kept /srv/data/file
+declare_filesystem /dev/data ext4 'label = "precious"'; runtime apply --allow-removals
+echo 'manifest { removed = "delete" }' > site.hcl; runtime apply --allow-removals
+mount /dev/blank /mnt; grep kept /mnt/file; debugfs -R 'cat file' /dev/data | grep irreplaceable
