@@ -209,6 +209,22 @@ impl Node {
         Some(join(&self.real_directory(directory)?, name))
     }
 
+    /// Returns true if both paths name one entry of one directory, as they can through two mounts of a file system.
+    pub fn is_same_entry(&self, path: &[u8], other: &[u8]) -> bool {
+        let identity = |directory| match resolve::open_directory(&self.root, directory) {
+            Ok(PathTarget::Opened { fd, .. }) => {
+                host_base::tree::identity::FileIdentity::of_fd(fd).ok()
+            }
+            _ => None,
+        };
+        split(path).zip(split(other)).is_some_and(
+            |((directory, name), (other_directory, other_name))| {
+                name == other_name
+                    && identity(directory).is_some_and(|own| identity(other_directory) == Some(own))
+            },
+        )
+    }
+
     /// See [`Root::path_exists`].
     pub fn path_exists(&self, path: &[u8]) -> Result<bool, HostCallError> {
         self.root.path_exists(path)

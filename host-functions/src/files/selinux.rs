@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use host_access::NodePath;
 use host_base::error::HostCallError;
 use host_base::files::selinux;
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::Stat;
 
 use crate::context::HostContext;
+use crate::log::Level;
 
 impl HostContext {
     /// Makes a change, and labels the objects that it has added at the paths from `list`, also if the change fails.
@@ -47,10 +49,20 @@ impl HostContext {
         let objects = [host_access::join(&top, b"lost+found"), top]
             .into_iter()
             .filter_map(|path| self.handle_at(&path));
-        selinux::label_new(&Vec::from_iter(
-            objects
-                .filter(|(handle, _)| selinux::is_unlabeled(handle.as_fd()) && is_writable(handle)),
-        ))
+        selinux::label_new(&Vec::from_iter(objects.filter(|(handle, _)| {
+            selinux::type_of(handle.as_fd()).is_some_and(|found| found == "unlabeled_t")
+                && is_writable(handle)
+        })))
+    }
+
+    /// Warns if sshd may not read a file with keys. The policy knows only the usual places for homes.
+    pub(super) fn warn_of_unreadable_keys(&mut self, path: &NodePath, file: &OwnedFd) {
+        if path.as_bytes().ends_with(b"/.ssh/authorized_keys")
+            && let Some(found) = selinux::type_of(file.as_fd())
+            && !found.contains("ssh")
+        {
+            self.log.add(Level::Warning, &format!("sshd cannot read keys with the SELinux type `{found}`; declare a `selinux_fcontext` with `ssh_home_t` for the directory of `{path}`"));
+        }
     }
 
     /// Returns `None` if nothing is at the real `path`, or if a link leads there by now.

@@ -43,7 +43,11 @@ impl kernel::Host for HostContext {
         self.authorize(&request)?;
         self.check_mount_paths(&request, &path, &source)?;
         self.require_running_kernel()?;
-        Ok(mounts::find(&path, &source).map(|(mount, is_from_source)| kernel::Mount {
+        let found = mounts::find(&path, &source);
+        if matches!(found, Some((_, false))) && mounts::is_missing_device(&source) {
+            return Err(HostCallError::NotFound);
+        }
+        Ok(found.map(|(mount, is_from_source)| kernel::Mount {
             filesystem: mount.kind,
             options: mount.options,
             is_from_source,

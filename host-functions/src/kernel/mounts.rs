@@ -128,6 +128,13 @@ fn tagged_device(source: &str) -> Option<PathBuf> {
     Some(Path::new(directory).join(value.trim_matches('"')))
 }
 
+/// Returns true if `source` names a device that the node does not have.
+pub(super) fn is_missing_device(source: &str) -> bool {
+    let device =
+        tagged_device(source).or_else(|| source.starts_with("/dev/").then(|| source.into()));
+    device.is_some_and(|device| canonical_path(&device).is_none())
+}
+
 fn is_source(declared: &str, mount: &Mount, path: &Path) -> bool {
     let Some(device) =
         tagged_device(declared).or_else(|| declared.starts_with('/').then(|| declared.into()))

@@ -527,6 +527,7 @@ fn keep_indivisible_files(log: &Log, steps: &mut [UndoStep]) {
 
 /// Keeps each directory and tmpfs that would go although it holds something that stays.
 fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [UndoStep]) {
+    let mut unmounted = Vec::new();
     let mut leaving: Vec<(&[u8], bool, &mut UndoStep)> = Vec::new();
     for step in steps.iter_mut().filter(|step| step.is_change()) {
         let LogPosition::Object(index) = step.source else { continue };
@@ -542,6 +543,9 @@ fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Undo
             {
                 leaving.push((path.as_bytes(), false, step));
             }
+            ObjectName::Mount(path) if step.effect == StepEffect::Delete => {
+                unmounted.push(path.as_bytes())
+            }
             _ => {}
         }
     }
@@ -551,7 +555,9 @@ fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Undo
     for (path, is_path, step) in leaving {
         let mut entries =
             context.entry_names(path).unwrap_or_default().into_iter().map(|name| join(path, &name));
-        match entries.find(|entry| !removed.contains(entry.as_slice())) {
+        match entries
+            .find(|entry| !removed.contains(entry.as_slice()) && !unmounted.contains(&path))
+        {
             Some(entry) => {
                 step.effect = StepEffect::Keep(format!(
                     "it holds `{}`",

@@ -22,7 +22,7 @@ enum UndoStage {
     UndoCommands,
     /// systemd needs the file of a unit to stop and disable it.
     StopServices,
-    /// Directories that the run has removed, outermost first.
+    /// Directories that the run has removed, outermost first, and the table from which each mount returns.
     Directories,
     Objects,
     /// A second time, now that their groups are back.
@@ -79,6 +79,11 @@ impl Undo {
                 }
                 ChangedObject { before, .. }
                     if before.path_kind() == Some(&PathKind::Directory) =>
+                {
+                    stage == UndoStage::Directories
+                }
+                ChangedObject { name: ObjectName::Path(TextOrBytes(path)), .. }
+                    if path == b"/etc/fstab" =>
                 {
                     stage == UndoStage::Directories
                 }

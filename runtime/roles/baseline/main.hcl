@@ -124,7 +124,8 @@ resource "file" "chrony" {
 }
 
 resource "service" "chrony" {
-  name = "chrony"
+  for_each = length(var.time_servers) > 0 ? ["servers"] : []
+  name     = "chrony"
   meta {
     subscribe = [file.chrony]
     control { if = local.has_chrony }

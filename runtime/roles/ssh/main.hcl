@@ -54,13 +54,6 @@ variable "extra_config" {
 }
 
 locals {
-  has_socket_generator = try({
-    "debian-12"    = false
-    "debian-13"    = false
-    "ubuntu-24.04" = true
-    "ubuntu-26.04" = true
-  }["${facts.os.id}-${facts.os.version_id}"], true)
-
   path       = "/etc/ssh/sshd_config.d/00-role.conf"
   own_value  = var.root_login == null ? query.root_login["own"].text : ""
   root_login = coalesce(var.root_login, contains(["no", "forced-commands-only"], local.own_value) ? local.own_value : "prohibit-password")
@@ -116,23 +109,15 @@ resource "firewall_rule" "ssh" {
   from    = var.from
 }
 
-# systemd holds the port, and learns it from `sshd_config` only at a reload. A socket that is off stays off.
-resource "exec" "socket" {
-  shell        = "! systemctl --quiet is-active ssh.socket || { systemctl daemon-reload && systemctl restart ssh.socket; }"
-  refresh_only = true
-  meta {
-    subscribe = [file.config]
-    control { if = local.has_socket_generator }
-  }
-}
-
 resource "service" "ssh" {
   name    = "ssh"
   ensure  = "running"
   enabled = true
   meta {
-    require   = [exec.socket]
     subscribe = [file.config]
+    health {
+      command = ["/bin/sh", "-c", "! systemctl -q is-active ssh.socket || ! grep -sHE '^ListenStream=.' /etc/systemd/system/ssh.socket.d/*.conf | grep -v '[=:]${var.port} *$' | sed 's/$/ opens another port: delete that line/' | grep ."]
+    }
     health {
       command = ["/bin/sh", "-c", "ss -Hltnp sport = :${var.port} | grep sshd"]
       tries   = 5

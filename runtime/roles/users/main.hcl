@@ -78,6 +78,10 @@ resource "user" "person" {
     # Otherwise a person would lose the group `sudo` before the new rule is there.
     require = [file.sudo]
     removed = "delete"
+    precondition {
+      condition     = each.key != "admin" || each.value.sudo ? true : facts.os.id != "ubuntu" || user_exists(each.key)
+      error_message = "a new account `admin` joins Ubuntu's group `admin`, which may use sudo; choose another name, or set `sudo = true`"
+    }
   }
 }
 

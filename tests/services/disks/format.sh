@@ -1,5 +1,5 @@
 apt-get install -qq cryptsetup-bin lvm2 fdisk
-declare_filesystem() { printf 'manifest { removed = "delete" }\nresource "filesystem" "a" {\ndevice = "%s"\nfstype = "%s"\n%s\n}\n' "$@" > site.hcl; }
+declare_filesystem() { printf 'manifest {\nname = "site"\nremoved = "delete"\n}\nresource "filesystem" "a" {\ndevice = "%s"\nfstype = "%s"\n%s\n}\n' "$@" > site.hcl; }
 clear() { blkdiscard --force --quiet /dev/blank; }
 bytes() { cksum < /dev/blank; }
 
@@ -37,7 +37,14 @@ test "$(bytes)" = "$blank"
 printf 'resource "mount" "a" {\npath = "/srv/data"\ndevice = "/dev/blank"\nfstype = "xfs"\n}\n' >> site.hcl
 exits 2 apply; exits 0 apply; echo kept > /srv/data/file
 runtime undo --yes || test $? = 3
+not test -e /srv/data; printf 'resource "file" "a" {\npath = "/srv/data/declared"\ncontent = "a"\n}\n' >> site.hcl
 exits 2 apply --again; grep kept /srv/data/file
+
+# A wrong device leaves the volume mounted. With another mount point, the volume keeps its declared file, and the undo moves it back.
+cp site.hcl good; sed -i '/"mount"/,$ s|device = .*|device = "/dev/typo"\noptions = ["nofail"]|' site.hcl
+not runtime apply; grep kept /srv/data/file; umount /srv/data; not runtime apply; not grep typo /etc/fstab; mount /srv/data
+sed s,/srv/data,/srv/moved, good > site.hcl; exits 2 apply; grep a /srv/moved/declared; exits 0 plan
+runtime undo --yes; grep a /srv/data/declared
 declare_filesystem /dev/data ext4 'label = "precious"'; runtime apply --allow-removals
-echo 'manifest { removed = "delete" }' > site.hcl; runtime apply --allow-removals
+sed -i 4q site.hcl; runtime apply --allow-removals
 mount /dev/blank /mnt; grep kept /mnt/file; debugfs -R 'cat file' /dev/data | grep irreplaceable

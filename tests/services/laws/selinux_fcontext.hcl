@@ -3,6 +3,9 @@ reset      = "rm -r /var/lib/selinux /etc/selinux; cp -a /root/store /var/lib/se
 read       = "matchpathcon /srv/a/file /srv/b.c/file"
 bystanders = "matchpathcon -m dir /srv/a/foreign"
 
+# `semanage` builds the policy anew for each change.
+kept = ["/etc/selinux"]
+
 step "directory" {
   resource "selinux_fcontext" "a" {
     path   = "/srv/a"

@@ -3,6 +3,9 @@ reset      = "rm -r /var/lib/selinux /etc/selinux; cp -a /root/store /var/lib/se
 read       = "grep ^portcon /var/lib/selinux/default/active/ports.local | sort"
 bystanders = "grep 2222 /var/lib/selinux/default/active/ports.local"
 
+# `semanage` builds the policy anew for each change.
+kept = ["/etc/selinux"]
+
 step "port" {
   resource "selinux_port" "a" {
     port   = "8089-8090"

@@ -37,7 +37,7 @@ resource "certificate" "shop" {
 
 role "nginx" {
   for_each = var.web == "nginx" ? ["shop"] : []
-  sites    = { "shop.test" = { root = "/srv/shop", certificate = certificate.shop.path, key = "/etc/ssl/private/shop.key" } }
+  sites    = { "shop.test" = { root = "/srv/shop", certificate = "/etc/ssl/shop.pem", key = "/etc/ssl/private/shop.key" } }
   meta { require = [certificate.shop] }
 }
 

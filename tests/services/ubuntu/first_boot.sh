@@ -8,3 +8,5 @@ exits 0 apply; chronyc -n selectdata | grep '10.0.0.1 .* -PT-'
 echo 'resource "host" "names" { entries = { "10.0.0.9" = ["db"] } }' > names.hcl; exits 2 apply names.hcl; grep 'cloud-init writes' output
 
 ufw allow 22; ufw --force enable; echo 'role "firewall" {}' > wall.hcl; exits 1 apply wall.hcl; grep 'provider = "ufw"' output
+
+echo 'role "users" { people = { admin = { keys = [] } } }' > people.hcl; runtime apply people.hcl 2>&1 | grep 'choose another name'; not id admin

@@ -1,14 +1,10 @@
 reach_port 22
 
-# A restart of the service leaves the socket on the old port. A login there must not confirm the run.
+# Without a restart, the socket stays on the old port. A login there must not confirm the run.
 cat > site.hcl << 'END'
 resource "file" "port" {
   path    = "/etc/ssh/sshd_config.d/port.conf"
   content = "Port 2200\n"
-}
-resource "service" "ssh" {
-  name = "ssh"
-  meta { subscribe = [file.port] }
 }
 END
 exits 1 apply --on web --confirm 8s; grep 'rolled it back' output; not test -e /etc/ssh/sshd_config.d/port.conf
@@ -23,3 +19,8 @@ exits 2 apply --on web --allow-removals; grep 'confirmed by a login on port 2222
 test -z "$(ss -Hltn sport = :22)"; systemctl is-active ssh.socket
 login -p 2222 nobody@10.0.0.2 2>&1 | grep 'denied (publickey)\.'
 reach_port 2222; exits 0 plan --on web
+
+rm hosts.hcl; drop_in=/etc/systemd/system/ssh.socket.d/old.conf
+printf '[Socket]\nListenStream=7005\n' | install -Dm 644 /dev/stdin $drop_in; exits 1 apply; grep 'old.conf.* opens another port' output; rm $drop_in
+printf 'role "ssh" { port = 2223 }\nrole "firewall" { ssh_port = null }\n' | settle; is_open 2223
+remove; login ubuntu@10.0.0.2 true

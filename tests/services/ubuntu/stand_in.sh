@@ -11,7 +11,7 @@ END
 systemctl disable --now ssh; systemctl enable --now ssh.socket
 
 # A cloud image, after its first boot.
-groupadd -f admin; echo '%admin ALL=(ALL) ALL' >> /etc/sudoers; useradd -m -s /bin/bash -G adm,sudo ubuntu
+groupadd -f admin; sed -i '/^%sudo/i %admin ALL=(ALL) ALL' /etc/sudoers; useradd -m -s /bin/bash -G adm,sudo ubuntu
 echo 'ubuntu ALL=(ALL) NOPASSWD:ALL' | install -m 440 /dev/stdin /etc/sudoers.d/90-cloud-init-users
 echo 'PasswordAuthentication yes' | install -m 600 /dev/stdin /etc/ssh/sshd_config.d/50-cloud-init.conf
 echo 'PasswordAuthentication no' > /etc/ssh/sshd_config.d/60-cloudimg-settings.conf

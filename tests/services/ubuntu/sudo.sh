@@ -1,4 +1,4 @@
-reach_port 22; echo ubuntu:correct-horse | chpasswd; rm /etc/sudoers.d/90-cloud-init-users
+reach_port 22; echo ubuntu:correct-horse | chpasswd; rm -f /etc/sudoers.d/90-cloud-init-users
 echo "role \"users\" { people = { ada = { keys = [\"$(cat /root/key.pub)\"], sudo = true }, bob = { keys = [] } } }" > site.hcl
 # `script` is the terminal that asks.
 with_password() { echo "$1" | script --quiet --return --command 'runtime apply --on web --yes --ask-sudo-password' output; }

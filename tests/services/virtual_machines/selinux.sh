@@ -5,8 +5,8 @@ power_on 1024 'security=selinux enforcing=1'; test "$(vm getenforce)" = Enforcin
 install -D /bin/true app/bin/new; cp /bin/true app/bin/old; tar -czf app.tar.gz app; cp /root/key.pub ada.pub; cp /root/virtual_machines/selinux.hcl site.hcl
 exits 4 plan --on vm; grep 'setsebool -P allow_execmem on' output; vm setsebool -P allow_execmem on
 
-# Only the files with a label from `chcon` differ from the policy, before the run and after it.
-wrong_labels() { vm 'restorecon -Rnv /etc /home /opt /srv /usr/local /var/www /swapfile -i' | sort; }
+# Only the files with a label from `chcon` differ from the policy, before the run and after it. `mkswap` sets the label of its file.
+wrong_labels() { vm 'restorecon -Rnv /etc /home /opt /srv /usr/local /var/www /swapfile -i' | grep -v 'as customized.*swapfile_t' | sort; }
 vm chcon -t var_log_t /etc/replaced /etc/edited /opt/app/bin/old; wrong_labels > before; test "$(grep -c var_log_t before)" = 3
 exits 2 apply --on vm --confirm 10m
 test "$($RUNTIME_SSH ada@vm whoami)" = ada; wrong_labels | diff before -

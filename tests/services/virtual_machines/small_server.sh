@@ -11,6 +11,7 @@ vm 'ip netns add outside; ip link add eth0 up type veth peer name eth0 netns out
 cp /root/key.pub ada.pub; vm cat /var/vault/host.pub > vault.pub; vm cat /root/root.pem > /root/root.pem
 printf 'backup_password = "correct-horse"\nalert_url = "http://a.test"\nbackup_key = <<END\n%s\nEND\n' "$(vm cat /var/vault/client)" > secrets.hcl
 sed 's/registry.example.org/localhost:5000/; s/shop.example.org/shop.test/; s|email = .*|acme_server = "https://acme.test:14000/dir"|' /root/server/site.hcl > site.hcl
+sed -Ei 's/^(role "[a-z]+") \{(.*)\}$/\1 {\n\2\n}/; s/^role "[a-z]+" \{/&\nmeta { timeout = "30m" }/' site.hcl
 exits 2 apply --on vm --var-file secrets.hcl --confirm 10m
 vm '! dmesg | grep -i "out of memory"'
 

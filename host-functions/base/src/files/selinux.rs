@@ -109,11 +109,10 @@ pub fn label_new(objects: &[(OwnedFd, Stat)]) -> Result<(), HostCallError> {
     Ok(())
 }
 
-/// Returns true for an object that has never got a label, such as the top of a new file system.
-pub fn is_unlabeled(handle: BorrowedFd<'_>) -> bool {
-    read(handle).is_ok_and(|label| {
-        label.split(|byte| matches!(byte, b':' | 0)).nth(2) == Some(b"unlabeled_t")
-    })
+/// Returns the type in the label of an object, such as `etc_t`. `None` without SELinux.
+pub fn type_of(handle: BorrowedFd<'_>) -> Option<String> {
+    let label = is_enabled().then(|| read(handle))?.ok()?;
+    String::from_utf8_lossy(&label).split([':', '\0']).nth(2).map(str::to_owned)
 }
 
 fn class(stat: &Stat) -> &'static str {

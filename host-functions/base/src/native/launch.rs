@@ -59,7 +59,7 @@ pub(super) fn launch(
     let (stderr, stderr_end) = pipe()?;
     let (failures, failures_end) = pipe()?;
     let (status, status_end) = pipe()?;
-    let stdin = in_memory_file(&spec.stdin)
+    let stdin = standard_input(&spec.stdin)
         .map_err(|error| HelperError::other("storing the program's input", error))?;
     let ends = ChildPipes {
         stdin,
@@ -114,6 +114,20 @@ fn fork_and_run(child: impl FnOnce()) -> Result<Pid, HelperError> {
             unsafe { libc::_exit(127) }
         }
     }
+}
+
+/// Returns a descriptor from which a program reads these bytes.
+fn standard_input(bytes: &[u8]) -> io::Result<File> {
+    if !crate::files::selinux::is_enabled() {
+        return in_memory_file(bytes);
+    }
+    // SELinux silently takes a file in memory away from a confined program, but leaves it a pipe.
+    let (reader, writer) = pipe_with(PipeFlags::CLOEXEC)?;
+    rustix::pipe::fcntl_setpipe_size(&writer, bytes.len())?;
+    // A program of another user may open `/dev/stdin`.
+    rustix::fs::fchmod(&reader, Mode::from_raw_mode(0o444))?;
+    File::from(writer).write_all(bytes)?;
+    Ok(reader.into())
 }
 
 /// Returns an in-memory file with these bytes, positioned at its start.

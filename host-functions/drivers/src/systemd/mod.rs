@@ -227,6 +227,13 @@ impl Systemd {
         deadline: Instant,
     ) -> Result<String, SystemdError> {
         self.require_init()?;
+        let starts = matches!(job, SystemdJob::Start | SystemdJob::Restart);
+        // The service requires its socket, so it has been restarted too.
+        let job = if starts && self.renew_generated_socket(name, deadline)? {
+            SystemdJob::Start
+        } else {
+            job
+        };
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
             // systemd would delay the start until the automatic restart.
@@ -235,6 +242,30 @@ impl Systemd {
             let job = if waits { SystemdJob::Restart } else { job };
             manager.run_job(job.method(), &name, deadline).await
         })
+    }
+
+    /// Restarts the socket of a service, if a generator takes its addresses from the configuration of that service. Ubuntu
+    /// has one for sshd, whose new port would otherwise take effect only at the next boot. Returns true after such a restart.
+    fn renew_generated_socket(
+        &self,
+        service: &UnitName,
+        deadline: Instant,
+    ) -> Result<bool, SystemdError> {
+        const GENERATOR: &str = "/usr/lib/systemd/system-generators/sshd-socket-generator";
+        if !matches!(service.as_str(), "ssh.service" | "sshd.service")
+            || rustix::fs::stat(GENERATOR).is_err()
+        {
+            return Ok(false);
+        }
+        let socket = UnitName::parse("ssh.socket").expect("it is a valid name");
+        if self.unit(&socket, deadline)?.active_state == "inactive" {
+            return Ok(false);
+        }
+        self.daemon_reload(deadline)?;
+        // At the limit of starts, nothing would listen any more.
+        self.reset_failed(&socket, deadline)?;
+        self.reset_failed(service, deadline)?;
+        Ok(self.run_job(SystemdJob::Restart, &socket, deadline)? == "done")
     }
 
     /// Clears the failed state of a unit, and its count of recent starts.

@@ -59,7 +59,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn is_bind(&self) -> bool {
+    pub fn is_bind(&self) -> bool {
         self.options.iter().any(|option| matches!(option.as_str(), "bind" | "rbind"))
     }
 

@@ -22,7 +22,7 @@ runtime_sdk::export_resource_type!(Mount);
 /// Attributes of a declaration. Each is read only on demand.
 #[derive(runtime_sdk::Attributes)]
 pub struct Attributes {
-    /// Absolute path of the mount point. The directory is created if it does not exist.
+    /// Absolute path of the mount point. The directory is created if it does not exist, but not the directory above it.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
     /// Source of the file system, as in `/etc/fstab`: a device, `UUID=…`, `LABEL=…`, a directory,
@@ -140,7 +140,20 @@ impl Definition for Mount {
             .filter(|peer| peer.claims.iter().any(is_source));
         let formatted = formatted
             .map(|peer| Edge::after(id, &peer.id, "a file system is created before it is mounted"));
-        Ok(above.chain(within).chain(formatted).collect())
+        let source = desired
+            .entry
+            .iter()
+            .filter(|entry| entry.is_bind() && entry.device.starts_with('/'))
+            .map(|entry| entry.device.trim_end_matches('/'));
+        let sources = source.flat_map(|source| catalog.above(format!("{source}/entry")));
+        let sources = sources.filter(|peer| {
+            peer.id != *id
+                && !changes(peer, &is_within)
+                && ["file", "mount"].contains(&peer.id.type_name.as_str())
+        });
+        let sources =
+            sources.map(|peer| Edge::after(id, &peer.id, "a bind mount needs its source"));
+        Ok(above.chain(within).chain(formatted).chain(sources).collect())
     }
 }
 
@@ -164,6 +177,9 @@ pub struct State {
     /// True if the directory contains files that a mount would hide.
     #[serde(skip)]
     has_files: bool,
+    /// True if another file system is mounted, and the declared device does not exist.
+    #[serde(skip)]
+    lacks_device: bool,
     /// True in another root than `/`, where nothing is mounted.
     #[serde(skip)]
     is_offline: bool,
@@ -213,6 +229,17 @@ impl MountStep {
     }
 }
 
+fn make_mount_point(path: &str, progress: &mut Progress) -> NodeResult<()> {
+    let (directory, None) = progress.open(path)? else { return Ok(()) };
+    match directory.make_directory(UNCHANGED) {
+        Err(HostError::NotFound) => Err(progress.failed(
+            Diagnostic::at("path", format!("the directory above `{path}` does not exist"))
+                .hint("declare it as a `file` with `ensure = \"directory\"`"),
+        )),
+        made => progress.whole(&format!("create `{path}`"), made),
+    }
+}
+
 fn fstab_file() -> TextFile<'static> {
     TextFile { path: FSTAB_PATH, create: true, validate: None }
 }
@@ -234,8 +261,10 @@ impl StateType for Mount {
             }
         }
         let is_followed = desired.entry.is_some() || desired.live;
+        let mounted = if is_followed { kernel::read_mount(path, device) } else { Ok(None) };
+        let lacks_device = matches!(mounted, Err(HostError::NotFound));
         let (is_offline, mounted) =
-            match if is_followed { kernel::read_mount(path, device) } else { Ok(None) } {
+            match if lacks_device { kernel::read_mount(path, "") } else { mounted } {
                 Err(HostError::Unsupported(_)) => (true, None),
                 mounted => (false, mounted.before_change("read the mount point")?),
             };
@@ -289,6 +318,7 @@ impl StateType for Mount {
             had_entry,
             mounted,
             has_files,
+            lacks_device,
             is_offline,
             overridden,
         })
@@ -336,6 +366,11 @@ impl StateType for Mount {
         {
             return Some("the root file system comes from another `device`; a wrong one would stop the next boot".to_owned());
         }
+        if state.lacks_device && MountStep::needed(desired, state) == Some(MountStep::Replace) {
+            return Some(
+                "`device` does not exist, so the present file system stays mounted".to_owned(),
+            );
+        }
         let is_hidden = !state.is_offline && state.has_files;
         is_hidden
             .then(|| {
@@ -377,9 +412,19 @@ impl StateType for Mount {
             match step {
                 Some(MountStep::Mount | MountStep::Replace) => {
                     if !desired::is_kernel_mount_point(path) {
-                        owned_files::make_directory(path, UNCHANGED, &mut progress)?;
+                        make_mount_point(path, &mut progress)?;
                     }
                     progress.run("mount the file system", &entry.mount(path))?;
+                    // With `nofail`, `mount` succeeds without its device.
+                    if progress
+                        .harmless("read the mount point", kernel::read_mount(path.as_bytes(), ""))?
+                        .is_none()
+                    {
+                        return Err(progress.failed(Diagnostic::at(
+                            "device",
+                            "nothing was mounted; does the device exist?",
+                        )));
+                    }
                 }
                 Some(MountStep::Remount(_)) => {
                     progress.run("change the options of the file system", &entry.remount(path))?
@@ -449,6 +494,7 @@ mod tests {
                 had_entry: true,
                 mounted,
                 has_files: false,
+                lacks_device: false,
                 is_offline: false,
                 overridden: None,
             };

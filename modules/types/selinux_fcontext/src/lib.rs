@@ -8,6 +8,8 @@ use selinux_store::{CONFIGURATION, IMPORT, STORES};
 const RELABEL: Tool =
     Tool::new(&["/usr/sbin/restorecon", "-Ri", "--", "*"]).unconfined().only_runs();
 
+const REAL_PATH: Tool = Tool::new(&["/usr/bin/realpath", "-m", "--", "*"]).only_queries();
+
 /// End of a pattern for a path and all beneath it.
 const BENEATH: &str = "(/.*)?";
 
@@ -66,8 +68,14 @@ impl FileContext {
 }
 
 impl Simple for FileContext {
-    const NEEDS: &[Need] =
-        &[Need::read(CONFIGURATION), Need::read(STORES), IMPORT.need(), RELABEL.need(), Need::UNDO];
+    const NEEDS: &[Need] = &[
+        Need::read(CONFIGURATION),
+        Need::read(STORES),
+        IMPORT.need(),
+        RELABEL.need(),
+        REAL_PATH.need(),
+        Need::UNDO,
+    ];
     const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30 * 60);
     const MAY_END_LOGIN: bool = true;
 
@@ -99,6 +107,12 @@ impl Simple for FileContext {
     }
 
     fn set(&self, found: Option<&Self>) -> Result<()> {
+        let real = REAL_PATH.with([&self.path]).query()?;
+        require(
+            real == self.path,
+            "path",
+            &format!("leads through a link, and SELinux goes by the real path: write `{real}`"),
+        )?;
         let deeper = self.move_deeper_rules()?;
         match found {
             Some(found) => {

@@ -69,13 +69,7 @@ pub fn attach_code(arguments: &[OsString], builtins: Builtins) -> Option<ExitCod
 fn attach(output: &Path, builtins: &[Builtin]) -> io::Result<()> {
     let mut file = File::create(output)?;
     let mut offset = io::copy(&mut File::open(OWN_EXECUTABLE)?, &mut file)?;
-    // With an explicit target, wasmtime uses no feature that this processor has and others lack.
-    let mut configuration = configuration();
-    let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
-    let engine = configuration
-        .target(&target)
-        .and_then(|configuration| Engine::new(configuration))
-        .map_err(io::Error::other)?;
+    let engine = Engine::new(&configuration()).map_err(io::Error::other)?;
     let mut index = Vec::new();
     let mut dictionary: Option<Vec<u8>> = None;
     for builtin in builtins {

@@ -23,5 +23,11 @@ pub(super) fn configuration() -> wasmtime::Config {
         // Only for debuggers, but Windows requires it. In a static program, its registration takes
         // quadratic time.
         .native_unwind_info(cfg!(windows));
+    // With an explicit target, wasmtime uses no feature that this processor has and others lack. So the attached code
+    // runs everywhere, and a cache stays valid if its virtual machine moves.
+    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    config
+        .target(&format!("{}-unknown-linux-gnu", std::env::consts::ARCH))
+        .expect("it is a valid target");
     config
 }

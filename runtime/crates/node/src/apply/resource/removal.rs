@@ -17,7 +17,7 @@ use runtime_state::journal::Removal;
 
 use super::ResourceTurn;
 use super::identity::other_object_reason;
-use crate::removals::decide::{Departure, Fate, REMOVE_BY_HAND, decide};
+use crate::removals::decide::{Departure, Fate, Heir, REMOVE_BY_HAND, decide};
 use crate::removals::{commands, is_nested, may_share_objects, stuck_report};
 use crate::resolve::is_configuration_slot;
 
@@ -112,6 +112,7 @@ impl ResourceTurn<'_> {
             // The first decision has found that the object should go.
             is_created: true,
             gives_access: self.recorded().is_some_and(|recorded| recorded.removal.access.is_some()),
+            heir: self.heir_under_other_path().map(Heir::Possible),
             data: self.foreign_entry().map(|entry| format!("it holds `{}`", Key(entry))),
             dependent: self.declared_dependent().or_else(|| self.row.needed_by_stuck.clone()),
             obstacle: self.lacks_secret().then(|| LOST_SECRET.to_owned()),
@@ -136,6 +137,24 @@ impl ResourceTurn<'_> {
             format!("no longer declared, left in place because {why}"),
         );
         self.report.is_left_in_place = true;
+    }
+
+    /// Returns a resource that declares the object of this deletion under another path. This run may have moved their mount.
+    fn heir_under_other_path(&self) -> Option<ResourceId> {
+        let is_same = |old: &Claim, new: &Claim| {
+            old.domain == PATH
+                && new.domain == PATH
+                && old.key != new.key
+                && old.qualifier == new.qualifier
+                && self.run.node.is_same_entry(&old.key.0, &new.key.0)
+        };
+        self.resolved.claims().next()?;
+        // If a resource has only some of the claims, such as one of two keys, the rest must still go.
+        let mut others = self.resolved.other_resources();
+        let heir = others.find(|other| {
+            self.resolved.claims().all(|old| other.all_claims().any(|new| is_same(old, new)))
+        })?;
+        Some(heir.id.clone())
     }
 
     /// Returns a declared resource that needs the object of this deletion.
