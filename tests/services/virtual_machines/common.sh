@@ -12,7 +12,7 @@ copy_root() {
     mkdir /run/vm; mount -t tmpfs -o size=8G none /run/vm
     install -D /root/key.pub /root/.ssh/authorized_keys; echo '/dev/vda / ext4 defaults 0 1' > /etc/fstab; echo vm > /etc/hostname
     printf '[Match]\nName=en*\n[Network]\nAddress=10.0.2.15/24\nGateway=10.0.2.2\n' > /etc/systemd/network/vm.network
-    systemctl enable systemd-networkd; systemctl mask apt-daily.service apt-daily-upgrade.service serial-getty@ttyS0.service
+    systemctl enable systemd-networkd; systemctl mask apt-daily.timer apt-daily-upgrade.timer user@.service serial-getty@ttyS0.service
     cp -ax / /run/vm/root; cp /run/machine/bin/runtime /run/vm/root/usr/local/bin; rm -f /run/vm/root/.autorelabel
 }
 
@@ -27,7 +27,7 @@ await_boot() {
 # Starts the virtual machine with this many MiB, and these options for its kernel.
 power_on() {
     if [ ! -e /run/vm/a ]; then mkfs.ext4 -qd /run/vm/root /run/vm/a 4G; rm -r /run/vm/root; truncate -s 400M /run/vm/b /run/vm/c; fi
-    qemu-system-x86_64 -accel tcg -cpu max -smp 1 -m "$1" -nodefaults -display none -daemonize -pidfile /run/vm/pid -serial file:/run/vm/console \
+    qemu-system-x86_64 -accel tcg -cpu Nehalem -smp 1 -m "$1" -nodefaults -display none -daemonize -pidfile /run/vm/pid -serial file:/run/vm/console \
         -kernel /vmlinuz -initrd /initrd.img -append "root=/dev/vda ro console=ttyS0 quiet mitigations=off $2" -device virtio-rng-pci \
         $(printf -- '-drive file=/run/vm/%s,format=raw,if=virtio ' a b c) -nic user,model=virtio-net-pci,restrict=on,hostfwd=::2200-:22,hostfwd=::443-:443
     await_boot; vm 'test "$(stat -fc %T /sys/fs/cgroup)" = cgroup2fs'

@@ -13,8 +13,16 @@ test "$($RUNTIME_SSH ada@vm whoami)" = ada; wrong_labels | diff before -
 vm 'getsebool httpd_can_sendmail | grep on$; ls -Z /srv/site/index.html | grep httpd_sys_content_t'
 
 # A lock-out, a new label, and a power cut. The boot must roll the run back.
-printf 'resource "file" "a" {\npath = "/etc/ssh/sshd_config.d/a.conf"\ncontent = "AllowUsers nobody\\n"\n}\n' |
-    vm 'cat > lock.hcl; runtime apply lock.hcl --confirm 1h; chcon -u user_u /etc/ssh/sshd_config.d/a.conf; sync'
+vm 'cat > lock.hcl; runtime apply lock.hcl --confirm 1h; chcon -u user_u /etc/ssh/sshd_config.d/a.conf; sync' << 'END'
+resource "file" "a" {
+  path    = "/etc/ssh/sshd_config.d/a.conf"
+  content = "AllowUsers nobody\n"
+}
+resource "service" "ssh" {
+  name = "ssh"
+  meta { subscribe = [file.a] }
+}
+END
 cut_power; power_on 1024 'security=selinux enforcing=1'
 vm 'test ! -e /etc/ssh/sshd_config.d/a.conf'
 exits 0 plan --on vm
