@@ -84,7 +84,18 @@ impl wit::Host for HostContext {
     }
 
     fn stop(&mut self, name: String) -> Result<JobResult, HostCallError> {
-        self.run_unit_job(requests::stop, SystemdJob::Stop, &name)
+        let result = self.run_unit_job(requests::stop, SystemdJob::Stop, &name)?;
+        if let Some(stem) = name.strip_suffix(".service")
+            && let Ok(socket) = UnitName::parse(&format!("{stem}.socket"))
+            && self
+                .node()
+                .systemd()
+                .unit(&socket, self.deadline())
+                .is_ok_and(|unit| unit.active_state == "active")
+        {
+            self.log.add(Level::Warning, &format!("`{socket}` still listens, and starts the service for the next client; stop and disable it too, with a second `service`"));
+        }
+        Ok(result)
     }
 
     fn restart(&mut self, name: String) -> Result<JobResult, HostCallError> {

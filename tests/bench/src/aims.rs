@@ -36,8 +36,8 @@ const AIMS: [Aim; 12] = [
     aim("40 hosts, nothing to do", ("hosts", "apply --on", "`ssh HOST"), Metric::Ratio, 1.5),
     aim("10,000 files, nothing to do", ("files-10k", "nothing to do", "stat"), Metric::Ratio, 7.0),
     aim("the same, beside a `tree`", ("files-10k", BESIDE_EXTRAS, "stat"), Metric::Ratio, 7.0),
-    aim("after one edit", ("files-10k", "after one edit", "stat"), Metric::Ratio, 10.0),
-    aim("after one drift", ("files-10k", "after one drift", "stat"), Metric::Ratio, 10.0),
+    aim("after one edit", ("files-10k", "after one edit", "stat"), Metric::Ratio, 7.0),
+    aim("after one drift", ("files-10k", "after one drift", "stat"), Metric::Ratio, 7.0),
     aim("memory after one edit", ("files-10k", "after one edit", "stat"), Metric::PeakMib, 100.0),
     aim(
         "1,000 mixed resources, nothing to do",
@@ -128,7 +128,7 @@ mod tests {
             rows,
             [
                 "10,000 files, nothing to do | 7.0 × native | 8.5 × native | no",
-                "after one edit | 10.0 × native | 8.5 × native | yes",
+                "after one edit | 7.0 × native | 8.5 × native | no",
                 "memory after one edit | 100 MiB | 1 MiB | yes"
             ]
         );

@@ -48,3 +48,8 @@ runtime undo --yes; grep a /srv/data/declared
 declare_filesystem /dev/data ext4 'label = "precious"'; runtime apply --allow-removals
 sed -i 4q site.hcl; runtime apply --allow-removals
 mount /dev/blank /mnt; grep kept /mnt/file; debugfs -R 'cat file' /dev/data | grep irreplaceable
+
+# A swap file that does not fit gives the space back, also to the state on the same disk.
+mkdir /srv/small; mount /dev/data /srv/small
+swap() { printf 'resource "swap" "a" {\npath = "/srv/small/swap"\nsize = "%s"\nlive = false\n}\n' "$2" > swap.hcl; exits "$1" apply swap.hcl --state-dir /srv/small/state; }
+swap 2 16MiB; swap 1 1GiB; grep 'No space left' output; test "$(stat -c %s /srv/small/swap)" = $((16 << 20)); blkid -p /srv/small/swap | grep '"swap"'

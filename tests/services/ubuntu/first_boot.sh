@@ -10,3 +10,5 @@ echo 'resource "host" "names" { entries = { "10.0.0.9" = ["db"] } }' > names.hcl
 ufw allow 22; ufw --force enable; echo 'role "firewall" {}' > wall.hcl; exits 1 apply wall.hcl; grep 'provider = "ufw"' output
 
 echo 'role "users" { people = { admin = { keys = [] } } }' > people.hcl; runtime apply people.hcl 2>&1 | grep 'choose another name'; not id admin
+
+systemctl start ssh; printf 'resource "service" "a" {\nname = "ssh"\nensure = "stopped"\n}\n' > stop.hcl; exits 2 apply stop.hcl; grep '`ssh.socket` still listens' output

@@ -85,7 +85,7 @@ impl Simple for FileContext {
         require(
             is_plain,
             "path",
-            "must be a plain path such as `/srv/site`, which stands for `/srv/site(/.*)?`",
+            "must have no space and no pattern: `/srv/site` stands for `/srv/site(/.*)?`",
         )?;
         runtime_sdk::path::check(&self.path).map_err(|error| error.at("path"))?;
         selinux_store::check_name(&self.setype, "setype")

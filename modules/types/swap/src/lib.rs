@@ -21,6 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 const FSTAB_PATH: &str = "/etc/fstab";
 const SWAP_FILE_MODE: u32 = 0o600;
+const PRIVATE: FileAttributes =
+    FileAttributes { owner: Some(0), group: Some(0), mode: Some(SWAP_FILE_MODE) };
 
 /// Text at the end of the first page of a swap area.
 const SWAP_SIGNATURE: &[u8] = b"SWAPSPACE2";
@@ -244,6 +246,30 @@ impl State {
     }
 }
 
+/// Replaces whatever is at `path` with a formatted swap file.
+fn create(path: &str, commands: &Commands, progress: &mut Progress) -> NodeResult<()> {
+    let (object, _) = progress.open(path)?;
+    let staged = progress
+        .harmless("create the file", object.stage(&Content::Inline(Vec::new()), PRIVATE))?;
+    progress.whole("create the file", staged.commit())?;
+    progress.run("allocate the file", &commands.allocate)?;
+    progress.run("format the file", &commands.format).map(drop)
+}
+
+/// Brings the earlier swap file back. A size that does not fit has filled the disk by then.
+fn restore(desired: &Desired, earlier: &State, progress: &mut Progress) -> NodeResult<()> {
+    let path = &desired.path.0;
+    let (object, _) = progress.open(path)?;
+    progress.whole("remove the file", object.remove(false))?;
+    let (Some(size), true) = (earlier.size, earlier.is_formatted) else { return Ok(()) };
+    let commands = Commands::new(path, size);
+    create(path, &commands, progress)?;
+    if earlier.is_on {
+        progress.run("turn the swap file on", &commands.on)?;
+    }
+    Ok(())
+}
+
 impl StateType for Swap {
     type State = State;
 
@@ -358,20 +384,19 @@ impl StateType for Swap {
         let object = progress.harmless("open the file", Object::open(desired.path.0.as_bytes()))?;
         let exists =
             progress.harmless("look at the file", object.observe(Detail::empty()))?.is_some();
-        let private = FileAttributes { owner: Some(0), group: Some(0), mode: Some(SWAP_FILE_MODE) };
         if bytes.is_none() {
             write_table(&mut progress)?;
             exists.then(|| progress.whole("remove the file", object.remove(false))).transpose()?;
             return Ok(Outcome::changed());
         }
         if !is_right {
-            let staged = progress
-                .harmless("create the file", object.stage(&Content::Inline(Vec::new()), private))?;
-            progress.whole("create the file", staged.commit())?;
-            progress.run("allocate the file", &commands.allocate)?;
-            progress.run("format the file", &commands.format)?;
+            if let Err(error) = create(&desired.path.0, &commands, &mut progress) {
+                // If the earlier file cannot return either, the first error still says what to mend.
+                let _ = restore(desired, state, &mut progress);
+                return Err(error);
+            }
         } else if !state.is_private {
-            progress.stepwise("close the file to others", object.set_attributes(private))?;
+            progress.stepwise("close the file to others", object.set_attributes(PRIVATE))?;
         }
         if state.is_live && !(state.is_on && is_right) {
             progress.run("turn the swap file on", &commands.on)?;

@@ -25,9 +25,17 @@ pub(super) fn configuration() -> wasmtime::Config {
         .native_unwind_info(cfg!(windows));
     // With an explicit target, wasmtime uses no feature that this processor has and others lack. So the attached code
     // runs everywhere, and a cache stays valid if its virtual machine moves.
-    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
-    config
-        .target(&format!("{}-unknown-linux-gnu", std::env::consts::ARCH))
-        .expect("it is a valid target");
+    // wasmtime runs code only if the target is exactly that of this program.
+    #[cfg(all(
+        target_os = "linux",
+        target_vendor = "unknown",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    ))]
+    {
+        let library = if cfg!(target_env = "musl") { "musl" } else { "gnu" };
+        config
+            .target(&format!("{}-unknown-linux-{library}", std::env::consts::ARCH))
+            .expect("it is a valid target");
+    }
     config
 }
