@@ -360,7 +360,7 @@ default = true
     13:30: paths in `/proc`, `/sys` and `/dev` cannot be granted
     13:45: `**` in a path pattern must be a whole part, as in `/srv/**`
     14:15: `chown` must be true or false
-    16:3: unknown block `network` in `module` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `http`, `kernel`, `containers`, `user_units`, `facts`, `limits`, `digest`, `signer`)
+    16:3: unknown block `network` in `module` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `http`, `kernel`, `containers`, `user_units`, `disks`, `facts`, `limits`, `digest`, `signer`)
     17:21: expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`
     19:12: duplicate limit `memory`
     20:3: unknown attribute `digests` in `module` (did you mean `digest`?)
@@ -452,7 +452,8 @@ fn rule_replaces_builtin_interface_defaults() {
             HostInterface::Packages,
             HostInterface::Accounts,
             HostInterface::Kernel,
-            HostInterface::Http
+            HostInterface::Http,
+            HostInterface::Disks
         ]
         .into()
     );
