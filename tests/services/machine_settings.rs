@@ -177,11 +177,9 @@ fn mount_changes_options_and_hides_nothing() {
     );
     assert!(node.machine.has("/srv/cache/kept"), "it was not mounted again");
 
-    node.compile(&CACHE.replace("\"tmpfs\"", "\"/dev/none\"").replacen(
-        "/dev/none",
-        "/dev/none2",
-        1,
-    ));
+    node.compile(&CACHE.replace("tmpfs", "/dev/none"));
+    assert_contains(&node.site("apply").exits_with(1), "`device` does not exist");
+    node.machine.shell("touch /dev/none");
     assert_contains(&node.site("apply").exits_with(1), "contains files");
     node.machine.shell("rm /srv/cache/kept");
     let _ = node.site("apply").exits_with(1);

@@ -240,6 +240,10 @@ fn make_mount_point(path: &str, progress: &mut Progress) -> NodeResult<()> {
     }
 }
 
+fn is_in_memory(fstype: &str) -> bool {
+    matches!(fstype, "tmpfs" | "ramfs")
+}
+
 fn fstab_file() -> TextFile<'static> {
     TextFile { path: FSTAB_PATH, create: true, validate: None }
 }
@@ -263,17 +267,28 @@ impl StateType for Mount {
         let is_followed = desired.entry.is_some() || desired.live;
         let mounted = if is_followed { kernel::read_mount(path, device) } else { Ok(None) };
         let lacks_device = matches!(mounted, Err(HostError::NotFound));
-        let (is_offline, mounted) =
-            match if lacks_device { kernel::read_mount(path, "") } else { mounted } {
-                Err(HostError::Unsupported(_)) => (true, None),
-                mounted => (false, mounted.before_change("read the mount point")?),
-            };
+        let ignores_device =
+            desired.entry.as_ref().is_some_and(|entry| is_in_memory(&entry.fstype));
+        let mounted = match mounted {
+            Err(HostError::NotFound) if ignores_device => kernel::read_mount(path, ""),
+            // The host refuses a call without a source for paths such as `/var`.
+            Err(HostError::NotFound) => Ok(Some(kernel::Mount {
+                filesystem: String::new(),
+                options: Vec::new(),
+                is_from_source: false,
+            })),
+            mounted => mounted,
+        };
+        let (is_offline, mounted) = match mounted {
+            Err(HostError::Unsupported(_)) => (true, None),
+            mounted => (false, mounted.before_change("read the mount point")?),
+        };
         // A file system in memory ignores the name of its device, and loses its files when it is
         // unmounted.
         let in_memory = mounted
             .as_ref()
             .map(|mount| mount.filesystem.clone())
-            .filter(|kind| kind == "tmpfs" || kind == "ramfs");
+            .filter(|kind| is_in_memory(kind));
         let is_same_memory =
             desired.entry.as_ref().is_some_and(|entry| in_memory.as_ref() == Some(&entry.fstype));
         let mounted = mounted.map(|mount| MountedFileSystem {
@@ -416,10 +431,11 @@ impl StateType for Mount {
                     }
                     progress.run("mount the file system", &entry.mount(path))?;
                     // With `nofail`, `mount` succeeds without its device.
-                    if progress
-                        .harmless("read the mount point", kernel::read_mount(path.as_bytes(), ""))?
-                        .is_none()
-                    {
+                    let is_mounted = match kernel::read_mount(path.as_bytes(), &entry.device) {
+                        Err(HostError::NotFound) => true,
+                        found => progress.harmless("read the mount point", found)?.is_some(),
+                    };
+                    if !is_mounted {
                         return Err(progress.failed(Diagnostic::at(
                             "device",
                             "nothing was mounted; does the device exist?",

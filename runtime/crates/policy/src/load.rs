@@ -18,7 +18,7 @@ impl Policy {
     pub fn with_unrestricted_builtins(text: &str, builtins: Builtins) -> Self {
         let mut policy = parse(text, builtins).unwrap_or_else(|_| Self::without_file(builtins));
         policy.modules.retain(|rule| rule.digest.is_some());
-        Self { unrestricted_builtins: None, ..policy }
+        Self { unrestricted_builtins: None, is_from_file: false, ..policy }
     }
 
     /// Parses the policy at `path`.
