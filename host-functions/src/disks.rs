@@ -10,6 +10,8 @@ use crate::context::HostContext;
 use crate::packages::host::tools;
 use crate::undo::UndoAction;
 
+const MAX_DEVICE_BYTES: usize = 255;
+
 impl wit::Host for HostContext {
     fn probe(&mut self, device: String) -> Result<Vec<wit::Signature>, HostCallError> {
         let disk = self.disk("disks.probe", Operation::Content, "read", &device)?;
@@ -39,8 +41,10 @@ impl HostContext {
         verb: &'static str,
         device: &str,
     ) -> Result<Disk, HostCallError> {
-        if !Domain::Device.is_name(device.as_bytes()) {
-            return Err(HostCallError::invalid("a device is a path below `/dev`"));
+        if device.len() > MAX_DEVICE_BYTES || !Domain::Device.is_name(device.as_bytes()) {
+            return Err(HostCallError::invalid(format!(
+                "a device is a path below `/dev`, of at most {MAX_DEVICE_BYTES} bytes"
+            )));
         }
         self.authorize(&AccessRequest::new(function, operation, device).needs_object(
             Domain::Device,

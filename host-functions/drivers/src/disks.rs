@@ -84,15 +84,8 @@ impl Disk {
         if let Some(Signature { kind, .. }) = self.probe(tools)?.first() {
             return Err(HostCallError::WrongKind(format!("`{}` now holds `{kind}`", self.path)));
         }
-        // Names such as `/dev/sdb` can change places at a boot. `LABEL=…` would then mount the empty disk.
-        if let Some(label) = &filesystem.label
-            && let Ok(other) = Self::at(&format!("/dev/disk/by-label/{label}"))
-            && other.number != self.number
-        {
-            return Err(HostCallError::WrongKind(format!(
-                "`{}` has the label `{label}` already; check `device`, or choose another label",
-                other.path
-            )));
+        if let Some(label) = &filesystem.label {
+            self.require_unused_label(label)?;
         }
         before_change()?;
         tools.run(&mkfs)?.require_success(mkfs.name())?;
@@ -108,6 +101,18 @@ impl Disk {
         Ok(())
     }
 
+    /// Names such as `/dev/sdb` can change places at a boot. `LABEL=…` would then mount the empty disk.
+    fn require_unused_label(&self, label: &str) -> Result<(), HostCallError> {
+        match Self::at(&format!("/dev/disk/by-label/{label}")) {
+            Ok(other) if other.number != self.number => Err(HostCallError::WrongKind(format!(
+                "`{}` has the label `{label}` already; check `device`, or choose another label",
+                other.path
+            ))),
+            Ok(_) | Err(HostCallError::NotFound) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     fn require_blank(&self) -> Result<(), HostCallError> {
         let path = &self.path;
         let failed = |error| read_error(path, &error);
@@ -121,7 +126,7 @@ impl Disk {
             }
             opened => opened.map_err(failed)?,
         };
-        if let Some(process) = self.writing_process().map_err(failed)? {
+        if let Some(process) = self.writing_process()? {
             return Err(in_use(&format!("the process {process}")));
         }
         let size = device.seek(SeekFrom::End(0)).map_err(failed)?;
@@ -142,22 +147,50 @@ impl Disk {
     }
 
     /// Returns the id of a process that has the device open for writing, such as a virtual machine. udev only reads it.
-    fn writing_process(&self) -> io::Result<Option<String>> {
+    fn writing_process(&self) -> Result<Option<u32>, HostCallError> {
+        let failed = |error| read_error("/proc", &error);
+        for entry in fs::read_dir("/proc").map_err(failed)? {
+            let Ok(id) = entry.map_err(failed)?.file_name().to_string_lossy().parse() else {
+                continue;
+            };
+            let descriptors = format!("/proc/{id}/fd");
+            let is_writer = false_if_gone(self.has_writer_in(&descriptors));
+            if is_writer.map_err(|error| read_error(&descriptors, &error))? {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
+    }
+
+    fn has_writer_in(&self, descriptors: &str) -> io::Result<bool> {
+        for link in fs::read_dir(descriptors)? {
+            let link = link?;
+            // For a process that is ending, the kernel answers "permission denied" once.
+            let is_written =
+                self.is_written_through(&link).or_else(|_| self.is_written_through(&link));
+            if false_if_gone(is_written)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn is_written_through(&self, link: &fs::DirEntry) -> io::Result<bool> {
         // The mode of the link is that of the descriptor. Following a link elsewhere could wait for a dead server.
-        let is_writer = |link: fs::DirEntry| {
-            link.metadata().is_ok_and(|metadata| metadata.mode() & 0o200 != 0)
-                && fs::read_link(link.path()).is_ok_and(|target| target.starts_with("/dev"))
-                && fs::metadata(link.path()).is_ok_and(|opened| {
-                    opened.file_type().is_block_device() && opened.rdev() == self.number
-                })
-        };
-        let has_writer = |process: &fs::DirEntry| {
-            fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten().any(is_writer)
-        };
-        Ok(fs::read_dir("/proc")?
-            .flatten()
-            .find(has_writer)
-            .map(|process| process.file_name().to_string_lossy().into_owned()))
+        if link.metadata()?.mode() & 0o200 == 0 || !fs::read_link(link.path())?.starts_with("/dev")
+        {
+            return Ok(false);
+        }
+        let opened = fs::metadata(link.path())?;
+        Ok(opened.file_type().is_block_device() && opened.rdev() == self.number)
+    }
+}
+
+/// A process can end, or close a descriptor, while `/proc` is read.
+fn false_if_gone(answer: io::Result<bool>) -> io::Result<bool> {
+    match answer {
+        Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESRCH)) => Ok(false),
+        answer => answer,
     }
 }
 
