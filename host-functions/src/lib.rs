@@ -63,6 +63,8 @@ pub mod retire;
 #[cfg(target_os = "linux")]
 mod secrets;
 #[cfg(target_os = "linux")]
+mod survey;
+#[cfg(target_os = "linux")]
 mod systemd;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -31,6 +31,7 @@ pub fn add_to_linker<T: HostView + Send + 'static>(linker: &mut Linker<T>) -> wa
     unstable::checks::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::containers::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::tools::add_to_linker::<T, Data>(linker, T::host)?;
+    unstable::survey::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::disks::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::user_units::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::logins::add_to_linker::<T, Data>(linker, T::host)?;

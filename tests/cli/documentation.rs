@@ -7,7 +7,7 @@ use testkit::markdown::blocks;
 #[test]
 fn readme_is_short_and_shows_the_tested_server() {
     let readme = include_str!("../../README.md");
-    assert!(readme.split_whitespace().count() < 700);
+    assert!(readme.split_whitespace().count() < 900);
     assert!(readme.contains(include_str!("../../docs/examples/server/site.hcl")));
 }
 

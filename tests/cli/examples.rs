@@ -37,7 +37,7 @@ exec PROGRAM "$@"
 /// Examples that other tests run: the language server, those that compile a crate (module.rs), the
 /// apply of a plan that no other run may follow (saved_plans.rs), those for other machines
 /// (tests/services/hosts.rs), and exports (tests/services/export.rs).
-const TESTED_ELSEWHERE: [&str; 25] = [
+const TESTED_ELSEWHERE: [&str; 28] = [
     "runtime run --on web -- uptime",
     "runtime run --on all -- sh -c 'df -h / | tail -n 1'",
     "runtime validate site.hcl --on all --since HEAD",
@@ -48,9 +48,12 @@ const TESTED_ELSEWHERE: [&str; 25] = [
     "runtime confirm 3fa9",
     "runtime confirm 3fa9 --on web1",
     "runtime lsp --module nginx_vhost=/srv/modules/nginx_vhost.wasm",
-    "runtime export file:/etc/ssh/sshd_config service:ssh > site.hcl",
+    "runtime export --on web1 --out web1",
+    "runtime export --on web1 --out proxy file:/etc/nginx package:nginx",
     "runtime export user:www-data package:nginx",
-    "runtime export --on web1 --manual-packages --enabled-services > server.hcl",
+    "runtime unmanaged --on web1",
+    "runtime unmanaged --on all --accept",
+    "runtime unmanaged --on all --detailed-exitcode",
     "runtime module update-sdk",
     "runtime module update-sdk crates/nginx-vhost",
     "runtime module build",
@@ -192,7 +195,7 @@ fn every_command_has_an_example() {
         let has_children = command.get_subcommands().next().is_some();
         // Only a controller starts these.
         if !has_children
-            && !["serve", "keys", "join"].contains(&command.get_name())
+            && !["serve", "discover", "keys", "join"].contains(&command.get_name())
             && examples(command).is_empty()
         {
             found.push(command.get_name().to_owned());

@@ -49,7 +49,7 @@ fn type_reference_matches_descriptors() {
 
 #[test]
 fn short_help_names_every_command() {
-    assert_snapshot!(node().run(&["-h"]), @"
+    assert_snapshot!(node().run(&["-h"]), @r"
     exit 0
     --- stdout
     Bring Linux servers to the state that you declare
@@ -73,7 +73,7 @@ fn short_help_names_every_command() {
       role      List and copy the built-in roles
       fetch     Fetch the roles and modules of a manifest, and pin its downloads
       console   Evaluate expressions in a manifest, and show where their values come from
-      export    Write a manifest of what this machine has
+      export    Write a manifest of what a server already has
       lsp       Start the language server, for completion in your editor
 
     Inspect and repair servers:
@@ -81,18 +81,21 @@ fn short_help_names_every_command() {
       facts     Show the facts of this node
       show      Show the details of a run
       why       Show which manifest manages an object, and what changed it last
+      unmanaged List what neither a manifest nor a package explains
       run       Run a command as root, here or on other machines
       confirm   Cancel the automatic rollback of `apply --confirm`
       recover   Recover changes that an earlier run did not finish
       disown    Let a manifest stop managing an object, and keep the object
 
-    Without ssh, and for large fleets:
+    Compile once, apply anywhere:
       compile   Compile a manifest to a bundle
       inspect   Show the resources of a manifest or bundle, or draw their order
       bundle    Publish bundles as a signed release, and fetch them
+      key       Make and show the keys that sign modules and releases
+
+    Servers that fetch their configuration:
       agent     Let this machine fetch its configuration, and correct drift
       fleet     Roll releases out to thousands of nodes, and see their reports
-      key       Make and show the keys that sign modules and releases
 
     Resource types of your own:
       module    Create, build, inspect, check and publish modules
@@ -104,7 +107,7 @@ fn short_help_names_every_command() {
 
 #[test]
 fn missing_command_is_usage_error() {
-    assert_snapshot!(node().run(&[]), @"
+    assert_snapshot!(node().run(&[]), @r"
     exit 64
     --- stderr
     Bring Linux servers to the state that you declare
@@ -128,7 +131,7 @@ fn missing_command_is_usage_error() {
       role      List and copy the built-in roles
       fetch     Fetch the roles and modules of a manifest, and pin its downloads
       console   Evaluate expressions in a manifest, and show where their values come from
-      export    Write a manifest of what this machine has
+      export    Write a manifest of what a server already has
       lsp       Start the language server, for completion in your editor
 
     Inspect and repair servers:
@@ -136,18 +139,21 @@ fn missing_command_is_usage_error() {
       facts     Show the facts of this node
       show      Show the details of a run
       why       Show which manifest manages an object, and what changed it last
+      unmanaged List what neither a manifest nor a package explains
       run       Run a command as root, here or on other machines
       confirm   Cancel the automatic rollback of `apply --confirm`
       recover   Recover changes that an earlier run did not finish
       disown    Let a manifest stop managing an object, and keep the object
 
-    Without ssh, and for large fleets:
+    Compile once, apply anywhere:
       compile   Compile a manifest to a bundle
       inspect   Show the resources of a manifest or bundle, or draw their order
       bundle    Publish bundles as a signed release, and fetch them
+      key       Make and show the keys that sign modules and releases
+
+    Servers that fetch their configuration:
       agent     Let this machine fetch its configuration, and correct drift
       fleet     Roll releases out to thousands of nodes, and see their reports
-      key       Make and show the keys that sign modules and releases
 
     Resource types of your own:
       module    Create, build, inspect, check and publish modules
@@ -222,12 +228,12 @@ fn version_is_written_to_stdout() {
     let version = node().run(&["--version"]).success();
     assert_eq!(
         (version.stdout.as_str(), version.stderr.as_str()),
-        ("runtime 0.2.0 (contract 1.0)\n", "")
+        ("runtime 0.3.0 (contract 1.0)\n", "")
     );
     let record = node().run(&["--version", "--json"]).success();
     assert_snapshot!(record, @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"help","exit":0,"outcome":"done","data":{"text":"runtime 0.2.0 (contract 1.0)\n"}}
+    {"record":"result","version":1,"seq":0,"command":"help","exit":0,"outcome":"done","data":{"text":"runtime 0.3.0 (contract 1.0)\n"}}
     "#);
 }

@@ -267,6 +267,33 @@ mod root {
     use super::*;
 
     #[test]
+    #[ignore = "needs Ansible"]
+    fn vault_stays_sensitive_through_ansible() {
+        let node = node();
+        node.write("site.hcl", "variable \"zone\" {}\nvariable \"vault_token\" {}\n");
+        node.write("inventory.ini", "[web]\nweb1 zone=Asia/Tokyo\n");
+        node.write("group_vars/web/vault.yml", VAULT_FILE);
+        node.write("password", "open sesame");
+        let mut console = node.command(&[
+            "console",
+            "site.hcl",
+            "--hosts=inventory.ini",
+            "--host=web1",
+            "[var.zone, var.vault_token]",
+        ]);
+        console
+            .env("ANSIBLE_VAULT_PASSWORD_FILE", "password")
+            .env("PATH", std::env::var_os("PATH").unwrap());
+        let shown = format!("{:?}", console.env("LC_ALL", "C.UTF-8").output().unwrap());
+        assert!(
+            shown.contains("Tokyo")
+                && shown.contains("(sensitive)")
+                && !shown.contains("from-file"),
+            "{shown}"
+        );
+    }
+
+    #[test]
     #[ignore = "needs age or git"]
     fn encrypted_variables_need_no_option() {
         let node = layered();

@@ -133,6 +133,35 @@ fn module_of_cargo_component_converges() {
     assert_suggested_rule_allows_module(&module, &component);
 }
 
+/// Runs the README's commands in one shell. In place of `sudo`, the node is a directory.
+#[test]
+#[ignore = "slow"]
+fn commands_of_readme_work() {
+    let (node, repository) = (crate::cli::node(), Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+    let blocks = testkit::markdown::blocks(include_str!("../../README.md"));
+    let lines =
+        blocks.into_iter().filter(|block| block.info == "console").flat_map(|block| block.lines);
+    let (commands, shown): (Vec<_>, Vec<_>) = lines.partition(|line| line.starts_with("$ "));
+    let prelude = r#"PATH=${1%/*}:$PATH; cp -r "$0/docs" .; mkdir -p root/srv; sudo() { "$@" --root root; }; exec 2>&1"#;
+    let script =
+        commands.iter().fold(prelude.to_owned(), |script, line| script + "\n" + &line[2..]);
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-ec", &script])
+        .arg(repository)
+        .arg(env!("CARGO_BIN_EXE_runtime"))
+        .current_dir(node.path(""));
+    shell.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).env_remove("CARGO_TARGET_DIR");
+    let output = shell.output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(4), "{text}");
+    assert!(
+        shown.iter().flat_map(|line| line.split('…')).all(|part| text.contains(part)),
+        "{text}"
+    );
+    assert!(node.read("root/srv/motd/message").starts_with("Welcome."));
+}
+
 fn assert_suggested_rule_allows_module(module: &ExternalModule, component: &Path) {
     let hello = module.directory.path().join("root/srv/hello");
     let refusal = module.apply(component, "");

@@ -235,6 +235,7 @@ mod root {
             "containers",
             "user-units",
             "disks",
+            "survey",
             "tools",
         ]);
     }
@@ -267,6 +268,7 @@ mod root {
             "containers",
             "user-units",
             "disks",
+            "survey",
             "tools",
             "kernel",
             "assets",

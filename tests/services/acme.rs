@@ -4,7 +4,7 @@ use crate::services::containers::DELETING;
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
 /// Starts Pebble in the namespace of the neighbour, and writes the root of its certificates to `/root/root.pem`.
-pub(super) const PEBBLE: &str = r#"cd /root; printf '127.0.0.1 localhost\n10.0.0.2 www.test shop.test\n10.0.0.1 acme.test\n' > /etc/hosts
+pub(crate) const PEBBLE: &str = r#"cd /root; printf '127.0.0.1 localhost\n10.0.0.2 www.test shop.test\n10.0.0.1 acme.test\n' > /etc/hosts
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=acme.test -addext subjectAltName=DNS:acme.test \
         -keyout pebble.key -out pebble.pem 2> /dev/null; cat pebble.pem >> /etc/ssl/certs/ca-certificates.crt
     cp pebble.pem /usr/local/share/ca-certificates/pebble.crt

@@ -6,7 +6,7 @@
     reason = "tests make files and run programs, in machines of their own"
 )]
 
-mod acme;
+pub(crate) mod acme;
 mod archives;
 mod attacks;
 mod boot;
@@ -20,7 +20,6 @@ mod downloads;
 mod edits;
 mod everyday;
 mod examples;
-mod export;
 mod firewalls;
 pub(crate) mod fixture;
 mod foreign_clients;
@@ -36,6 +35,7 @@ mod leftovers;
 mod lifecycle;
 mod local_users;
 mod machine_settings;
+mod mistakes;
 mod openrc;
 mod package;
 mod pages;
@@ -58,6 +58,7 @@ mod sharing;
 mod shipped_types;
 mod signals;
 mod systemd;
+mod takeover;
 mod text_files;
 mod traces;
 mod trees;
@@ -69,7 +70,7 @@ mod virtual_machines;
 
 /// Returns the text of a file below this directory. An edit of a script then needs no build.
 #[allow(clippy::disallowed_methods, reason = "reads the source tree")]
-fn read_script(path: &str) -> String {
+pub(crate) fn read_script(path: &str) -> String {
     std::fs::read_to_string(format!("{}/../tests/services/{path}", env!("CARGO_MANIFEST_DIR")))
         .unwrap()
 }

@@ -412,3 +412,14 @@ fn undo_obeys_todays_policy() {
     let _ = (apply(&secret("", "0600")), node.run(&["undo"]).success());
     assert_eq!(node.machine.shell("stat -c %a /srv/db; cat /srv/db"), "644\nplain\n");
 }
+
+#[test]
+fn undo_restores_directory_that_link_has_replaced() {
+    let node = ServiceTestMachine::without_init();
+    node.machine.shell("mkdir -p /srv/current/sub /srv/new/sub; echo old | tee /srv/current/a /srv/current/sub/b; echo new > /srv/new/a");
+    let link = file("/srv/current", r#"ensure = "symlink"; target = "new"; force = true"#);
+    assert_contains(&node.manifest("plan", &link), "all files in it are deleted");
+    let _ = node.converges(&link);
+    let _ = node.run(&["undo"]).success();
+    assert_eq!(node.machine.shell("cd /srv; cat current/a current/sub/b new/a"), "old\nold\nnew\n");
+}

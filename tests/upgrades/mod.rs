@@ -3,6 +3,8 @@
 //! The signed release in it expires after ten years, which is the longest validity.
 #![allow(clippy::disallowed_methods, reason = "tests read and copy the stored files")]
 
+mod last_release;
+
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
@@ -174,7 +176,7 @@ fn only_apply_converts_state_and_names_its_copy() {
 fn killed_migration_loses_nothing() {
     let earlier =
         std::env::var_os("RUNTIME_EARLIER").expect("RUNTIME_EARLIER is the path of that program");
-    let archive = archives().pop().unwrap();
+    let archive = directory().join("0.2.0.tar.gz");
     for last in 1.. {
         let upgraded = unpack(node(), &archive);
         let verdict =

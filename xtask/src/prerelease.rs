@@ -32,7 +32,7 @@ const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tes
 
 const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_architectures)";
 
-const MIGRATION_FILTER: &str = "test(=upgrades::killed_migration_loses_nothing)";
+const MIGRATION_FILTER: &str = "test(/^upgrades::(killed_migration|last_release::)/)";
 
 const DOWNLOADS_FILTER: &str = "test(/^services::downloads::/)";
 

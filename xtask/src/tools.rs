@@ -67,7 +67,7 @@ const ANSIBLE: Tool = tool!(
     ["dpkg-query", "--list", "ansible-core"]
 );
 
-pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP, ANSIBLE];
+pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP];
 
 pub(crate) const FOR_PACKAGES: &[Tool] =
     &[DPKG, tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"])];

@@ -20,7 +20,7 @@ pub enum Phase {
     Apply,
     /// `recover-interrupted`.
     Recover,
-    /// The host reads the node itself, to show the changes in a plan. Same rights as `Check`.
+    /// The host reads the node itself, to show the changes in a plan, or a type lists its objects. Same rights as `Check`.
     Display,
 }
 

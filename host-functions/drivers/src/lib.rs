@@ -16,5 +16,6 @@ pub mod openrc;
 pub mod packages;
 pub mod reboot;
 pub mod sockets;
+pub mod survey;
 pub mod systemd;
 pub mod transport;

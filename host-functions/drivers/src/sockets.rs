@@ -1,8 +1,11 @@
 //! The sockets in the network of this process, as `/proc/net` lists them (proc_net(5)).
 
-use std::io;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
+use std::{fs, io};
+
+use findings::survey::Listener;
 
 const ESTABLISHED: &str = "01";
 
@@ -25,10 +28,10 @@ fn parse_address(text: &str) -> Option<SocketAddr> {
     Some(SocketAddr::new(address.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 
-/// Returns the local and the remote address of each socket in this state.
+/// Returns the local and the remote address of each socket in this state, and its inode.
 #[expect(clippy::disallowed_methods, reason = "reads the kernel's own list")]
-fn in_state(file: &str, state: &str) -> io::Result<Vec<[SocketAddr; 2]>> {
-    let text = match std::fs::read_to_string(format!("/proc/self/net/{file}")) {
+fn in_state(file: &str, state: &str) -> io::Result<Vec<([SocketAddr; 2], String)>> {
+    let text = match fs::read_to_string(format!("/proc/self/net/{file}")) {
         // A kernel without IPv6.
         Err(error) if error.kind() == io::ErrorKind::NotFound && file.ends_with('6') => {
             String::new()
@@ -36,8 +39,8 @@ fn in_state(file: &str, state: &str) -> io::Result<Vec<[SocketAddr; 2]>> {
         text => text?,
     };
     let socket = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
-        [_, local, remote, found, ..] if found == state => {
-            Some([parse_address(local)?, parse_address(remote)?])
+        [_, local, remote, found, _, _, _, _, _, inode, ..] if found == state => {
+            Some(([parse_address(local)?, parse_address(remote)?], inode.to_owned()))
         }
         _ => None,
     };
@@ -48,7 +51,40 @@ fn in_state(file: &str, state: &str) -> io::Result<Vec<[SocketAddr; 2]>> {
 pub fn listening() -> io::Result<Vec<(&'static str, SocketAddr)>> {
     let mut all = Vec::new();
     for (file, protocol, state) in LISTENING {
-        all.extend(in_state(file, state)?.into_iter().map(|[local, _]| (protocol, local)));
+        all.extend(in_state(file, state)?.into_iter().map(|([local, _], _)| (protocol, local)));
+    }
+    Ok(all)
+}
+
+/// Returns each socket that waits for clients, with its process if that can be found.
+#[expect(clippy::disallowed_methods, reason = "reads the kernel's own lists")]
+pub(crate) fn listeners() -> io::Result<Vec<Listener>> {
+    // systemd comes first, so the service to which it has passed a socket replaces it.
+    let mut processes = BTreeMap::new();
+    for process in fs::read_dir("/proc")?.flatten().map(|entry| entry.path()) {
+        let links = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
+        processes.extend(
+            links.filter_map(|link| Some((fs::read_link(link.path()).ok()?, process.clone()))),
+        );
+    }
+    let mut all = Vec::new();
+    for (file, protocol, state) in LISTENING {
+        for ([address, _], inode) in in_state(file, state)? {
+            let process = processes.get(std::path::Path::new(&format!("socket:[{inode}]")));
+            let read = |name| Some(fs::read_to_string(process?.join(name)).ok()?.trim().to_owned());
+            let groups = read("cgroup").unwrap_or_default();
+            let unit = groups
+                .split(['/', '\n'])
+                .rfind(|name| name.ends_with(".service") && !name.starts_with("user@"))
+                .map(str::to_owned);
+            all.push(Listener {
+                protocol: protocol.into(),
+                address,
+                program: read("comm"),
+                unit,
+                is_packaged_unit: false,
+            });
+        }
     }
     Ok(all)
 }
@@ -56,7 +92,7 @@ pub fn listening() -> io::Result<Vec<(&'static str, SocketAddr)>> {
 /// Returns true if a program of this machine may have a connection to this IPv4 server.
 pub(crate) fn has_client(server: SocketAddr) -> bool {
     in_state("tcp", ESTABLISHED)
-        .map_or(true, |sockets| sockets.iter().any(|[_, remote]| *remote == server))
+        .map_or(true, |sockets| sockets.iter().any(|([_, remote], _)| *remote == server))
 }
 
 /// Returns false only if the server refuses connections.

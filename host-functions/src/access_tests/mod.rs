@@ -25,7 +25,8 @@ use crate::bindings::runtime::host::{assets, http, providers, secrets, types};
 use crate::bindings::runtime::unstable::backups::Host as _;
 use crate::bindings::runtime::unstable::permissions::{self, Host as _};
 use crate::bindings::runtime::unstable::{
-    archives, checks, containers, disks, kernel, logins, openrc, tools, upgrades, user_units,
+    archives, checks, containers, disks, kernel, logins, openrc, survey, tools, upgrades,
+    user_units,
 };
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
 
@@ -419,6 +420,7 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
             is_denied(kernel::Host::try_firewall(context, "x".into(), String::new())),
         ),
         ("kernel#set-firewall", is_denied(kernel::Host::set_firewall(context, "x".into(), None))),
+        ("survey#read", is_denied(survey::Host::read(context, "\"Listeners\"".into()))),
         ("disks#probe", is_denied(disks::Host::probe(context, "/dev/none".into()))),
         (
             "disks#format",

@@ -82,6 +82,13 @@ fn difference(
         FileContent::Asset(asset) => permissions.assets.get(asset) == Some(&Sensitivity::Sensitive),
         FileContent::Inline(_) => context.is_secret(content),
     };
+    let state = is_sensitive.then(|| context.path_state(path, Extent::Attributes, false));
+    if matches!(state, Some(Ok(ObjectState::Path(state))) if state.mode & 0o004 != 0)
+        && !context.is_private(path)
+    {
+        let summary = "sensitive, not shown; with its present mode, every user can read the file";
+        return Ok(TextDiff::Summary(summary.to_owned()));
+    }
     // The current content may be sensitive too, not only the new one.
     if is_sensitive || permissions.conceals_content() || holds_secret(context, path)? {
         return Ok(concealed_diff());
@@ -156,7 +163,7 @@ pub(super) fn diff_texts(before: &[u8], after: &[u8]) -> Option<String> {
 }
 
 /// Returns true if the JSON of a desired state has the digest of `text`, or each word of `text`.
-pub fn has_declared(state: &str, text: &str) -> bool {
+fn has_declared(state: &str, text: &str) -> bool {
     fn words(text: &str) -> impl Iterator<Item = &str> {
         text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
     }

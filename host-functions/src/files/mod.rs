@@ -40,7 +40,7 @@ pub(crate) use host_base::files::denied_objects::DeniedObjects;
 pub use host_base::files::object::{
     ContentName, Detail, FileContent, FileHandle, FileKind, Observation, Obstacles,
 };
-pub use inspect::{InspectedObject, inspect};
+pub use inspect::inspect;
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;
 pub(crate) use secret_files::has_private_key;

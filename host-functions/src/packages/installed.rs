@@ -42,7 +42,7 @@ impl Node {
         Ok(output.text().lines().map(|path| format!("/{}", path.trim_start_matches('/'))).collect())
     }
 
-    fn package_manager(&self) -> Result<PackageManager, HostCallError> {
+    pub(crate) fn package_manager(&self) -> Result<PackageManager, HostCallError> {
         let managers = self.facts().get(["package_managers"]);
         let is_there = |manager: &PackageManager| {
             managers

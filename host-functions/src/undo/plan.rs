@@ -314,6 +314,7 @@ impl Planner<'_> {
             |effect| UndoStep::new(resource, name.to_string(), effect, LogPosition::Object(index));
         let present = match self.context.state_of(name, before.extent(), ContentCopy::Nothing) {
             Ok(present) => present,
+            Err(_) if self.is_below_own_link(name) => ObjectState::Absent,
             Err(error) => {
                 return Some(step(StepEffect::Keep(format!("its state cannot be read: {error}"))));
             }
@@ -388,6 +389,16 @@ impl Planner<'_> {
         })
     }
 
+    /// Returns true if the run has replaced a directory above the object with a link. The directory returns first.
+    fn is_below_own_link(&self, name: &ObjectName) -> bool {
+        let ObjectName::Path(TextOrBytes(path)) = name else { return false };
+        self.log.objects.iter().any(|other| {
+            let after = other.after.as_ref().and_then(ObjectState::path_kind);
+            matches!(after, Some(PathKind::Symlink(_)))
+                && matches!(&other.name, ObjectName::Path(link) if host_access::is_beneath(path, &link.0))
+        })
+    }
+
     /// Returns the reason why an object that nobody has changed cannot get its earlier state.
     fn obstacle(
         &self,
@@ -411,6 +422,7 @@ impl Planner<'_> {
                     kind @ PathKind::File(_) if present.path_kind() != Some(kind) => {
                         Some("there is no copy of its old content".to_owned())
                     }
+                    _ if *present == ObjectState::Absent && self.is_below_own_link(name) => None,
                     _ => (!self.context.has_recorded_object(path, state).unwrap_or_default())
                         .then(|| CHANGED_SINCE.to_owned()),
                 }

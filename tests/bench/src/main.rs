@@ -9,7 +9,6 @@
     reason = "a developer's tool: it makes files and runs programs, in directories and machines of its own"
 )]
 
-mod aims;
 mod arguments;
 mod benches;
 mod conditions;

@@ -1,9 +1,6 @@
 //! Formats the results as Markdown, for docs/performance.md.
 
-use crate::aims;
 use crate::figure::Figure;
-
-const AIM_COLUMNS: [&str; 4] = ["aim", "at most", "measured", "reached"];
 
 const FIGURE_COLUMNS: [&str; 8] =
     ["bench", "run", "ms", "native task", "ms", "ratio", "CPU", "peak, MiB"];
@@ -21,12 +18,11 @@ impl BenchResults {
         self.notes.extend(other.notes);
     }
 
-    /// Returns the notes, the table of aims and the table of figures.
+    /// Returns the notes and the table of figures.
     pub(crate) fn to_markdown(&self) -> String {
         let notes: String = self.notes.iter().map(|note| format!("- {note}\n")).collect();
-        let aims = table(AIM_COLUMNS, aims::results(&self.figures));
         let figures = table(FIGURE_COLUMNS, self.figures.iter().map(figure_row));
-        format!("{notes}\n{aims}\n{figures}")
+        format!("{notes}\n{figures}")
     }
 }
 
@@ -62,7 +58,7 @@ mod tests {
     use crate::measure::Cost;
 
     #[test]
-    fn markdown_has_notes_aims_and_figures() {
+    fn markdown_has_notes_and_figures() {
         let cost = |wall_ns| Cost { wall_ns, cpu_ns: wall_ns, peak_kib: 2048 };
         let pairs = vec![(cost(190_000_000), cost(95_000_000))];
         let figure = Figure {
@@ -73,10 +69,6 @@ mod tests {
         };
         let expected = "\
 - a note
-
-| aim | at most | measured | reached |
-|---|---|---|---|
-| 10,000 files, nothing to do | 7.0 × native | 2.0 × native | yes |
 
 | bench | run | ms | native task | ms | ratio | CPU | peak, MiB |
 |---|---|---|---|---|---|---|---|

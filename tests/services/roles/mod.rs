@@ -57,12 +57,16 @@ fn production_server_takes_30_lines_and_one_apply() {
         ),
     );
 
+    assert_eq!(hosts.typed("unmanaged --on web1 --accept").0, Some(0));
     for expected in [2, 0] {
         let (code, output) =
             hosts.typed("apply --on web1 --var-file secrets.hcl --detailed-exitcode");
         assert_eq!(code, Some(expected), "{output}");
     }
 
+    let (code, findings) = hosts.typed("unmanaged --on web1");
+    println!("{findings}");
+    assert!(code == Some(0) && findings.matches("\n  + ").count() <= 5, "{findings}");
     assert_eq!(
         node.neighbour("-L --cacert /root/root.pem --retry 3 --retry-all-errors shop.test"),
         "welcome"

@@ -25,7 +25,7 @@ ip -n behind address add 10.1.0.2/24 dev eth0; ip -n behind link set eth0 up; ou
 change '  addresses' 'gateway = true\naddresses'
 reaches 10.1.0.2
 ip -n behind route add 10.8.0.0/24 via 10.1.0.1; not ip netns exec behind busybox ping -c 1 -W 1 10.8.0.2
-not runtime export file:/etc/wireguard/wg0.key
+runtime export --reveal file:/etc/wireguard/wg0.key > output; not grep -Ff /etc/wireguard/wg0.key output
 sed "s|allowed_ips|preshared_key = \"$(cat /root/peer.key)\", &|" site.hcl > shared.hcl; exits 2 plan shared.hcl; not grep -Ff /root/peer.key output
 change 'addresses =' "private_key = \"$(cat /etc/wireguard/wg0.key)\"\\naddresses ="
 reaches 10.1.0.2

@@ -302,23 +302,6 @@ impl Systemd {
         })
     }
 
-    /// Returns the full names of the services that start at boot, sorted. Omits templates.
-    pub fn enabled_services(&self, deadline: Instant) -> Result<Vec<String>, SystemdError> {
-        self.require_init()?;
-        self.bus.with_manager(deadline, move |manager, deadline| async move {
-            let files: Vec<(String, String)> = with_deadline(
-                deadline,
-                manager.call("ListUnitFilesByPatterns", &(vec!["enabled"], vec!["*.service"])),
-            )
-            .await?;
-            let names =
-                files.into_iter().filter_map(|(path, _)| Some(path.rsplit_once('/')?.1.to_owned()));
-            let mut names: Vec<String> = names.filter(|name| !name.contains("@.")).collect();
-            names.sort_unstable();
-            Ok(names)
-        })
-    }
-
     /// Returns each unit that has failed within the last `period`, with the units that it is a part of.
     pub fn recent_failures(
         &self,

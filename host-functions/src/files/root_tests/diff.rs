@@ -6,6 +6,9 @@ use crate::files::FileContent;
 use crate::files::diff::{MAX_DIFF_BYTES, TextDiff, text_diff};
 use crate::testing::{TestAttempt, all_permissions, digest_of, stranger};
 
+const OPEN_SECRET: &str =
+    "sensitive, not shown; with its present mode, every user can read the file";
+
 fn diff(attempt: &mut TestAttempt, path: &str, after: &[u8]) -> Option<TextDiff> {
     attempt.context.set_phase(Phase::Check);
     let asset = FileContent::Asset(AssetName::Plain(digest_of(after)));
@@ -78,10 +81,7 @@ fn diff_needs_read_access() {
     permissions.assets.insert(AssetName::Plain(digest_of(b"hunter2\n")), Sensitivity::Sensitive);
     let mut attempt = crate::files::root_tests::with_sensitive(permissions, b"hunter2\n");
     attempt.write("/f", b"old secret\n");
-    assert_eq!(
-        diff(&mut attempt, "/f", b"hunter2\n"),
-        Some(TextDiff::Summary("sensitive, not shown".into()))
-    );
+    assert_eq!(diff(&mut attempt, "/f", b"hunter2\n"), Some(TextDiff::Summary(OPEN_SECRET.into())));
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn diff_hides_sensitive_content() {
     attempt.context.set_phase(Phase::Check);
     let difference =
         text_diff(&mut attempt.context, b"/f", &FileContent::Asset(secret), "").unwrap();
-    assert_eq!(difference, TextDiff::Summary("sensitive, not shown".into()));
+    assert_eq!(difference, TextDiff::Summary(OPEN_SECRET.into()));
 }
 
 #[test]

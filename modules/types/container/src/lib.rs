@@ -1,5 +1,7 @@
 //! Resource type `container`: a container of Docker or podman.
 
+mod discover;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;

@@ -64,7 +64,15 @@ pub fn evaluate(desired: &Desired, ids: Ids) -> NodeResult<RunDecision> {
         .as_ref()
         .map(|words| run_guard("only_if", words, desired, ids))
         .transpose()?;
-    Ok(decide(desired, unless, only_if))
+    let decision = decide(desired, unless, only_if);
+    if decision != RunDecision::NotNeeded
+        && desired.command.iter().any(|word| word.plain().is_none())
+    {
+        log::warning(
+            "each user of the node can see the sensitive argument with `ps`; pass it in `environment` or `stdin`",
+        );
+    }
+    Ok(decision)
 }
 
 /// Returns the decision if `unless` alone settles it, so that `only_if` need not run.
@@ -165,6 +173,12 @@ fn run_guard(
 }
 
 fn interpret_exit(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
+    // `command -v` exits with 127 too, but prints no error.
+    if matches!(finished.status, Status::Exited(126 | 127)) && !finished.stderr.is_empty() {
+        log::warning(&format!(
+            "`{attribute}` could not start a program, and so counts as false; check its spelling, or test for the program with `command -v`"
+        ));
+    }
     match finished.status {
         Status::Exited(0) => Ok(GuardResult::Succeeded),
         Status::Exited(_) => Ok(GuardResult::Failed(finished.status.words())),

@@ -26,17 +26,23 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
 
 fn object_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     let expected_kind = desired_kind(desired.ensure);
+    let loss = |kind| {
+        if desired.force && kind == Kind::Directory { "; all files in it are deleted" } else { "" }
+    };
     match &state.object {
         None if expected_kind.is_none() || desired.if_exists => Ok(Vec::new()),
         None => creation_changes(desired, state, None, "does not exist"),
         Some(object) if Some(object.kind) == expected_kind => {
             differences(desired, state, Some(object))
         }
-        Some(object) if expected_kind.is_none() => {
-            Ok(vec![ensure_change(desired, Some(object.kind), "exists")?])
-        }
+        Some(object) if expected_kind.is_none() => Ok(vec![ensure_change(
+            desired,
+            Some(object.kind),
+            &format!("exists{}", loss(object.kind)),
+        )?]),
         Some(object) if desired.may_replace(object.kind == Kind::Symlink) => {
-            let reason = format!("a {} exists at the path", kind_name(object.kind));
+            let reason =
+                format!("a {} exists at the path{}", kind_name(object.kind), loss(object.kind));
             creation_changes(desired, state, Some(object.kind), &reason)
         }
         Some(object) => Err(wrong_kind_error(object.kind, desired.ensure)),

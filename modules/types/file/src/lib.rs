@@ -6,6 +6,7 @@
 //! access control lists and extended attributes.
 
 mod attributes;
+mod discover;
 
 mod source;
 

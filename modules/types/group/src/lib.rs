@@ -5,6 +5,7 @@
 //! passwords and administrators, renaming, and changing the group of files after a change of the
 //! id.
 
+mod discover;
 mod order;
 mod state;
 

@@ -342,6 +342,11 @@ impl Simple for User {
 
     fn delete(&self) -> Result<()> {
         let (server, account) = (Server::at(&self.socket)?, self.account());
+        if !server.is_mariadb {
+            runtime_sdk::log::warning(
+                "MySQL keeps the open sessions of this account; end them with `KILL`",
+            );
+        }
         let end_sessions =
             if server.is_mariadb { format!("KILL USER {account}") } else { String::new() };
         server.call(format!("DROP USER {account}; {end_sessions}")).run()

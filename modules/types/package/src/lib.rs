@@ -8,6 +8,7 @@
 
 mod attributes;
 mod compare;
+mod discover;
 
 use std::time::Duration;
 

@@ -8,6 +8,7 @@
 
 mod attributes;
 mod compare;
+mod discover;
 mod order;
 
 use std::time::Duration;

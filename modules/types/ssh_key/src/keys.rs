@@ -156,7 +156,7 @@ fn is_certificate_authority(line: &str) -> bool {
 }
 
 /// Returns the names of the options in a line, in lower case.
-fn options(line: &str) -> Vec<String> {
+pub fn options(line: &str) -> Vec<String> {
     let first = words(line)
         .first()
         .map(|word| word.replace("\\\"", "").to_ascii_lowercase())

@@ -1,5 +1,6 @@
 //! Resource type `ssh_key`: keys with which a user can log in over SSH, in `authorized_keys`.
 
+mod discover;
 mod keys;
 
 use keys::Key;

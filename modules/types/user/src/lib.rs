@@ -5,6 +5,7 @@
 //! directory, SSH keys (use `ssh_key`), and subordinate ids.
 
 mod ages;
+mod discover;
 
 mod apply;
 
@@ -126,6 +127,17 @@ impl StateType for User {
                 "there is no account `{}` to disable; if that person had an account here, correct the name",
                 desired.name.0
             ));
+        }
+        let had_password = context
+            .last_desired::<Desired>()
+            .is_some_and(|last| last.name == desired.name && last.password_hash.is_some());
+        let is_open = desired.ensure == Presence::Present
+            && desired.locked != Some(true)
+            && !desired.is_disabled();
+        if had_password && desired.password_hash.is_none() && is_open {
+            log::warning(
+                "the password is no longer declared, but still works; `locked = true` ends it",
+            );
         }
         if state::is_shut_out(desired, &state) {
             log::warning(

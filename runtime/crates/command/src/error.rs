@@ -30,7 +30,7 @@ pub enum CommandError {
     #[cfg(target_os = "linux")]
     #[error("cannot make a throwaway machine")]
     Machine(#[from] runtime_machine::MachineError),
-    /// A run in a throwaway machine has no report.
+    /// The program has failed on another machine, such as a throwaway copy.
     #[error("{message}")]
     InCopy { exit: Exit, message: String, hint: Option<String> },
     /// The bundle from the command line cannot be used.

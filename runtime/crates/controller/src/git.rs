@@ -58,12 +58,16 @@ impl Checkout {
         output(self.git().args(["log", "-1", "--no-show-signature", "--format=%an: %s"])).ok()
     }
 
-    /// Returns true if the history of `HEAD` lacks the commit. A shallow clone cannot tell.
+    /// Returns true if the history of `HEAD` lacks the commit. That proves nothing in a shallow clone.
     pub fn lacks(&self, id: &str) -> bool {
-        let is_shallow = || output(self.git().args(["rev-parse", "--is-shallow-repository"]));
         is_commit_id(id)
             && output(self.git().args(["merge-base", "--is-ancestor", id, "HEAD"])).is_err()
-            && is_shallow().is_ok_and(|answer| answer.trim() == "false")
+    }
+
+    /// Returns false only if git has the whole history.
+    pub fn may_be_shallow(&self) -> bool {
+        !output(self.git().args(["rev-parse", "--is-shallow-repository"]))
+            .is_ok_and(|answer| answer.trim() == "false")
     }
 
     /// Writes the files of a revision to a temporary directory in `scratch`.

@@ -157,7 +157,9 @@ impl HostsFile {
             true => manifest::hosts_of_json(&self.json_text()?).map_err(failed)?,
             false => self.is_hcl().then(Vec::new),
         };
-        let Some(listed) = listed else { return self.read_with_ansible().map(Inventory::from) };
+        let Some(listed) = listed else {
+            return Ok(self.with_vault_marked(self.read_with_ansible()?).into());
+        };
         let text = match (self.is_json(), self.is_explicit) {
             (true, _) => Ok(String::new()),
             (false, true) => read_text(&self.path),
@@ -219,6 +221,38 @@ impl HostsFile {
             None
         };
         hosts.ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))
+    }
+
+    /// Ansible decrypts its vault, and does not say which values are from there. So beside a file of the vault, each value
+    /// with a word that no plain file has is sensitive.
+    fn with_vault_marked(&self, mut hosts: Vec<Host>) -> Vec<Host> {
+        let directories =
+            [manifest_directory(&self.path), self.manifest_directory.clone().unwrap_or_default()];
+        let mut pending =
+            Vec::from_iter(directories.iter().flat_map(|directory| {
+                ["group_vars", "host_vars"].map(|name| directory.join(name))
+            }));
+        pending.push(self.path.clone());
+        let mut texts = Vec::new();
+        while let Some(path) = pending.pop() {
+            pending
+                .extend(path.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
+            texts.extend(read_text(&path));
+        }
+        if texts.extract_if(.., |text| text.starts_with(crate::vault::HEADER)).count() == 0 {
+            return hosts;
+        }
+        let is_separator = |c: char| !c.is_alphanumeric();
+        let words = texts.iter().flat_map(|text| text.split(is_separator));
+        let plain =
+            std::collections::BTreeSet::from_iter(words.chain(["", "true", "false", "null"]));
+        for value in hosts.iter_mut().flat_map(|host| host.variables.values_mut()) {
+            let text = value.json().unwrap_or_default().to_string().replace("\\n", " ");
+            if !text.split(is_separator).all(|word| plain.contains(word)) {
+                *value = value.clone().marked(&runtime_language::value::Marks::sensitive());
+            }
+        }
+        hosts
     }
 
     /// Fails if variables lie beside the manifest, and the inventory does not.

@@ -417,6 +417,23 @@ impl Attempt {
         Ok(self.outputs(FUNCTION, outputs)?)
     }
 
+    /// Returns the JSON of the object with this name, or of all objects of the type.
+    pub async fn discover(&mut self, name: Option<&str>) -> Result<String, GuestCallError> {
+        const FUNCTION: &str = "discover";
+        self.host().set_phase(Phase::Display);
+        let answer = limit_waiting(self.end_of_waiting(), async {
+            let function = self.instance.get_typed_func(&mut self.store, FUNCTION)?;
+            function.call_async(&mut self.store, (name,)).await
+        })
+        .await;
+        let (answer,): (Result<String, String>,) = answer.map_err(|error| {
+            let exceeded = self.store.data().exceeded();
+            self.module
+                .call_error(FUNCTION, fault::classify(&error, exceeded, self.started, self.limit))
+        })?;
+        answer.map_err(|message| self.contract_violation(FUNCTION, message))
+    }
+
     /// Returns the optional interface that has `function`. Without it, the function is unsupported.
     fn optional<I: ExportedInterface>(
         &mut self,

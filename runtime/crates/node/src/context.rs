@@ -7,7 +7,7 @@ use host_base::container::WithoutSandbox;
 use host_base::error::HostCallError;
 use host_base::native::Runner;
 use host_functions::Node;
-use host_functions::files::{self, InspectedObject};
+use host_functions::files;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::Engine;
 use runtime_model::ids::OwnerName;
@@ -58,13 +58,13 @@ impl RunContext {
         Ok(context)
     }
 
-    /// Returns an object of the node for the operator. Refuses what no module may read, and files
+    /// Returns the content of a file of the node for the operator. Refuses what no module may read, and files
     /// that hold a secret.
     pub(crate) fn inspect(
         &self,
         request: &NodeRequest,
         path: &[u8],
-    ) -> Result<Option<InspectedObject>, HostCallError> {
+    ) -> Result<Option<Vec<u8>>, HostCallError> {
         self.node.known_secrets().add(secrets::texts_to_mask(&request.secrets_dir));
         files::inspect(&self.node, self.policy.denied_files(), path)
     }

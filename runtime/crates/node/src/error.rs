@@ -4,8 +4,6 @@ use std::path::PathBuf;
 use std::{fmt, io};
 
 use host_access::text::escape;
-use host_base::error::HostCallError;
-use host_drivers::systemd::SystemdError;
 use runtime_engine::CompositionConflict;
 use runtime_language::suggest;
 use runtime_model::error::{ErrorKind, UserError};
@@ -46,8 +44,6 @@ pub enum NodeError {
         #[source]
         source: io::Error,
     },
-    #[error(transparent)]
-    Export(#[from] ExportError),
     #[error(transparent)]
     Policy(#[from] PolicyError),
     #[error(transparent)]
@@ -129,8 +125,7 @@ impl NodeError {
             Self::User(error) => error.kind,
             Self::HeldBack { .. } => ErrorKind::NotConverged,
             Self::NoLog { .. } | Self::UnknownOwner { .. } => ErrorKind::Usage,
-            Self::Export(error) if error.is_about_object() => ErrorKind::Usage,
-            Self::Export(_) | Self::Policy(PolicyError::Io { .. }) => ErrorKind::Io,
+            Self::Policy(PolicyError::Io { .. }) => ErrorKind::Io,
             Self::Bundle(error) if error.is_io() => ErrorKind::Io,
             Self::Bundle(_) | Self::Compile(_) | Self::Engine(_) | Self::Policy(_) => {
                 ErrorKind::BadData
@@ -157,8 +152,7 @@ impl NodeError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Bundle(error) => error.hint(),
-            Self::Export(error) => error.hint(),
-            Self::Admission(error) => error.hint(),
+                        Self::Admission(error) => error.hint(),
             Self::Policy(error) => error.hint(),
             Self::Secret(error) => error.hint(),
             Self::Store(error) => error.hint(),
@@ -179,51 +173,6 @@ impl NodeError {
                 let advice = "change the manifest, its files or its variables, or pass `--again`";
                 Some(notes.iter().map(String::as_str).chain([advice]).collect::<Vec<_>>().join("\n"))
             }
-            _ => None,
-        }
-    }
-}
-
-/// Reason why an object cannot be exported.
-#[derive(Debug, thiserror::Error)]
-pub enum ExportError {
-    #[error("the node has no {type_name} `{name}`")]
-    Missing { type_name: &'static str, name: String },
-    #[error("`{0}` is not text, or larger than 256 KiB")]
-    NotText(String),
-    #[error("`{0}` is neither a file, a directory nor a symbolic link")]
-    SpecialFile(String),
-    #[error("only its owner may read `{0}`, so the file may have a secret")]
-    Private(String),
-    #[error(transparent)]
-    Call(#[from] HostCallError),
-    #[error(transparent)]
-    Systemd(#[from] SystemdError),
-}
-
-impl ExportError {
-    /// Returns true if the object does not exist, or a manifest cannot contain it.
-    pub fn is_about_object(&self) -> bool {
-        matches!(
-            self,
-            Self::Missing { .. } | Self::NotText(_) | Self::SpecialFile(_) | Self::Private(_)
-        ) || matches!(
-            self,
-            Self::Call(
-                HostCallError::Denied(_)
-                    | HostCallError::UnsafePath(_)
-                    | HostCallError::InvalidArgument(_)
-            )
-        )
-    }
-
-    /// Returns advice for the user.
-    pub fn hint(&self) -> Option<String> {
-        match self {
-            Self::Private(_) => Some("pass `--reveal` to export the file anyway".to_owned()),
-            Self::NotText(path) => Some(format!(
-                "copy it beside the manifest, and write `source` instead of exporting `file:{path}`"
-            )),
             _ => None,
         }
     }

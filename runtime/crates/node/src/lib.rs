@@ -41,7 +41,7 @@ use std::sync::Arc;
 
 pub use error::NodeError;
 use host_drivers::facts::Facts;
-pub use queries::export::{ExportRequest, ExportedObject, export};
+pub use queries::discover::discover;
 pub use queries::on_record::{
     DisownRequest, DisownSummary, RunHistory, RunOnRecord, StateRequest, disown, history, show,
 };

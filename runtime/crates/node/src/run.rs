@@ -39,6 +39,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     let mut report = step("execute", || work.execute(session, id.as_ref(), prepared))?;
     note_reboot(session.request, &mut report);
     note_container(session.request, &mut report);
+    note_secrets_in_image(session, &mut report);
     note_weak_sandbox(session, &mut report);
     note_conversion(session.state.view(), &mut report);
 
@@ -119,6 +120,17 @@ fn note_container(request: &NodeRequest, report: &mut Report) {
         message: message.to_owned(),
         hint: None,
     }));
+}
+
+fn note_secrets_in_image(session: &Session<'_>, report: &mut Report) {
+    if session.request.builds_image && !session.context.node.known_secrets().is_empty() {
+        report.notes.push(Note {
+            kind: None,
+            severity: Severity::Warning,
+            message: "whoever gets this image can read the secrets that the run writes".to_owned(),
+            hint: Some("give secrets to the container when it starts".to_owned()),
+        });
+    }
 }
 
 fn note_weak_sandbox(session: &Session<'_>, report: &mut Report) {

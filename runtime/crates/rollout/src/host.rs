@@ -437,7 +437,13 @@ impl HostRun<'_> {
         let is_own = user == author.user;
         let (gap, is_certain) = match checkout {
             None => ("and this run is not from a checkout", true),
-            Some(checkout) if checkout.lacks(&commit.id) => ("which this checkout lacks", true),
+            Some(checkout) if checkout.lacks(&commit.id) => match checkout.may_be_shallow() {
+                true => (
+                    "which may be newer than this shallow clone; `git fetch --unshallow` lets the run check that",
+                    false,
+                ),
+                false => ("which this checkout lacks", true),
+            },
             Some(_) if commit.is_modified && !is_own => (
                 "with uncommitted changes that this checkout may lack",
                 author.commit.as_ref().is_some_and(|own| own.id == commit.id),

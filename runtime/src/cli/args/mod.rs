@@ -23,9 +23,9 @@ pub use module::{
     ModuleNewArgs, ModuleTryArgs,
 };
 pub use node::{
-    ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions,
-    HostsArgs, MachineOptions, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RehearsalOptions,
-    RehearseArgs, RunArgs, StateOptions, StatusArgs, UndoArgs,
+    ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, DiscoverArgs, ExportArgs, FactsArgs,
+    HostOptions, HostsArgs, MachineOptions, NodeOptions, PlanArgs, QueryOptions, RecoverArgs,
+    RehearsalOptions, RehearseArgs, RunArgs, StateOptions, StatusArgs, UndoArgs, UnmanagedArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use project::{HelpArgs, InitArgs, RoleCommand, RoleCopyArgs};
@@ -73,7 +73,7 @@ pub struct CommandLine {
 }
 
 /// The commands by their heading in the help. The first seven are all that a colleague on call needs.
-const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
+const COMMAND_GROUPS: [(&str, &[&str]); 6] = [
     ("Everyday commands", &["init", "plan", "apply", "undo", "status", "history", "help"]),
     (
         "Write manifests",
@@ -81,12 +81,10 @@ const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     ),
     (
         "Inspect and repair servers",
-        &["hosts", "facts", "show", "why", "run", "confirm", "recover", "disown"],
+        &["hosts", "facts", "show", "why", "unmanaged", "run", "confirm", "recover", "disown"],
     ),
-    (
-        "Without ssh, and for large fleets",
-        &["compile", "inspect", "bundle", "agent", "fleet", "key"],
-    ),
+    ("Compile once, apply anywhere", &["compile", "inspect", "bundle", "key"]),
+    ("Servers that fetch their configuration", &["agent", "fleet"]),
     ("Resource types of your own", &["module", "policy"]),
 ];
 
@@ -169,6 +167,8 @@ pub enum CliCommand {
     Inspect(InspectArgs),
     Help(HelpArgs),
     Hosts(HostsArgs),
+    Unmanaged(UnmanagedArgs),
+    Export(ExportArgs),
     Console(ConsoleArgs),
     /// List and copy the built-in roles
     #[command(subcommand)]
@@ -214,7 +214,8 @@ pub enum NodeCommand {
     Why(WhyArgs),
     Disown(DisownArgs),
     Facts(FactsArgs),
-    Export(ExportArgs),
+    #[command(hide = true)]
+    Discover(DiscoverArgs),
     Run(CommandArgs),
     /// Answer the requests of a controller on standard input
     #[command(hide = true)]
@@ -284,18 +285,6 @@ impl NodeCommand {
                 let accepted = args.accept.iter().map(|id| format!("--accept={id}"));
                 (&args.hosts, args.node.arguments().chain(accepted).collect(), Vec::new())
             }
-            Self::Export(args) => {
-                let flags = [
-                    ("--manual-packages", args.manual_packages),
-                    ("--enabled-services", args.enabled_services),
-                    ("--reveal", args.reveal),
-                ];
-                (
-                    &args.hosts,
-                    args.node.arguments().chain(set_flags(flags)).collect(),
-                    args.objects.clone(),
-                )
-            }
             Self::Run(args) => {
                 let flags = [("--stdin", args.stdin), ("--sensitive", args.sensitive)];
                 let timeout = format!("--timeout={}ms", args.timeout.as_millis());
@@ -329,7 +318,7 @@ impl NodeCommand {
             Self::Why(_) => "why",
             Self::Disown(_) => "disown",
             Self::Facts(_) => "facts",
-            Self::Export(_) => "export",
+            Self::Discover(_) => "discover",
             Self::Run(_) => "run",
             Self::Serve => "serve",
             Self::Agent(AgentCommand::Enable(_)) => "agent enable",
@@ -415,6 +404,8 @@ impl CliCommand {
             Self::Inspect(_) => "inspect",
             Self::Help(_) => "help",
             Self::Hosts(_) => "hosts",
+            Self::Unmanaged(_) => "unmanaged",
+            Self::Export(_) => "export",
             Self::Console(_) => "console",
             Self::Node(command) => command.name(),
             Self::Module(ModuleCommand::New(_)) => "module new",

@@ -596,27 +596,70 @@ pub struct FactsArgs {
     pub hosts: QueryOptions,
 }
 
-/// Write a manifest of what this machine has
+/// Answer `unmanaged` and `export`
+#[derive(Debug, Args)]
+pub struct DiscoverArgs {
+    /// The question, as JSON
+    pub request: String,
+    #[command(flatten)]
+    pub node: NodeOptions,
+}
+
+/// List what neither a manifest nor a package explains
 ///
-/// Applied on the same machine, the manifest changes nothing. Edit it, or apply it elsewhere.
-/// Users are exported without their passwords, and files with all their content.
+/// The list has accounts, SSH keys, sudo rules, listening ports, containers, units, cron jobs,
+/// repositories, packages, and files in /etc and /usr/local. The command changes nothing on the
+/// server, and shows no content of files. It does not detect intruders.
+///
+/// The exit code is 3 if the command could not look at something, unless you have accepted that.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
-  runtime export file:/etc/ssh/sshd_config service:ssh > site.hcl
-  runtime export user:www-data package:nginx
-  runtime export --on web1 --manual-packages --enabled-services > server.hcl")]
+  runtime unmanaged --on web1
+  runtime unmanaged --on all --accept
+  runtime unmanaged --on all --detailed-exitcode")]
+pub struct UnmanagedArgs {
+    /// Record all findings in the baseline, so that later runs show only differences
+    #[arg(long)]
+    pub accept: bool,
+    /// Also show the accepted findings
+    #[arg(long)]
+    pub all: bool,
+    /// File with the accepted findings of all hosts
+    #[arg(long, value_name = "FILE", default_value = "unmanaged.json")]
+    pub baseline: PathBuf,
+    /// Exit with 2 if a finding is new, has changed or is gone
+    #[arg(long)]
+    pub detailed_exitcode: bool,
+    #[command(flatten)]
+    pub node: NodeOptions,
+    #[command(flatten)]
+    pub hosts: QueryOptions,
+}
+
+/// Write a manifest of what a server already has
+///
+/// With `--out`, the command writes the findings of `runtime unmanaged` as a project. Without it,
+/// the command prints a manifest of the objects that you name. On the same server, the manifest
+/// changes nothing.
+///
+/// Private files and recognised secrets become sensitive variables. Read the rest before you commit it.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime export --on web1 --out web1
+  runtime export --on web1 --out proxy file:/etc/nginx package:nginx
+  runtime export user:www-data package:nginx")]
 pub struct ExportArgs {
-    /// Objects to export, as `TYPE:NAME`: file, user, group, package or service
-    #[arg(value_name = "OBJECT", required_unless_present_any = ["manual_packages", "enabled_services"])]
+    /// Objects to export, as `TYPE:NAME` [default with `--out`: all findings]
+    ///
+    /// With `--out`, a name also selects the findings beneath it, and `TYPE:` selects all findings of a type.
+    #[arg(value_name = "OBJECT", required_unless_present = "out")]
     pub objects: Vec<String>,
-    /// Add all packages that no other package has brought along
-    #[arg(long)]
-    pub manual_packages: bool,
-    /// Add all services that start at boot
-    #[arg(long)]
-    pub enabled_services: bool,
-    /// Also export files that only their owner may read
+    /// New or empty directory for the project
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Also print the values of the sensitive variables; with `--out`, as a file for `--var-file`
     #[arg(long)]
     pub reveal: bool,
     #[command(flatten)]

@@ -26,6 +26,7 @@ mod language_server;
 mod man;
 pub(super) mod module;
 mod project;
+mod takeover;
 mod test;
 mod validate;
 
@@ -52,6 +53,8 @@ pub fn run(
         CliCommand::Inspect(args) => inspect::run(args, environment, output),
         CliCommand::Help(args) => help::run(args, output),
         CliCommand::Hosts(args) => hosts::list::run(args, environment),
+        CliCommand::Unmanaged(args) => takeover::unmanaged(args, environment, output),
+        CliCommand::Export(args) => takeover::export(args, environment, output),
         CliCommand::Node(command) => run_on_node(command, environment, output),
         CliCommand::Module(ModuleCommand::New(args)) => module::new::run(args),
         CliCommand::Module(ModuleCommand::UpdateSdk(args)) => {

@@ -44,7 +44,7 @@ pub(super) fn init(args: &InitArgs) -> Result<CommandResult, CommandError> {
 
 /// Returns a name that no other project has. Many directories are called `deploy`, so the name ends with random digits.
 #[allow(clippy::disallowed_methods, reason = "names the user's project, never a node")]
-fn project_name(directory: &Path) -> String {
+pub(super) fn project_name(directory: &Path) -> String {
     let directory = std::path::absolute(directory).unwrap_or_default();
     let name = directory.file_name().unwrap_or_default().to_string_lossy();
     let words = name

@@ -9,8 +9,8 @@ use super::args::{NodeCommand, PolicyCommand};
 mod agent;
 mod apply;
 mod context;
+mod discover;
 mod disown;
-mod export;
 mod facts;
 mod history;
 pub(super) mod module_try;
@@ -43,7 +43,7 @@ pub(super) fn run(
         NodeCommand::Show(args) => show::run(args, environment, output),
         NodeCommand::Why(args) => why::run(args, environment, output),
         NodeCommand::Disown(args) => disown::run(args, environment),
-        NodeCommand::Export(args) => export::run(args, environment),
+        NodeCommand::Discover(args) => discover::run(args, environment),
         NodeCommand::Run(args) => run::run(args, environment, output),
         NodeCommand::Agent(command) => agent::run(command, environment, output),
         NodeCommand::Serve => serve::run(),

@@ -44,7 +44,7 @@ fn copy(to: &Path, directory: &Dir<'_>, files: &mut Vec<(PathBuf, String)>) {
 /// If the directory is not empty, or a file cannot be written. Files that are already written
 /// remain.
 pub fn write(name: &TypeName, directory: &Path) -> Result<usize, CommandError> {
-    check_empty(directory)?;
+    check_empty(directory, "choose another directory: `runtime module new NAME DIR`")?;
     let files = files(name);
     for (path, text) in &files {
         write_file(&directory.join(path), text)?;
@@ -75,20 +75,20 @@ pub fn update_sdk(directory: &Path) -> Result<(), CommandError> {
     clippy::disallowed_methods,
     reason = "writes a crate to the directory of its author, never to a node"
 )]
-pub fn write_file(path: &Path, text: &str) -> Result<(), CommandError> {
+pub fn write_file(path: &Path, content: impl AsRef<[u8]>) -> Result<(), CommandError> {
     let error = |source| CommandError::Write { path: path.to_owned(), source };
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent).map_err(error)?;
     }
     let mut file = std::fs::File::create_new(path).map_err(error)?;
-    file.write_all(text.as_bytes()).map_err(error)
+    file.write_all(content.as_ref()).map_err(error)
 }
 
 #[allow(
     clippy::disallowed_methods,
     reason = "reads the directory where the author wants the crate"
 )]
-fn check_empty(directory: &Path) -> Result<(), CommandError> {
+pub fn check_empty(directory: &Path, hint: &str) -> Result<(), CommandError> {
     let is_empty = match std::fs::read_dir(directory) {
         Ok(mut entries) => entries.next().is_none(),
         Err(source) if source.kind() == io::ErrorKind::NotFound => true,
@@ -97,7 +97,7 @@ fn check_empty(directory: &Path) -> Result<(), CommandError> {
     };
     if !is_empty {
         let message = format!("`{}` is not an empty directory", directory.display());
-        return Err(usage(message, "choose another directory: `runtime module new NAME DIR`"));
+        return Err(usage(message, hint));
     }
     Ok(())
 }

@@ -52,7 +52,7 @@ resource "file" "home" {
 }
 "#;
 
-/// Adds or removes a space in the first file that a manifest or a playbook declares.
+/// Adds or removes a space in the first file that a manifest declares.
 const EDIT: &str = "s/setting_0 = /setting_0 =/;t;s/setting_0 =/setting_0 = /";
 
 struct FilesBench {
@@ -76,44 +76,6 @@ pub(super) fn run(
     }
     results.figures.extend(measure(bench, context.rounds, files.converged())?);
     results.figures.extend(measure(bench, context.rounds, files.one_change())?);
-    Task::Empty { directory: files.directory }.perform()?;
-    Ok(results)
-}
-
-/// Compares with `ansible-playbook` on this computer, without ssh and without facts. Ansible needs
-/// hours for 10,000 files.
-pub(super) fn beside_ansible(context: &BenchContext) -> Result<BenchResults, Failure> {
-    const FILES: usize = 20;
-    const MAX_ROUNDS: usize = 3;
-    let files = FilesBench::create(Bench::Ansible, FILES, context)?;
-    let (playbook, directory) = (files.argument("site.yaml"), files.argument(NATIVE_FILES));
-    let mut text = format!(
-        "- hosts: localhost\n  gather_facts: false\n  vars: {{ ansible_pipelining: true }}\n  tasks:\n  \
-         - file: {{ path: {directory:?}, state: directory }}\n"
-    );
-    for (path, content) in files.files_in(NATIVE_FILES) {
-        text += &format!("  - copy: {{ dest: {path:?}, content: {content:?}, mode: '0644' }}\n");
-    }
-    Task::Write { files: vec![(playbook.clone().into(), text)] }.perform()?;
-    let ansible = Task::run(["ansible-playbook", &playbook]);
-    let nothing = || Task::All(Vec::new());
-    let new_node = Task::All(vec![files.empty(MANAGED_FILES), files.empty(&state_of(PLAIN))]);
-    let cases = [
-        ("all new", 2, new_node, files.empty(NATIVE_FILES)),
-        ("nothing to do", 0, nothing(), nothing()),
-        ("after one edit", 2, files.edit(PLAIN), files.edit("site.yaml")),
-        ("after one drift", 2, files.drift(MANAGED_FILES), files.drift(NATIVE_FILES)),
-    ];
-    let mut results = BenchResults::default();
-    for (name, exit_code, own_setup, other_setup) in cases {
-        let tasks = vec![
-            TimedTask::new(name, files.run_task("apply", PLAIN, exit_code)).with_setup(own_setup),
-            TimedTask::new("`ansible-playbook`", ansible.clone()).with_setup(other_setup),
-        ];
-        results.figures.extend(measure(Bench::Ansible, context.rounds.min(MAX_ROUNDS), tasks)?);
-        let [own, other] = [MANAGED_FILES, NATIVE_FILES].map(|name| files.argument(name));
-        Task::run(["diff", "--recursive", &own, &other]).perform()?;
-    }
     Task::Empty { directory: files.directory }.perform()?;
     Ok(results)
 }

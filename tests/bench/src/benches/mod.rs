@@ -9,6 +9,7 @@ mod mixed;
 mod rehearsal;
 mod server;
 mod shop;
+mod tools;
 mod types;
 
 use crate::Failure;
@@ -19,7 +20,7 @@ use crate::output::BenchResults;
 pub(crate) enum Bench {
     Files,
     Files10k,
-    Ansible,
+    Tools,
     Shop,
     Types,
     Mixed,
@@ -35,7 +36,7 @@ impl Bench {
     pub(crate) const ALL: [Bench; 12] = [
         Bench::Files,
         Bench::Files10k,
-        Bench::Ansible,
+        Bench::Tools,
         Bench::Shop,
         Bench::Types,
         Bench::Mixed,
@@ -51,7 +52,7 @@ impl Bench {
         match self {
             Bench::Files => "files",
             Bench::Files10k => "files-10k",
-            Bench::Ansible => "ansible",
+            Bench::Tools => "tools",
             Bench::Shop => "shop",
             Bench::Types => "types",
             Bench::Mixed => "mixed",
@@ -70,7 +71,7 @@ impl Bench {
                 "1,000 files: applied anew, with nothing to do, after an edit and after drift"
             }
             Bench::Files10k => "the same with 10,000 files",
-            Bench::Ansible => "the same with 20 files, against `ansible-playbook`",
+            Bench::Tools => "20 files and a web server, against Ansible, pyinfra and Puppet",
             Bench::Shop => "the shop example: with nothing to do, after an edit and after drift",
             Bench::Types => "100 resources of ten types that are as declared: applied",
             Bench::Mixed => {
@@ -93,7 +94,7 @@ impl Bench {
         match self {
             Bench::Files => files::run(self, 1_000, context),
             Bench::Files10k => files::run(self, 10_000, context),
-            Bench::Ansible => files::beside_ansible(context),
+            Bench::Tools => tools::run(context),
             Bench::Shop => shop::run(context),
             Bench::Types => types::run(context),
             Bench::Mixed => mixed::run(context),

@@ -176,7 +176,7 @@ const OFFERED_13: &[&str] = &[
     "wireguard-tools",
 ];
 
-/// Further packages of that repository: the parts of Ubuntu, SELinux, tools for disks, and a virtual machine.
+/// Further packages of that repository: the parts of Ubuntu, SELinux, tools for disks and benches, and a virtual machine.
 const ONLY_13: &[&str] = &[
     "apparmor",
     "btrfs-progs",
@@ -188,6 +188,8 @@ const ONLY_13: &[&str] = &[
     "linux-image-cloud-amd64",
     "lvm2",
     "policycoreutils-python-utils",
+    "puppet-agent",
+    "python3-apt",
     "qemu-system-x86",
     "rust-coreutils",
     "selinux-policy-default",

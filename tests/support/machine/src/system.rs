@@ -38,7 +38,7 @@ impl System {
     pub(crate) fn name(self) -> &'static str {
         match self {
             System::Debian => "debian-12-12",
-            System::Debian13 => "debian-13-8",
+            System::Debian13 => "debian-13-9",
             System::Debian12Server => "debian-12-server-4",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",

@@ -1,7 +1,7 @@
 //! Commands that read the node and its records, or release a claim. None of them changes a
 //! resource.
 
-pub(crate) mod export;
+pub(crate) mod discover;
 pub(crate) mod on_record;
 pub(crate) mod policy_needs;
 pub(crate) mod status;

@@ -165,6 +165,20 @@ pub(crate) fn notes(
             same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key))
         })
         .collect();
+    let mut of_access = Vec::new();
+    for id in BTreeSet::from_iter(objects.keys().chain(parts.keys().map(|(id, _)| id))) {
+        if view
+            .recorded(&admitted.catalog.owner, id)?
+            .is_some_and(|last| last.removal.access.is_some())
+        {
+            of_access.push(Note {
+                kind: None,
+                severity: Severity::Warning,
+                message: format!("the access that `{id}` no longer declares has not ended"),
+                hint: Some("declare the old object with `ensure = \"absent\"`".to_owned()),
+            });
+        }
+    }
     let parts = parts
         .iter()
         .map(|((resource, part), claim)| format!("{resource} (`{part}` in {})", claim.key))
@@ -197,6 +211,7 @@ pub(crate) fn notes(
         kept_notes(parts, Some(by_hand)),
         kept_notes(objects, deletion),
         kept_notes(commands, None),
+        of_access,
     ]
     .concat())
 }

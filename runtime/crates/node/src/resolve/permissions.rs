@@ -103,6 +103,37 @@ pub(super) fn of_provider(
     }
 }
 
+/// Returns the permissions and limits of a type that lists its objects. It has no resource, and so no effects.
+pub(crate) fn of_discovery(
+    admitted: &AdmittedModule,
+    timeout: Duration,
+) -> (Permissions, AttemptLimits) {
+    let (module, granted) = (&admitted.module, admitted.grant.limits);
+    let permissions = Permissions {
+        resource: String::new(),
+        slot_prefix: String::new(),
+        module: ModuleLabel {
+            name: module.type_name().to_string(),
+            digest: module.digest().to_string(),
+        },
+        requested: Arc::clone(&admitted.requested),
+        grant: Arc::clone(&admitted.grant),
+        effects: Vec::new(),
+        assets: BTreeMap::new(),
+        reads_secret_files: false,
+        secret_limit: None,
+        provider: None,
+        holds_data: false,
+    };
+    (
+        permissions,
+        AttemptLimits {
+            memory_bytes: memory_limit_bytes(granted.memory),
+            deadline: granted.deadline.unwrap_or(timeout),
+        },
+    )
+}
+
 /// Returns the limits of a provider in an attempt with these `limits`.
 pub(super) fn limits_of_provider(
     admitted: &AdmittedProvider,

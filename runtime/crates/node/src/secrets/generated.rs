@@ -63,7 +63,9 @@ pub(crate) fn read_or_generate(
                     if is_apply { "was" } else { "will be" },
                     path.display()
                 );
-                notes.push(Note { kind: None, severity: Severity::Info, message, hint: None });
+                let hint =
+                    Some("there is no other copy, so add that file to your backup".to_owned());
+                notes.push(Note { kind: None, severity: Severity::Info, message, hint });
             }
             existing => secrets.extend(existing?),
         }

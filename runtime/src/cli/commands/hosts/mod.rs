@@ -25,7 +25,7 @@ use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, RehearsalOpti
 use crate::cli::context;
 
 impl ConnectionOptions {
-    fn login(&self, environment: &Environment) -> LoginOptions {
+    pub(super) fn login(&self, environment: &Environment) -> LoginOptions {
         LoginOptions {
             programs: environment.settings.programs.clone(),
             ask_sudo_password: self.ask_sudo_password,

@@ -1,7 +1,7 @@
-//! Calls of `containers`, `user-units`, `tools`, `disks` and `copies`.
+//! Calls of `containers`, `user-units`, `tools`, `disks`, `survey` and `copies`.
 
 use runtime_sdk::processes::Command;
-use runtime_sdk::unstable::{containers, copies, disks, tools, user_units};
+use runtime_sdk::unstable::{containers, copies, disks, survey, tools, user_units};
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -30,6 +30,7 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "containers#check-login" => {
             without_value(containers::check_login(&input.text("demo"), "a", &"b".into()))
         }
+        "survey#read" => without_value(survey::read(&input.text("\"Listeners\""))),
         "disks#probe" => without_value(disks::probe(&input.text("/dev/none"))),
         "disks#format" => without_value(disks::format(
             &input.text("/dev/none"),

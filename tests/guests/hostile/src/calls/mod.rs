@@ -55,7 +55,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
         "processes" | "checks" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
         "accounts" | "logins" => accounts::call(function, &input),
-        "containers" | "user-units" | "tools" | "disks" | "copies" => {
+        "containers" | "user-units" | "tools" | "disks" | "survey" | "copies" => {
             containers::call(function, &input)
         }
         "packages" | "upgrades" => packages::call(function, &input),

@@ -190,7 +190,12 @@ impl ResourceTurn<'_> {
             Ok(_) if attempt.host().denied_change().is_some() => {
                 RefreshResult::Denied(ReportedPhase::Verify)
             }
-            Ok(CheckResult::NeedsApply(needed)) => RefreshResult::NotAsDesired(needed.changes),
+            // A shared action alone is no difference: systemd wants a reload while another resource enables its unit.
+            Ok(CheckResult::NeedsApply(needed))
+                if !needed.changes.is_empty() || needed.prerequisite.is_none() =>
+            {
+                RefreshResult::NotAsDesired(needed.changes)
+            }
             Ok(CheckResult::InSync(InSyncReading { outputs, observed, .. })) => {
                 RefreshResult::Done {
                     unchanged,
