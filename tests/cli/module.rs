@@ -153,7 +153,7 @@ fn new_never_overwrites_crate() {
     assert_snapshot!(node.run(&["module", "new", "greeting"]), @r"
     exit 0
     --- stderr
-    wrote a crate for `greeting` to `greeting`, 120 files
+    wrote a crate for `greeting` to `greeting`, 121 files
     next: edit `src/lib.rs`, then run
       cargo test --lib --manifest-path greeting/Cargo.toml
       runtime module build greeting -o greeting.wasm

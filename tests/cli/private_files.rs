@@ -41,6 +41,6 @@ fn old_content_needs_reveal_unless_a_run_has_written_it() {
             "{type_name}"
         );
         declare("second");
-        assert!(shows("plan", "first") && shows(EXPORT, "first"), "{type_name}");
+        assert!(shows("plan", "first") && !shows(EXPORT, "first"), "{type_name}");
     }
 }

@@ -54,7 +54,8 @@ fn exported_text_cannot_add_resources() {
     let text = "a\nEOT # x\n}\nresource \"exec\" \"x\" {\n  command = [\"/bin/touch\", \"/root/owned\"]\n  always = true\n  stdin = <<-EOT\nb\n";
     node.machine.write("/srv/site/x", text);
     let exported = node.run(&["export", "file:/srv/site/x"]).success().stdout;
-    assert_contains(&node.manifest("apply", &exported).success(), "no changes, 1 unchanged");
+    // The second resource is the directory, which belongs to a user.
+    assert_contains(&node.manifest("apply", &exported).success(), "no changes, 2 unchanged");
     assert!(!node.machine.has("/root/owned"));
 }
 

@@ -26,9 +26,20 @@ fn server_keeps_running() {
     machine.shell(PEBBLE);
     machine.shell(&read_script("roles/registry.sh"));
     machine.shell(&["roles/common.sh", "../upgrades/server.sh"].map(read_script).concat());
-    println!("{}", machine.read("/root/plan"));
     // The changelog must explain each of these changes.
-    insta::assert_snapshot!(machine.shell("grep '^[^ ] [a-z]' /root/plan | cut -d' ' -f1,2 | sort"), @"");
+    insta::assert_snapshot!(machine.shell("grep -o '^  [-+~] [^ ]*' /root/plan | cut -c3- | sort"), @r#"
+    + role.backup.file.candidate
+    ~ role.backup.exec.candidate
+    ~ role.backup.exec.repository
+    ~ role.backup.file.command
+    ~ role.backup.file.environment
+    ~ role.backup.file.job
+    ~ role.nginx.file.site["shop.test"]
+    ~ role.nginx.service.nginx
+    ~ role.ssh.file.config
+    ~ role.ssh.service.ssh
+    ~ role.users.file.sudo
+    "#);
 }
 
 #[test]

@@ -65,7 +65,6 @@ fn production_server_takes_30_lines_and_one_apply() {
     }
 
     let (code, findings) = hosts.typed("unmanaged --on web1");
-    println!("{findings}");
     assert!(code == Some(0) && findings.matches("\n  + ").count() <= 5, "{findings}");
     assert_eq!(
         node.neighbour("-L --cacert /root/root.pem --retry 3 --retry-all-errors shop.test"),

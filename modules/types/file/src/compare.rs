@@ -447,7 +447,10 @@ mod tests {
             ["ensure", "mode"],
             "also what would be equal: the new object has to get it"
         );
-        assert_eq!(changes(&declared, &found).unwrap()[0].reason, "a directory exists at the path");
+        assert_eq!(
+            changes(&declared, &found).unwrap()[0].reason,
+            "a directory exists at the path; all files in it are deleted"
+        );
         assert_eq!(action(&declared, &found), Action::Replace);
     }
 

@@ -130,6 +130,15 @@ mod tests {
             "/f: denied",
         ));
         assert!(later.has_changes() && later.has_new_gap);
-        insta::assert_snapshot!(later.text(false), @"");
+        insta::assert_snapshot!(later.text(false), @r"
+        Files
+          ~ file:/b        edited
+          + file:/e\u{a}Files  edited
+        Gone, or managed now
+          - file:/c
+        Could not look at
+          ? /f: denied
+        1 new, 1 changed, 1 gone, 1 accepted
+        ");
     }
 }

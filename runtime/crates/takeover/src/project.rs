@@ -367,6 +367,26 @@ mod tests {
         );
         let project = Project::new(vec![found], false).unwrap();
         let template = String::from_utf8(project.files.into_values().flatten().collect()).unwrap();
-        insta::assert_snapshot!(project.variables.concat() + &project.resources + &project.values + &template, @"");
+        insta::assert_snapshot!(project.variables.concat() + &project.resources + &project.values + &template, @r#"
+        variable "__file__x_________if______a______file__x_________if______a__" {
+          description = "$${file(\"x\")}\n} %%{ if } $$${a} $ of file:$${file(\"x\")}\n} %%{ if } $$${a} $"
+          sensitive   = true
+        }
+
+        # Files
+
+        resource "file" "__file__x_________if______a___" {
+          path = "$${file(\"x\")}\n} %%{ if } $$${a} $"
+          validate = [
+            { "$${file(\"x\")}\n} %%{ if } $$${a} $" = "$${file(\"x\")}\n} %%{ if } $$${a} $" },
+          ]
+          content = templatefile("files/files/__file__x_________if______a___.tpl", {
+            __file__x_________if______a____value = var.__file__x_________if______a______file__x_________if______a__
+          })
+        }
+        # __file__x_________if______a______file__x_________if______a__ = "$${file(\"x\")}\n} %%{ if } $$${a} $ of file:$${file(\"x\")}\n} %%{ if } $$${a} $"
+        $${file("x")}
+        } %%{ if } ${"$$"}{a} ${"$"}{b}${__file__x_________if______a____value}
+        "#);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use findings::survey::RegularFile;
-use findings::{Content, Part, Secret, Value};
+use findings::{Content, Finding, Part, Secret, Value};
 use regex::Regex;
 
 fn pattern(text: &str) -> Regex {
@@ -115,17 +115,30 @@ fn parts(text: &str, reveal: bool) -> Vec<Part> {
     parts
 }
 
-/// Replaces the value of an attribute if it has a secret, as the command of a container may.
-pub fn withhold(attribute: &str, value: &mut Value, reveal: bool) {
-    if let Value::Withheld(secret) = value {
-        secret.value.take_if(|_| !reveal);
+/// Replaces the value of each attribute that has a secret, as the command of a container may.
+pub fn withhold(finding: &mut Finding, reveal: bool) {
+    let Some(resource) = &mut finding.resource else { return };
+    for (name, value) in &mut resource.attributes {
+        if let Value::Plain(json) = value
+            && has_secret(json)
+        {
+            *value = Value::Withheld(Secret { name: name.clone(), value: Some(json.take()) });
+            // A variable cannot be merged with the lists of other findings.
+            resource.id.clone_from(&finding.id);
+        }
+        if let Value::Withheld(secret) = value
+            && !reveal
+        {
+            secret.value = None;
+        }
     }
-    let Value::Plain(json) = value else { return };
-    let text = json.to_string().replace(['"', ',', '[', ']'], " ");
-    if PRIVATE_KEY.is_match(&text) || parts(&text, false).len() > 1 {
-        *value =
-            Value::Withheld(Secret { name: attribute.into(), value: reveal.then(|| json.clone()) });
-    }
+}
+
+fn has_secret(value: &serde_json::Value) -> bool {
+    let json = value.to_string();
+    // The data of a public key can end in `pw=`.
+    let words = json.split(['"', ',', '[', ']', ' ']).filter(|word| !word.starts_with("AAAA"));
+    PRIVATE_KEY.is_match(&json) || parts(&Vec::from_iter(words).join(" "), false).len() > 1
 }
 
 #[cfg(test)]
@@ -232,13 +245,17 @@ mod tests {
     }
 
     #[test]
-    fn command_with_secret_is_withheld() {
-        for (command, has_secret) in
-            [(["--requirepass", "a"], true), (["run", "db://a:b@c"], true), (["-p", "80"], false)]
-        {
-            let mut value = Value::Plain(command.to_vec().into());
-            withhold("command", &mut value, false);
-            assert_eq!(matches!(value, Value::Withheld(_)), has_secret, "{command:?}");
+    fn attribute_with_secret_is_withheld() {
+        for (words, has_secret) in [
+            (["--requirepass", "hunter2"], true),
+            (["run", "db://a:hunter2@c"], true),
+            (["ssh-rsa AAAApw= ada", "-p"], false),
+        ] {
+            let resource = findings::Resource::new("shared", serde_json::json!({ "list": words }));
+            let mut finding = Finding { id: "own".into(), ..Finding::default() }.declared(resource);
+            withhold(&mut finding, false);
+            assert!(!format!("{finding:?}").contains("hunter2"));
+            assert_eq!(finding.resource.unwrap().id == "own", has_secret, "{words:?}");
         }
     }
 }

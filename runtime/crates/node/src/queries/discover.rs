@@ -264,10 +264,6 @@ impl Search<'_> {
         if !self.request.exports {
             finding.resource = None;
         }
-        for (name, value) in
-            finding.resource.iter_mut().flat_map(|resource| &mut resource.attributes)
-        {
-            secrets::withhold(name, value, self.request.reveal);
-        }
+        secrets::withhold(finding, self.request.reveal);
     }
 }
