@@ -13,14 +13,14 @@ fn pattern(text: &str) -> Regex {
 /// Paths of files that are secret as a whole, whatever their mode.
 static SECRET_PATH: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r"(?i)(passwd|htdigest|netrc|pgpass)[^/]*$|(password|secrets?|token|credentials|key|psk)(\.txt)?$",
+        r"(?i)(passwd|htdigest|netrc|pgpass)[^/]*$|(password|secrets?|token|credentials|key\.txt|psk)(\.txt)?$",
     )
 });
 
-/// A private key of PEM (also in Base64), PuTTY, BIND or age.
+/// A private key of PEM (also in Base64), PuTTY, BIND, age or WireGuard.
 static PRIVATE_KEY: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r"PRIVATE KEY( BLOCK)? ?--|UFJJVkFURSBLRV|BSSVZBVEUgS0V|QUklWQVRFIEtFW|PuTTY-User-Key|Private-key-format|AGE-SECRET-KEY",
+        r"PRIVATE KEY( BLOCK)? ?--|UFJJVkFURSBLRV|BSSVZBVEUgS0V|QUklWQVRFIEtFW|PuTTY-User-Key|Private-key-format|AGE-SECRET-KEY|PrivateKey *=",
     )
 });
 
@@ -79,7 +79,9 @@ pub fn content(file: &RegularFile, bytes: &[u8], reveal: bool) -> Option<Content
                 .any(|start| file.path.starts_with(start));
         return (file.is_public && is_keyring).then(|| Content::Bytes(bytes.to_vec()));
     };
-    Some(if PRIVATE_KEY.is_match(text) || file.path.contains("shadow") {
+    // A key of WireGuard has no header.
+    let has_key = PRIVATE_KEY.is_match(text) || file.path.ends_with("key");
+    Some(if has_key || file.path.contains("shadow") {
         whole(None)
     } else if !file.is_public || SECRET_PATH.is_match(&file.path) || file.path.ends_with(".env") {
         whole(reveal.then_some(text))
