@@ -14,7 +14,7 @@ use crate::node::Node;
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// The ids that `useradd` gives to people by default, up to that of `nobody`.
-const PERSONAL_IDS: std::ops::Range<u32> = 1_000..65_534;
+const NON_SYSTEM_IDS: std::ops::Range<u32> = 1_000..65_534;
 
 /// Files that can refuse any login. A path that ends with `/` stands for all files below it.
 const LOGIN_FILTERS: [&str; 5] =
@@ -200,7 +200,7 @@ impl Node {
     /// Returns true if `name` is a person's account that accepts a password, or an SSH key for which
     /// `stays` holds. A shell that refuses logins does not count, since SFTP and tunnels need none.
     pub fn person_can_log_in(&self, name: &str, stays: impl Fn(&AccessLine) -> bool) -> bool {
-        if !matches!(self.user(name), Ok(Some(user)) if PERSONAL_IDS.contains(&user.id)) {
+        if !matches!(self.user(name), Ok(Some(user)) if NON_SYSTEM_IDS.contains(&user.id)) {
             return false;
         }
         let login = self.accounts().login(self.root(), name).ok().flatten();

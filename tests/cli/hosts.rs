@@ -267,11 +267,37 @@ mod root {
     use super::*;
 
     #[test]
+    #[ignore = "needs age or git"]
+    fn plain_secret_in_git_gets_warning() {
+        let node = node();
+        node.write("site.hcl", "variable \"token\" { sensitive = true }\n");
+        node.write("hosts.hcl", "host \"web1\" {}\n");
+        node.write("group_vars/all.yaml", "token: hunter2");
+        for (step, is_exposed) in [
+            ("true", false),
+            ("git init", true),
+            ("echo all.yaml > .gitignore", false),
+            ("git add --force group_vars", true),
+            ("echo 'all.yaml filter=git-crypt' > .gitattributes", false),
+        ] {
+            shell(&node, step);
+            for source in ["--on=web1", "--var-file=group_vars/all.yaml"] {
+                let output = with_tools(&node, &["validate", "site.hcl", source]);
+                assert_eq!(output.contains("git does not ignore"), is_exposed, "{step}: {output}");
+            }
+        }
+    }
+
+    #[test]
     #[ignore = "needs Ansible"]
     fn vault_stays_sensitive_through_ansible() {
         let node = node();
         node.write("site.hcl", "variable \"zone\" {}\nvariable \"vault_token\" {}\n");
-        node.write("inventory.ini", "[web]\nweb1 zone=Asia/Tokyo\n");
+        node.write("inventory.ini", "# from a file\n[web]\nweb1 zone=Asia/Tokyo\n");
+        node.write(
+            "group_vars/other.yml",
+            VAULT_FILE.replace("3263", "3264").replace("3236", "3235"),
+        );
         node.write("group_vars/web/vault.yml", VAULT_FILE);
         node.write("password", "open sesame");
         let mut console = node.command(&[

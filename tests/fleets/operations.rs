@@ -209,6 +209,22 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
 }
 
 #[test]
+fn status_warns_if_secret_outlives_its_label() {
+    let fleet = converged(1);
+    Outcome::of(&mut fleet.command("fleet secret put token --to db --key ops.key"), "a")
+        .expect(0, "");
+    fleet.run_agents();
+    fleet.run("fleet status").expect(0, "");
+    fleet.write("hosts.hcl", "host \"n000\" { labels = [\"canary\"] }\n");
+    fleet
+        .run("fleet status n000 --json")
+        .expect(3, "has lost the label `db`, but keeps the secret");
+    fleet.run("fleet secret remove token --to n000 --key ops.key").expect(0, "");
+    fleet.run_agents();
+    fleet.run("fleet status").expect(0, "");
+}
+
+#[test]
 fn removed_node_gets_no_secret_from_an_old_checkout() {
     let mut fleet = converged(2);
     put_secret(&fleet, "old");

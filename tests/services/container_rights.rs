@@ -37,7 +37,19 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
     .replace(":ro", "");
     let policy = suggest_policy(node, &site);
     assert_contains(&node.run(&["policy", "check", POLICY]), "reach: contained");
-    let _ = (node.converges(&site), node.converges(&site.replace("shop:1", "shop:2")));
+    let _ = node.converges(&site);
+    let upgrade = site.replace("shop:1", "shop:2");
+    node.machine.shell(&format!(
+        "{engine} exec shop sh -c 'busybox mkdir -p /tmp; echo > /tmp/a; echo > /data/a'"
+    ));
+    let plan = node.manifest("plan", &upgrade).to_string();
+    assert!(!plan.contains("outside its volumes"), "{plan}");
+    node.machine.shell(&format!("{engine} exec shop sh -c 'echo > /www/orders.db'"));
+    assert_contains(
+        &node.manifest("plan", &upgrade),
+        "outside its volumes, such as `/www/orders.db`;",
+    );
+    let _ = node.converges(&upgrade);
     for (honest, hostile) in [
         ("/srv/shop:", "/:"),
         ("/srv/shop:", "/srv/shop/../../etc:"),

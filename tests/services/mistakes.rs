@@ -5,7 +5,7 @@ use super::fixture::{ServiceTestMachine, assert_contains, resource};
 #[test]
 fn plan_warns_of_ordinary_mistakes() {
     let node = ServiceTestMachine::without_init();
-    node.machine.shell("mkdir -p /etc/sudoers.d");
+    node.machine.shell("mkdir -p /etc/sudoers.d /srv/app; install -m 600 /dev/null /srv/app/.env");
     let hash = node.machine.shell(r#"perl -e 'print crypt("a", q($6$salt))'"#);
     let user =
         resource("user", "a", &format!("name = \"ada\"; password_hash = sensitive({hash:?})"));
@@ -21,6 +21,12 @@ fn plan_warns_of_ordinary_mistakes() {
             r#"path = "/etc/issue"; content = sensitive("hunter2")"#,
             "every user can read the file",
         ),
+        (
+            "file",
+            r#"path = "/etc/sudoers.d/a"; content = sensitive("ada ALL=ALL\n"); mode = "0400""#,
+            "applied before it was marked as sensitive",
+        ),
+        ("permissions", r#"path = "/srv/app"; mode = "a+rX""#, "get more readers, such as `.env`"),
         ("user", r#"name = "ada""#, "the password is no longer declared, but still works"),
         ("user", r#"name = "ada""#, "the access that `file.a` no longer declares has not ended"),
         (

@@ -229,7 +229,8 @@ fn failed_health_check_starts_a_repair() {
         &typed(&node, "runtime agent enable --from /srv/other").exits_with(64),
         "`interval`, `health`",
     );
-    let _ = typed(&node, "runtime agent enable --signer $(runtime key new next); grep -f next.pub -F /etc/runtime/policy.hcl").success();
+    let rotation = typed(&node, "runtime agent enable --signer $(runtime key new next); grep -f next.pub -F /etc/runtime/policy.hcl").success();
+    assert_contains(&rotation, "the policy still trusts `releases`");
     assert_eq!(node.read("/etc/runtime/agent.hcl"), settings);
 }
 

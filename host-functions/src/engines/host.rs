@@ -161,6 +161,7 @@ impl wit::Host for HostContext {
                 inspection.equal_variables.insert(name.clone());
             }
         }
+        api.inspect_changes(settings, &mut inspection);
         Ok(Some(serde_json::json!(inspection).to_string()))
     }
 

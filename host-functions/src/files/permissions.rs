@@ -14,6 +14,7 @@ use rustix::fs::{Dir, Stat};
 use super::attributes::{recorded_extent, set_attributes_on_fd, with_defaults_from_stat};
 use crate::archives::directory::OpenDirectory;
 use crate::context::HostContext;
+use crate::log::Level;
 
 /// Maximum number of names that a comparison returns.
 const MAX_REPORTED_NAMES: usize = 100;
@@ -79,6 +80,7 @@ impl HostContext {
         let directory = directory.ok_or(HostCallError::NotFound)?;
         let (mut pending, mut differing) = (vec![String::new()], PermissionDifferences::default());
         let secret_files = self.node().secret_files().existing(self.node().root());
+        let mut first_opened = None;
         while let Some(name) = pending.pop() {
             self.check_deadline()?;
             let Some(stat) = directory.stat(&name)? else { continue };
@@ -102,6 +104,10 @@ impl HostContext {
             };
             if change.differs(&stat, is_directory) {
                 differing.count += 1;
+                let new_readers = change.mode(stat.st_mode, is_directory) & !stat.st_mode & 0o044;
+                if !is_directory && stat.st_mode & 0o004 == 0 && new_readers != 0 {
+                    first_opened = first_opened.into_iter().chain([name.clone()]).min();
+                }
                 differing.first.push(if name.is_empty() { ".".to_owned() } else { name.clone() });
                 // The order of a directory is arbitrary.
                 if differing.first.len() > 2 * MAX_REPORTED_NAMES {
@@ -122,6 +128,9 @@ impl HostContext {
             if is_directory {
                 pending.extend(names_in(&directory, &name)?);
             }
+        }
+        if let Some(name) = first_opened {
+            self.log.add(Level::Warning, &format!("private files get more readers, such as `{name}`; to keep a file private, declare its `mode` in a resource of its own"));
         }
         keep_first_names(&mut differing.first);
         Ok(differing)

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use container_settings::{Engine, Inspection, syntax};
+use container_settings::{Engine, Inspection, Settings, syntax};
 use host_access::text::{escape, truncate};
 use host_base::error::HostCallError;
 use host_base::known_secrets::KnownSecrets;
@@ -138,6 +138,18 @@ impl EngineApi<'_> {
 
     pub fn send(&self, method: &str, path: &str, body: &Value) -> Result<Value, HostCallError> {
         self.parse(self.exchange(method, path, body)?)
+    }
+
+    /// Adds to `found` the files that its replacement would lose. Without an answer, they stay unknown.
+    pub fn inspect_changes(&self, settings: &Settings, found: &mut Inspection) {
+        let path = format!("/containers/{}/changes", settings.name);
+        // The engine compares all files of the image, which is too slow for each check.
+        if settings.image.is_some()
+            && found.needs_replacement(settings)
+            && let Ok(changes) = self.send("GET", &path, &Value::Null)
+        {
+            found.note_changes(&changes);
+        }
     }
 
     /// Sends a verb such as `start` for the container with this id.

@@ -66,7 +66,7 @@ impl Survey<'_> {
         self.entry(path)?.map(|entry| self.describe(entry)).transpose()
     }
 
-    /// An access control list can close a file to a user, whatever its mode.
+    /// An access control list can close a file to a user, even if its mode is open.
     fn has_access_list(&self, path: &str) -> bool {
         match resolve::open(self.root(), path.as_bytes(), OFlags::PATH) {
             Ok(PathTarget::Opened { fd, .. }) => has_named_entries(fd),

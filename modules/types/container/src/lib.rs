@@ -120,13 +120,10 @@ impl AttributeType for VariableValue {
 
 /// Returns the actions that give the `found` container the `wanted` settings.
 fn actions(wanted: &Settings, found: &Inspection) -> Vec<Action> {
-    let mut present = found.settings(wanted);
-    present.environment.extend(found.equal_variables.iter().cloned());
-    let has_settings = *wanted
-        == Settings { restart: wanted.restart.clone(), running: wanted.running, ..present.clone() };
-    if !has_settings || found.equal_variables != wanted.environment {
+    if found.needs_replacement(wanted) {
         return vec![Action::Replace];
     }
+    let present = found.settings(wanted);
     let mut actions =
         Vec::from_iter((present.restart != wanted.restart).then_some(Action::SetRestartPolicy));
     actions.extend(match (wanted.running, found.status().as_str()) {
@@ -162,6 +159,14 @@ fn warn_of_shared_volumes(wanted: &Settings, old: &Inspection) {
 }
 
 fn warn_of_losses(wanted: &Settings, old: &Inspection) {
+    if wanted.image.is_some() && old.unsaved_paths.as_ref().is_none_or(|paths| !paths.is_empty()) {
+        let examples =
+            old.unsaved_paths.as_ref().map(|paths| format!(", such as `{}`", paths.join("`, `")));
+        log::warning(&format!(
+            "the replacement loses the files that the container has written outside its volumes{}; keep data in `volumes`, and temporary files in a `--tmpfs`",
+            examples.unwrap_or_default()
+        ));
+    }
     for volume in old.anonymous_volumes() {
         let hides = |mount: Mount| {
             mount.target == volume.target && mount.source.is_some() && mount.source != volume.source

@@ -1,6 +1,7 @@
 //! Asks the user's `git` about the repository that contains a manifest.
 #![allow(clippy::disallowed_methods, reason = "runs `git`, and looks for its repository")]
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -68,6 +69,16 @@ impl Checkout {
     pub fn may_be_shallow(&self) -> bool {
         !output(self.git().args(["rev-parse", "--is-shallow-repository"]))
             .is_ok_and(|answer| answer.trim() == "false")
+    }
+
+    /// Returns true if git has committed this file of the directory as it is, or if `git add` would take it.
+    pub(crate) fn may_commit_plain(&self, name: &OsStr) -> bool {
+        let directory = self.directory.strip_prefix(&self.root).unwrap_or(&self.directory);
+        let ask =
+            |words: &[&str]| output(self.git().args(words).arg("--").arg(directory.join(name)));
+        ask(&["ls-files", "--cached", "--others", "--exclude-standard"]).is_ok_and(|list| !list.is_empty())
+            // Tools such as git-crypt encrypt with a filter.
+            && ask(&["check-attr", "filter"]).is_ok_and(|line| line.ends_with(": unspecified"))
     }
 
     /// Writes the files of a revision to a temporary directory in `scratch`.

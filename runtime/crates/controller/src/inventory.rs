@@ -4,14 +4,16 @@
     reason = "reads the user's files, and runs `ansible-inventory`"
 )]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
 use runtime_language::diagnostic::Diagnostic;
+use runtime_language::value::Marks;
 use runtime_model::error::ErrorKind;
+use zeroize::Zeroizing;
 
 use crate::encrypted::Decryption;
 use crate::encrypted::{self, DecryptionKeys, spawn_error_message};
@@ -158,7 +160,7 @@ impl HostsFile {
             false => self.is_hcl().then(Vec::new),
         };
         let Some(listed) = listed else {
-            return Ok(self.with_vault_marked(self.read_with_ansible()?).into());
+            return Ok(self.read_with_ansible()?.into());
         };
         let text = match (self.is_json(), self.is_explicit) {
             (true, _) => Ok(String::new()),
@@ -220,39 +222,43 @@ impl HostsFile {
         } else {
             None
         };
-        hosts.ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))
-    }
-
-    /// Ansible decrypts its vault, and does not say which values are from there. So beside a file of the vault, each value
-    /// with a word that no plain file has is sensitive.
-    fn with_vault_marked(&self, mut hosts: Vec<Host>) -> Vec<Host> {
-        let directories =
-            [manifest_directory(&self.path), self.manifest_directory.clone().unwrap_or_default()];
-        let mut pending =
-            Vec::from_iter(directories.iter().flat_map(|directory| {
-                ["group_vars", "host_vars"].map(|name| directory.join(name))
-            }));
-        pending.push(self.path.clone());
-        let mut texts = Vec::new();
-        while let Some(path) = pending.pop() {
-            pending
-                .extend(path.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
-            texts.extend(read_text(&path));
-        }
-        if texts.extract_if(.., |text| text.starts_with(crate::vault::HEADER)).count() == 0 {
-            return hosts;
-        }
-        let is_separator = |c: char| !c.is_alphanumeric();
-        let words = texts.iter().flat_map(|text| text.split(is_separator));
-        let plain =
-            std::collections::BTreeSet::from_iter(words.chain(["", "true", "false", "null"]));
-        for value in hosts.iter_mut().flat_map(|host| host.variables.values_mut()) {
-            let text = value.json().unwrap_or_default().to_string().replace("\\n", " ");
-            if !text.split(is_separator).all(|word| plain.contains(word)) {
-                *value = value.clone().marked(&runtime_language::value::Marks::sensitive());
+        let mut hosts =
+            hosts.ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))?;
+        // Ansible decrypts its vault, and does not say which values are from there.
+        let secret_names = names_in_vaults(&self.vaults_of(&hosts)).map_err(failed)?;
+        for (name, value) in hosts.iter_mut().flat_map(|host| &mut host.variables) {
+            if secret_names.contains(name) {
+                *value = value.clone().marked(&Marks::sensitive());
             }
         }
-        hosts
+        Ok(hosts)
+    }
+
+    /// Returns the encrypted files that Ansible reads for `hosts`. Those of other hosts may have other passwords.
+    fn vaults_of(&self, hosts: &[Host]) -> BTreeSet<PathBuf> {
+        const DIRECTORIES: [&str; 2] = ["group_vars", "host_vars"];
+        let names = hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
+        let names = BTreeSet::from_iter(names.map(String::as_str));
+        let tops =
+            [manifest_directory(&self.path), self.manifest_directory.clone().unwrap_or_default()];
+        let mut pending =
+            Vec::from_iter(tops.iter().flat_map(|top| DIRECTORIES.map(|name| top.join(name))));
+        pending.push(self.path.clone());
+        let mut vaults = BTreeSet::new();
+        while let Some(path) = pending.pop() {
+            for entry in path.read_dir().into_iter().flatten().flatten() {
+                let name = entry.file_name().to_string_lossy().into_owned();
+                let is_of_hosts =
+                    names.contains(&*name) || names.contains(without_extensions(&name));
+                if is_of_hosts || !DIRECTORIES.iter().any(|directory| path.ends_with(directory)) {
+                    pending.push(entry.path());
+                }
+            }
+            if read_text(&path).is_ok_and(|text| text.starts_with(crate::vault::HEADER)) {
+                vaults.insert(path);
+            }
+        }
+        vaults
     }
 
     /// Fails if variables lie beside the manifest, and the inventory does not.
@@ -304,6 +310,26 @@ impl HostsFile {
         }
         Ok(files)
     }
+}
+
+/// Returns the keys in encrypted YAML, JSON and INI files, at any depth. Only Ansible knows each place of its password.
+fn names_in_vaults(vaults: &BTreeSet<PathBuf>) -> Result<BTreeSet<String>, String> {
+    if vaults.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let view = Command::new("ansible-vault").args(["view", "--"]).args(vaults).output();
+    let view = view.map_err(|error| format!("`ansible-vault`: {}", spawn_error_message(&error)))?;
+    let plain = Zeroizing::new(view.stdout);
+    if !view.status.success() {
+        return Err(format!("`ansible-vault`: {}", String::from_utf8_lossy(&view.stderr).trim()));
+    }
+    let text = String::from_utf8_lossy(&plain);
+    let before_separators = text.rsplit([':', '=']).skip(1);
+    let names = before_separators.filter_map(|part| {
+        part.rsplit(|c: char| c.is_whitespace() || "\"'{,".contains(c))
+            .find(|word| !word.is_empty())
+    });
+    Ok(names.map(str::to_owned).collect())
 }
 
 /// Runs a command with the shell of this computer. Its errors go to the terminal.

@@ -26,6 +26,7 @@ use crate::compile::{
 };
 use crate::encrypted::read_variable_file;
 use crate::error::{ControllerError, manifest_error};
+use crate::git::Checkout;
 use crate::host_bundle::HostBundle;
 use crate::input_files::{directory_name, manifest_directory, read_text};
 use crate::inventory::HOSTS_FILE;
@@ -131,6 +132,8 @@ pub struct Preparation {
     compiling: Mutex<()>,
     /// They keep the directories with the downloads of [`HostBundle`]s, which may be temporary.
     acquirers: Mutex<Vec<Arc<dyn Acquire>>>,
+    /// True for each file of variables that git may commit. Many hosts share one file.
+    committable: Mutex<BTreeMap<String, bool>>,
 }
 
 impl Preparation {
@@ -187,6 +190,7 @@ impl Preparation {
             files,
             compiling,
             acquirers: Mutex::default(),
+            committable: Mutex::default(),
         })
     }
 
@@ -328,6 +332,27 @@ impl Preparation {
             ));
             Some(warning.hint(hint).into_warning())
         })
+    }
+
+    /// Returns a warning for each plain file with a secret that git does not ignore.
+    fn secrets_in_git(&self, inputs: &VariableInputs) -> Vec<Diagnostic> {
+        let mut committable = self.committable.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warnings = Vec::new();
+        for (file, variable) in inputs.plain_secrets(&self.manifest) {
+            let is_committable = committable.entry(file.to_owned()).or_insert_with(|| {
+                let path = Path::new(file);
+                let place = Checkout::around(&manifest_directory(path)).zip(path.file_name());
+                place.is_some_and(|(checkout, name)| checkout.may_commit_plain(name))
+            });
+            if *is_committable {
+                let warning = Diagnostic::general(format!(
+                    "`{file}` has the sensitive variable `{variable}` in plain text, and git does not ignore that file"
+                ));
+                let hint = "encrypt the value (`runtime help secrets`), or keep the file out of git; change a value that was committed";
+                warnings.push(warning.hint(hint.to_owned()).into_warning());
+            }
+        }
+        warnings
     }
 
     fn distrust_facts(&self, inputs: &mut VariableInputs) {
@@ -472,7 +497,9 @@ impl Preparation {
             crate::compile::compile(Arc::clone(&self.manifest), &sources)
         };
         let lacks_keys = inputs.has_placeholders() && !self.request.is_untrusted;
+        let secrets_in_git = self.secrets_in_git(&inputs);
         let mut compiled = self.with_sources(inputs, facts, &acquire, compile)?;
+        compiled.warnings.extend(secrets_in_git);
         if lacks_keys {
             let warning = Diagnostic::general(
                 "without a key, the values of encrypted variables are not checked",

@@ -61,11 +61,25 @@ pub struct Enrolment {
     /// [`SealedSecret::number`](crate::SealedSecret::number) of the last value or removal of each secret.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<SecretName, i64>,
+    /// The labels that have selected the node for each secret that it holds.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secret_labels: BTreeMap<SecretName, BTreeSet<String>>,
 }
 
 impl Enrolment {
     pub fn id(&self) -> &NodeId {
         &self.keys.id
+    }
+
+    /// Returns a cause for each secret that the node got through a label that it has lost.
+    pub(crate) fn secrets_of_lost_labels(&self) -> impl Iterator<Item = String> {
+        self.secret_labels.iter().filter_map(|(name, labels)| {
+            let label = labels.difference(&self.labels).next()?;
+            Some(format!(
+                "has lost the label `{label}`, but keeps the secret `{name}`; run `runtime fleet secret remove {name} --to {}`, or put the secret again",
+                self.name
+            ))
+        })
     }
 }
 
@@ -354,6 +368,7 @@ impl FleetDirectory {
             keys,
             token,
             secrets: BTreeMap::new(),
+            secret_labels: BTreeMap::new(),
         })
     }
 

@@ -217,7 +217,8 @@ impl NodeView {
                 .iter()
                 .cloned()
                 .chain(differences)
-                .chain(state.missed_secrets(&self.enrolment)),
+                .chain(state.missed_secrets(&self.enrolment))
+                .chain(self.enrolment.secrets_of_lost_labels()),
         );
         (if causes.is_empty() { NodeStatus::Ok } else { NodeStatus::Warning }, causes)
     }

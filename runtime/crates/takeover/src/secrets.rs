@@ -10,7 +10,7 @@ fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("the pattern is valid")
 }
 
-/// Paths of files that are secret as a whole, whatever their mode.
+/// Paths of files that are secret as a whole, with any mode.
 static SECRET_PATH: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)(passwd|htdigest|netrc|pgpass)[^/]*$|(password|secrets?|token|credentials|key\.txt|psk)(\.txt)?$",

@@ -42,6 +42,8 @@ pub struct VariableInputs {
     entries: Vec<(String, String, VariableInput)>,
     /// Variables with a value from an encrypted file.
     sensitive: BTreeSet<String>,
+    /// Each variable with a value in a plain file, and the name of that file.
+    in_plain_files: BTreeSet<(String, String)>,
     sources: SourceTexts,
     /// State of the node in a test. Without it, the node answers questions such as `path_exists`.
     pub(super) node_state: Option<NodeState>,
@@ -114,9 +116,25 @@ impl VariableInputs {
         self.hidden.extend(file.hidden);
         for (name, value, span) in file.values {
             self.sensitive.extend(value.marks().is_sensitive().then(|| name.clone()));
+            self.note_if_plain(&name, &value, &file.name);
             let input = VariableInput::Value { value: Ok(value), span };
             self.entries.push((name, format!("`{}`", file.name), input));
         }
+    }
+
+    fn note_if_plain(&mut self, variable: &str, value: &Value, file: &str) {
+        let is_empty = value.json().is_none_or(|json| json.is_null() || json == "");
+        if !value.marks().is_sensitive() && !is_empty {
+            self.in_plain_files.insert((variable.to_owned(), file.to_owned()));
+        }
+    }
+
+    /// Returns the names of the plain files that set a sensitive variable, each with one such variable.
+    pub(crate) fn plain_secrets(&self, manifest: &Manifest) -> BTreeMap<&str, &str> {
+        let secrets = self.in_plain_files.iter().filter(|(name, _)| {
+            manifest.variables.get(name).is_some_and(|variable| variable.sensitive)
+        });
+        secrets.map(|(variable, file)| (file.as_str(), variable.as_str())).collect()
     }
 
     /// Returns the places that set a variable. The first overrides the others.
@@ -161,6 +179,9 @@ impl VariableInputs {
         self.hidden.extend_from_slice(&host.hidden);
         let declared =
             host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
+        for (name, value) in declared.clone() {
+            self.note_if_plain(name, value, &host.origins[name][0].file);
+        }
         let origin = |name: &String| host.origins[name][0].to_string();
         let entry = |(name, value): (&String, &Value)| {
             (

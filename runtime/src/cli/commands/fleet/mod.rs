@@ -222,13 +222,8 @@ fn set_secret(
         all.iter().any(|host| host.name == *word)
             && all.iter().any(|host| host.name != *word && host.labels.contains(*word))
     };
-    if let Some(word) = args
-        .to
-        .iter()
-        .flat_map(|list| list.split(','))
-        .map(|word| word.trim().trim_start_matches('!'))
-        .find(is_ambiguous)
-    {
+    let words = Vec::from_iter(args.to.iter().flat_map(|list| list.split(',')).map(str::trim));
+    if let Some(word) = words.iter().map(|word| word.trim_start_matches('!')).find(is_ambiguous) {
         return Err(usage(
             format!("`{word}` is the name of a node, and a label of others"),
             "rename one of them in the inventory",
@@ -261,6 +256,10 @@ fn set_secret(
             };
             let number = broker.put_secret(&node, &update).await.map_err(with_progress)?;
             node.secrets.insert(args.name.clone(), number);
+            let labels =
+                node.labels.iter().filter(|label| has_value && words.contains(&label.as_str()));
+            node.secret_labels.insert(args.name.clone(), labels.cloned().collect());
+            node.secret_labels.retain(|_, labels| !labels.is_empty());
             fleet.add(&node).map_err(with_progress)?;
         }
         Ok(holders)

@@ -334,12 +334,15 @@ fn new_policy(
         )
         .filter(|name| !policy.has_signer_named(name));
     let (mut rules, mut remark) = (String::new(), String::new());
-    for (name, _) in
-        policy.operator_keys().filter(|(_, key)| args.signs_secrets && !args.signers.contains(key))
+    for (name, _) in policy
+        .operator_keys()
+        .filter(|(_, key)| !args.signers.is_empty() && !args.signers.contains(key))
     {
-        remark += &format!(
-            "warning: the policy still trusts `{name}`, which the fleet cannot revoke; `--policy` replaces it\n"
-        );
+        let advice = match args.signs_secrets {
+            true => ", which the fleet cannot revoke; `--policy` replaces it".to_owned(),
+            false => format!("; to revoke that key, delete its `signer` block in `{POLICY_PATH}`"),
+        };
+        remark += &format!("warning: the policy still trusts `{name}`{advice}\n");
     }
     for key in &args.signers {
         if policy.denies_key(key) {

@@ -255,6 +255,7 @@ impl<'a> ResourceTurn<'a> {
             return Ok(());
         }
         self.warn_of_servers();
+        self.warn_of_late_secret();
         self.recover_record().await?;
         if self.end_if_object_stays().await {
             return Ok(());

@@ -8,6 +8,7 @@ use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Removed;
 use runtime_model::description::{ABSENT, Description};
 use runtime_model::desired_state::DesiredState;
+use runtime_model::digest::AssetDigest;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Outcome, RunMode};
 use runtime_state::journal::{JournalError, Removal, ResourceRecord};
@@ -33,6 +34,26 @@ impl ResourceTurn<'_> {
             secrets: self.run.fingerprints.of(self.resolved),
             removal: self.removal(),
             converged: true,
+        }
+    }
+
+    /// Warns if the last run has applied a value in plain text that is now sensitive.
+    pub(super) fn warn_of_late_secret(&mut self) {
+        let present = &self.resolved.desired_with_provider;
+        let Some(last) = self.recorded().map(|record| &record.inputs) else { return };
+        if self.resolved.secrets.is_empty() || last == present {
+            return;
+        }
+        let secrets = &self.run.fingerprints.secrets;
+        let mut values = self.resolved.secrets.iter().filter_map(|slot| secrets.slot(slot));
+        let was_plain = values.any(|value| {
+            // The record has the content of a file as a digest.
+            let digest = value.content().map(|content| AssetDigest::of(&content).to_string());
+            let mut forms = digest.as_deref().into_iter().chain([value.text()]);
+            forms.any(|form| last.text().contains(form) && !present.text().contains(form))
+        });
+        if was_plain {
+            self.report.log.push("warning: a value was applied before it was marked as sensitive, so earlier reports and the state of the node may show it; change the value".to_owned());
         }
     }
 
