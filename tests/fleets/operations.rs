@@ -211,7 +211,7 @@ fn paused_node_keeps_a_hotfix_and_stops_no_rollout() {
 #[test]
 fn status_warns_if_secret_outlives_its_label() {
     let fleet = converged(1);
-    Outcome::of(&mut fleet.command("fleet secret put token --to db --key ops.key"), "a")
+    Outcome::of(&mut fleet.command("fleet secret put token --to d* --key ops.key"), "a")
         .expect(0, "");
     fleet.run_agents();
     fleet.run("fleet status").expect(0, "");

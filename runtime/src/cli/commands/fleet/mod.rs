@@ -8,6 +8,7 @@ use std::io::{IsTerminal as _, Read as _};
 use std::net::TcpListener;
 use std::path::Path;
 
+use host_access::NamePattern;
 use runtime_command::count;
 use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
@@ -238,6 +239,7 @@ fn set_secret(
             "enrol the hosts first",
         ));
     }
+    let patterns = Vec::from_iter(words.iter().filter_map(|word| word.parse::<NamePattern>().ok()));
     let signers = Vec::from_iter(fleet.keys.keys().cloned());
     let update = SecretUpdate {
         name: &args.name,
@@ -256,8 +258,10 @@ fn set_secret(
             };
             let number = broker.put_secret(&node, &update).await.map_err(with_progress)?;
             node.secrets.insert(args.name.clone(), number);
-            let labels =
-                node.labels.iter().filter(|label| has_value && words.contains(&label.as_str()));
+            let labels = node
+                .labels
+                .iter()
+                .filter(|label| has_value && patterns.iter().any(|pattern| pattern.matches(label)));
             node.secret_labels.insert(args.name.clone(), labels.cloned().collect());
             node.secret_labels.retain(|_, labels| !labels.is_empty());
             fleet.add(&node).map_err(with_progress)?;
