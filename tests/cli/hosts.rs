@@ -267,7 +267,7 @@ mod root {
     use super::*;
 
     #[test]
-    #[ignore = "needs age or git"]
+    #[ignore = "needs Ansible"]
     fn plain_secret_in_git_gets_warning() {
         let node = node();
         node.write("site.hcl", "variable \"token\" { sensitive = true }\n");
@@ -285,6 +285,20 @@ mod root {
                 let output = with_tools(&node, &["validate", "site.hcl", source]);
                 assert_eq!(output.contains("git does not ignore"), is_exposed, "{step}: {output}");
             }
+        }
+        for (step, inventory, warning) in [
+            ("rm .gitattributes; echo web1 > hosts.ini", "hosts.ini", "git does not ignore"),
+            (
+                "mkdir host_vars; echo 'token: \"\"' > host_vars/web1.yaml",
+                "hosts.hcl",
+                "git does not ignore",
+            ),
+            ("rm .git/HEAD", "hosts.hcl", "git cannot say"),
+        ] {
+            shell(&node, step);
+            let output =
+                with_tools(&node, &["validate", "site.hcl", "--on=web1", "--hosts", inventory]);
+            assert!(output.contains(warning), "{step}: {output}");
         }
     }
 

@@ -154,9 +154,9 @@ fn new_never_overwrites_crate() {
     exit 0
     --- stderr
     wrote a crate for `greeting` to `greeting`, 121 files
-    next: edit `src/lib.rs`, then run
-      cargo test --lib --manifest-path greeting/Cargo.toml
-      runtime module build greeting -o greeting.wasm
+    next: edit `src/lib.rs` in that directory, and run there
+      cargo test --lib
+      runtime module build -o greeting.wasm
     ");
     assert_snapshot!(node.run(&["module", "new", "greeting"]), @r"
     exit 64

@@ -297,9 +297,17 @@ fn compose_pulls_with_login_and_follows_its_files() {
     shell("docker exec app-web-1 sh -c 'echo kept > /data/note'; systemctl stop docker-registry");
     assert_eq!(show(), "one kept");
 
+    let names_loss = |greeting| {
+        node.compile(&site(greeting));
+        node.run(&["plan", "/root/site/site.wasm.tar"]).to_string().contains("outside its volumes")
+    };
+    assert!(!names_loss("two"));
+    shell("docker exec app-web-1 sh -c 'echo > /www/orders.db'");
+    assert_eq!((names_loss("one"), names_loss("two")), (false, true));
     let changed = node.settles(&site("two"));
     assert!(
         changed.contains("known after `file.variables`")
+            && changed.contains("warning: a replacement loses the files that `app-web-1` has written outside its volumes, such as `/www/orders.db`;")
             && changed.contains("app-web-1 is outdated"),
         "{changed}"
     );

@@ -581,3 +581,25 @@ fn undo_of_a_mode_opens_no_later_secret() {
     assert_contains(&node.run(&["undo", run]).exits_with(3), "2 stuck");
     assert_eq!(mallory(&node, "grep -ls hunter2 /etc/a /etc/app/c"), "");
 }
+
+#[test]
+fn policy_may_be_writable_only_by_private_group() {
+    let node = ServiceTestMachine::without_init_with("acl");
+    node.machine.shell(
+        "useradd -mU ann; useradd eve; su - ann -c 'umask 002; mkdir site; touch site/policy.hcl'",
+    );
+    for (step, is_accepted) in [
+        ("true", true),
+        ("setfacl -m u:eve:rwx .", false),
+        ("setfacl -b .; setfacl -m u:eve:rw policy.hcl", false),
+        ("setfacl -b policy.hcl; chgrp users policy.hcl", false),
+        ("chgrp ann policy.hcl", true),
+        ("usermod -aG ann eve", false),
+    ] {
+        let answer = node.machine.shell(&format!(
+            "cd ~ann/site; {step}; su ann -c 'runtime policy check policy.hcl' 2>&1 && echo accepted || true"
+        ));
+        let expected = if is_accepted { "accepted" } else { "error: other users can" };
+        assert!(answer.contains(expected), "{step}: {answer}");
+    }
+}

@@ -5,7 +5,7 @@ use super::fixture::{ServiceTestMachine, assert_contains, resource};
 #[test]
 fn plan_warns_of_ordinary_mistakes() {
     let node = ServiceTestMachine::without_init();
-    node.machine.shell("mkdir -p /etc/sudoers.d /srv/app; install -m 600 /dev/null /srv/app/.env");
+    node.machine.shell("mkdir -p /etc/sudoers.d /srv/app; install -m 640 /dev/null /srv/app/.env");
     let hash = node.machine.shell(r#"perl -e 'print crypt("a", q($6$salt))'"#);
     let user =
         resource("user", "a", &format!("name = \"ada\"; password_hash = sensitive({hash:?})"));
@@ -23,10 +23,16 @@ fn plan_warns_of_ordinary_mistakes() {
         ),
         (
             "file",
-            r#"path = "/etc/sudoers.d/a"; content = sensitive("ada ALL=ALL\n"); mode = "0400""#,
-            "applied before it was marked as sensitive",
+            r#"path = "/etc/sudoers.d/a"; content = sensitive("ada ALL=ALL\n# edited\n"); mode = "0400""#,
+            "`content` was not sensitive in the last run",
         ),
-        ("permissions", r#"path = "/srv/app"; mode = "a+rX""#, "get more readers, such as `.env`"),
+        ("permissions", r#"path = "/srv/app"; mode = "a+rX""#, "get new readers, such as `.env`"),
+        (
+            "permissions",
+            r#"path = "/srv/app"; owner = "nobody""#,
+            "get new readers, such as `.env`",
+        ),
+        ("permissions", r#"path = "/srv/app"; group = "users""#, "get new readers, such as `.env`"),
         ("user", r#"name = "ada""#, "the password is no longer declared, but still works"),
         ("user", r#"name = "ada""#, "the access that `file.a` no longer declares has not ended"),
         (

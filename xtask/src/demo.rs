@@ -132,7 +132,7 @@ fn run_command(
     scratch: &Path,
     (line, code, expected): DemoCommand,
 ) -> Result<(), Failure> {
-    let script = format!(r#"exec 2>&1; umask 022; runtime() {{ "$0" "$@"; }}; {line}"#);
+    let script = format!(r#"exec 2>&1; runtime() {{ "$0" "$@"; }}; {line}"#);
     let mut shell = Command::new("sh");
     shell.args(["-ec", &script]).arg(program).current_dir(scratch).stdin(Stdio::null());
     shell.env("RUNTIME_CACHE_DIR", scratch.join("cache"));

@@ -57,6 +57,9 @@ Each command installs the programs that it lacks, or names them if it cannot.";
 type Failure = String;
 
 fn main() -> ExitCode {
+    // The modes in a package and in a test must not depend on the user. Debian 13 and Ubuntu give users the mask 002.
+    #[cfg(unix)]
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     if let Some(done) = fuzz::stand_in(&arguments) {

@@ -51,6 +51,15 @@ impl PermissionChange {
         if mode { Self { remove: 0, add: 0, add_execute: 0, ..change } } else { change }
     }
 
+    fn opens_private_file(&self, stat: &Stat) -> bool {
+        let mode = self.mode(stat.st_mode, false);
+        let is_new_reader = |id: Option<u32>, old| id.is_some_and(|id| id != old && id != 0);
+        stat.st_mode & 0o004 == 0
+            && (mode & !stat.st_mode & 0o044 != 0
+                || is_new_reader(self.owner, stat.st_uid)
+                || (is_new_reader(self.group, stat.st_gid) && mode & 0o040 != 0))
+    }
+
     fn differs(&self, stat: &Stat, is_directory: bool) -> bool {
         let found = stat.st_mode & 0o7777;
         self.owner.is_some_and(|owner| owner != stat.st_uid)
@@ -104,8 +113,7 @@ impl HostContext {
             };
             if change.differs(&stat, is_directory) {
                 differing.count += 1;
-                let new_readers = change.mode(stat.st_mode, is_directory) & !stat.st_mode & 0o044;
-                if !is_directory && stat.st_mode & 0o004 == 0 && new_readers != 0 {
+                if !is_directory && change.opens_private_file(&stat) {
                     first_opened = first_opened.into_iter().chain([name.clone()]).min();
                 }
                 differing.first.push(if name.is_empty() { ".".to_owned() } else { name.clone() });
@@ -130,7 +138,7 @@ impl HostContext {
             }
         }
         if let Some(name) = first_opened {
-            self.log.add(Level::Warning, &format!("private files get more readers, such as `{name}`; to keep a file private, declare its `mode` in a resource of its own"));
+            self.log.add(Level::Warning, &format!("private files get new readers, such as `{name}`; to keep a file private, declare its `owner`, `group` and `mode` in a resource of its own"));
         }
         keep_first_names(&mut differing.first);
         Ok(differing)

@@ -220,7 +220,7 @@ fn replaceable_policy_is_refused() {
         --- stderr
         error: other users can replace the policy `open/closed/policy.hcl`
           caused by: the directory `$TEST/open/closed` is not safe to use: `$TEST/open` can be written by other users
-        hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
+        hint: every directory from `/` down must belong to root or to you, and be writable only by its owner; with `sudo`, use a copy: `sudo install -m 644 open/closed/policy.hcl /root/`
         "#);
         assert!(!user_node.path("root/srv/note").exists());
         set_mode(&user_node.path("open"), 0o755);

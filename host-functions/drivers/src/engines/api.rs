@@ -91,7 +91,7 @@ impl EngineApi<'_> {
         let name = self.engine.name();
         let not_running = || {
             HostCallError::WrongKind(format!(
-                "{name} does not answer; declare its package, and the service `{}` as running",
+                "{name} does not answer; check that a role or a resource installs it, and starts the service `{}`",
                 self.engine.unit()
             ))
         };

@@ -38,7 +38,7 @@ impl EngineApi<'_> {
         match report.ended {
             ProcessStatus::Exited(0) => Ok(()),
             ProcessStatus::Exited(NOT_FOUND) => Err(HostCallError::WrongKind(format!(
-                "`{name}` is not installed yet; the manifest needs its package"
+                "`{name}` is not installed yet; check that a role or a resource installs its package"
             ))),
             ProcessStatus::TimedOut => Err(HostCallError::Deadline),
             _ => Err(self.failure(&format!(

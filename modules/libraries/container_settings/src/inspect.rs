@@ -14,8 +14,6 @@ pub const LABEL: &str = "runtime.declared";
 /// Label of a container that an undo has created again, with the id of the first container.
 pub const ORIGIN_LABEL: &str = "runtime.origin";
 
-const MAX_UNSAVED_PATHS: usize = 3;
-
 /// Keys of Docker's `HostConfig` that no comparison covers, each with its option.
 const UNCOMPARED_OPTIONS: [(&str, &str); 18] = [
     ("--blkio-weight", "BlkioWeight"),
@@ -129,15 +127,6 @@ pub(crate) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> 
 /// Returns the `actual` value, or an empty one if neither the manifest nor the container departs from the image.
 fn unless_default<T: PartialEq + Default>(declared: &T, actual: T, of_image: T) -> T {
     if *declared == T::default() && actual == of_image { T::default() } else { actual }
-}
-
-/// Returns true if programs and engines usually write this path again at each start.
-fn is_disposable(path: &str) -> bool {
-    const TOP_DIRECTORIES: [&str; 4] = ["dev", "etc", "proc", "sys"];
-    const NAMES: [&str; 9] =
-        [".cache", "__pycache__", "cache", "docker-init", "lock", "log", "logs", "run", "tmp"];
-    path.split('/').nth(1).is_some_and(|top| TOP_DIRECTORIES.contains(&top))
-        || path.split('/').any(|name| NAMES.contains(&name))
 }
 
 fn is_anonymous(volume: &str) -> bool {
@@ -304,21 +293,13 @@ impl Inspection {
     pub fn note_changes(&mut self, changes: &Value) {
         const DELETED: u8 = 2;
         let changes = changes.as_array().into_iter().flatten();
-        // The engine also lists each directory above a change, and each mount point.
-        let parents = BTreeSet::from_iter(
-            changes.clone().filter_map(|change| Some(change["Path"].as_str()?.rsplit_once('/')?.0)),
-        );
+        let changes = changes
+            .filter_map(|change| Some((change["Path"].as_str()?, change["Kind"] == DELETED)));
         let mounts = self.container["mounts"].as_array().into_iter().flatten();
         let mount_points = mounts.filter_map(|mount| mount["Destination"].as_str());
         let in_memory = members(&self.container["host"]["Tmpfs"]).map(|(path, _)| path.as_str());
-        let mount_points = BTreeSet::from_iter(mount_points.chain(in_memory));
-        let written = changes.filter(|change| change["Kind"] != DELETED);
-        let mut paths = BTreeSet::from_iter(written.filter_map(|change| change["Path"].as_str()));
-        paths.retain(|path| {
-            !parents.contains(path) && !mount_points.contains(path) && !is_disposable(path)
-        });
         self.unsaved_paths =
-            Some(paths.into_iter().take(MAX_UNSAVED_PATHS).map(str::to_owned).collect());
+            Some(crate::unsaved::paths(changes, &mount_points.chain(in_memory).collect()));
     }
 
     pub fn anonymous_volumes(&self) -> impl Iterator<Item = Mount> {

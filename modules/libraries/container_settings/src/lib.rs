@@ -8,6 +8,7 @@ mod deploy;
 mod inspect;
 mod request;
 pub mod syntax;
+pub mod unsaved;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -471,7 +471,7 @@ impl Certificate {
         );
         let hint = match &self.plugin {
             Some(plugin) if output.contains("does not appear to be installed") => format!("declare the package `python3-certbot-{plugin}`"),
-            _ => "`/var/log/letsencrypt/letsencrypt.log` has the details. An earlier certificate stays in use".to_owned(),
+            _ => "`/var/log/letsencrypt/letsencrypt.log` has the details. If there is an earlier certificate, it stays in use".to_owned(),
         };
         Err(Diagnostic::new(format!("certbot has got no certificate: {}", lines.join(" ")))
             .hint(hint)
@@ -691,7 +691,7 @@ impl Simple for Certificate {
             && VERSION.call().exit_code()? == NOT_FOUND
         {
             return Err(Error::NotReady(
-                "`certbot` is not installed yet; the manifest needs its package".to_owned(),
+                "`certbot` is not installed yet; check that a role or a resource installs its package".to_owned(),
             ));
         }
         Ok(lineage.map(|lineage| self.of_lineage(&lineage)))

@@ -5,6 +5,7 @@ mod inputs;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use container_settings::unsaved;
 use runtime_sdk::processes::{Finished, Status, pause};
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::tools::{PathUse, declare_path};
@@ -66,6 +67,22 @@ impl Member {
     /// Leaves out what an undo has passed on standard input.
     fn files(&self) -> Vec<String> {
         self.files.split(',').filter(|path| !path.ends_with('-')).map(str::to_owned).collect()
+    }
+
+    /// Returns the first paths with data outside the container's volumes.
+    fn unsaved_paths(&self, model: &Model) -> Result<Vec<String>> {
+        const MOUNT_POINTS: &str = "{{range .Mounts}}{{println .Destination}}{{end}}{{range $path, $_ := .HostConfig.Tmpfs}}{{println $path}}{{end}}";
+        let changes = DOCKER.with(["container", "diff", &self.name]).offline().query()?;
+        let changes = changes.lines().filter_map(|line| line.split_once(' '));
+        let mounts = DOCKER.with(["container", "inspect", "--format", MOUNT_POINTS, &self.name]);
+        let mut provided = Vec::from_iter(mounts.offline().query()?.lines().map(str::to_owned));
+        // Compose copies an inline `config` into each new container.
+        for config in model.services[&self.service]["configs"].as_array().into_iter().flatten() {
+            let target = config["target"].as_str().or(config["source"].as_str());
+            provided.extend(target.map(|path| format!("/{}", path.trim_start_matches('/'))));
+        }
+        let provided = provided.iter().map(String::as_str).collect();
+        Ok(unsaved::paths(changes.map(|(kind, path)| (path, kind == "D")), &provided))
     }
 }
 
@@ -223,7 +240,7 @@ impl Project {
             || String::from_utf8_lossy(&finished.stderr).contains("annot connect")
         {
             return Err(Error::NotReady(
-                "Docker does not answer; declare its packages, and its service as running"
+                "Docker does not answer; check that a role or a resource installs it, and starts its service"
                     .to_owned(),
             ));
         }
@@ -250,7 +267,7 @@ impl Project {
                     .unwrap_or_default();
                 if error.contains("unknown flag") || error.contains("not a docker command") {
                     return Err(Error::NotReady(
-                        "`docker compose` is not installed yet; the manifest needs its package"
+                        "`docker compose` is not installed yet; check that a role or a resource installs its package"
                             .to_owned(),
                     ));
                 }
@@ -334,13 +351,29 @@ impl Project {
                 .iter()
                 .map(|member| format!("{} has no service", member.name)),
         );
-
+        Self::report_unsaved_data(members, model, &pending);
         if !pending.is_empty() {
             let dropped =
                 members.iter().flat_map(Member::files).filter(|path| !model.files.contains(path));
             pending.extend(dropped.map(|path| format!("{path} is no longer used")));
         }
         Ok(pending)
+    }
+
+    /// A refresh, or a file that the plan has yet to write, can replace a container that is not `pending`. Such a container
+    /// gets a plain message, which the report shows only if the project may change.
+    fn report_unsaved_data(members: &[Member], model: &Model, pending: &BTreeSet<String>) {
+        for member in members {
+            let is_replaced = ["is outdated", "has no service"]
+                .iter()
+                .any(|problem| pending.contains(&format!("{} {problem}", member.name)));
+            if (is_replaced || model.has(member))
+                && let Some(loss) =
+                    unsaved::loss(&member.name, member.unsaved_paths(model).ok().as_deref())
+            {
+                if is_replaced { log::warning(&loss) } else { log::info(&loss) }
+            }
+        }
     }
 
     /// Waits until all containers have been running and healthy for a second.

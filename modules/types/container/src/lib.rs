@@ -159,13 +159,11 @@ fn warn_of_shared_volumes(wanted: &Settings, old: &Inspection) {
 }
 
 fn warn_of_losses(wanted: &Settings, old: &Inspection) {
-    if wanted.image.is_some() && old.unsaved_paths.as_ref().is_none_or(|paths| !paths.is_empty()) {
-        let examples =
-            old.unsaved_paths.as_ref().map(|paths| format!(", such as `{}`", paths.join("`, `")));
-        log::warning(&format!(
-            "the replacement loses the files that the container has written outside its volumes{}; keep data in `volumes`, and temporary files in a `--tmpfs`",
-            examples.unwrap_or_default()
-        ));
+    if wanted.image.is_some()
+        && let Some(loss) =
+            container_settings::unsaved::loss(&wanted.name, old.unsaved_paths.as_deref())
+    {
+        log::warning(&loss);
     }
     for volume in old.anonymous_volumes() {
         let hides = |mount: Mount| {

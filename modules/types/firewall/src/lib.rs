@@ -367,7 +367,7 @@ impl StateType for Firewall {
             state.has_nft && state.frontend.as_ref().is_none_or(|frontend| frontend.is_installed);
         (desired.is_present() && !is_installed).then(|| {
             format!(
-                "{0} is not installed yet; the manifest needs the package `{0}`",
+                "{0} is not installed yet; check that a role or a resource installs the package `{0}`",
                 desired.provider.name()
             )
         })

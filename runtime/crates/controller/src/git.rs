@@ -72,13 +72,13 @@ impl Checkout {
     }
 
     /// Returns true if git has committed this file of the directory as it is, or if `git add` would take it.
-    pub(crate) fn may_commit_plain(&self, name: &OsStr) -> bool {
+    pub(crate) fn may_commit_plain(&self, name: &OsStr) -> Result<bool, String> {
         let directory = self.directory.strip_prefix(&self.root).unwrap_or(&self.directory);
         let ask =
             |words: &[&str]| output(self.git().args(words).arg("--").arg(directory.join(name)));
-        ask(&["ls-files", "--cached", "--others", "--exclude-standard"]).is_ok_and(|list| !list.is_empty())
+        Ok(!ask(&["ls-files", "--cached", "--others", "--exclude-standard"])?.is_empty()
             // Tools such as git-crypt encrypt with a filter.
-            && ask(&["check-attr", "filter"]).is_ok_and(|line| line.ends_with(": unspecified"))
+            && ask(&["check-attr", "filter"])?.ends_with(": unspecified"))
     }
 
     /// Writes the files of a revision to a temporary directory in `scratch`.

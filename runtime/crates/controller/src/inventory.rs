@@ -225,7 +225,14 @@ impl HostsFile {
         let mut hosts =
             hosts.ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))?;
         // Ansible decrypts its vault, and does not say which values are from there.
-        let secret_names = names_in_vaults(&self.vaults_of(&hosts)).map_err(failed)?;
+        let (vaults, plain_files): (BTreeMap<_, _>, _) = self
+            .files_of(&hosts)
+            .into_iter()
+            .partition(|(_, text)| text.starts_with(crate::vault::HEADER));
+        let secret_names = names_in_vaults(&vaults.into_keys().collect()).map_err(failed)?;
+        for (path, text) in &plain_files {
+            note_plain_values(&mut hosts, path, text);
+        }
         for (name, value) in hosts.iter_mut().flat_map(|host| &mut host.variables) {
             if secret_names.contains(name) {
                 *value = value.clone().marked(&Marks::sensitive());
@@ -234,8 +241,8 @@ impl HostsFile {
         Ok(hosts)
     }
 
-    /// Returns the encrypted files that Ansible reads for `hosts`. Those of other hosts may have other passwords.
-    fn vaults_of(&self, hosts: &[Host]) -> BTreeSet<PathBuf> {
+    /// Returns the text of each file that Ansible reads for `hosts`. The vaults of other hosts may have other passwords.
+    fn files_of(&self, hosts: &[Host]) -> BTreeMap<PathBuf, String> {
         const DIRECTORIES: [&str; 2] = ["group_vars", "host_vars"];
         let names = hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
         let names = BTreeSet::from_iter(names.map(String::as_str));
@@ -244,7 +251,7 @@ impl HostsFile {
         let mut pending =
             Vec::from_iter(tops.iter().flat_map(|top| DIRECTORIES.map(|name| top.join(name))));
         pending.push(self.path.clone());
-        let mut vaults = BTreeSet::new();
+        let mut files = BTreeMap::new();
         while let Some(path) = pending.pop() {
             for entry in path.read_dir().into_iter().flatten().flatten() {
                 let name = entry.file_name().to_string_lossy().into_owned();
@@ -254,11 +261,9 @@ impl HostsFile {
                     pending.push(entry.path());
                 }
             }
-            if read_text(&path).is_ok_and(|text| text.starts_with(crate::vault::HEADER)) {
-                vaults.insert(path);
-            }
+            files.extend(read_text(&path).map(|text| (path, text)));
         }
-        vaults
+        files
     }
 
     /// Fails if variables lie beside the manifest, and the inventory does not.
@@ -312,7 +317,7 @@ impl HostsFile {
     }
 }
 
-/// Returns the keys in encrypted YAML, JSON and INI files, at any depth. Only Ansible knows each place of its password.
+/// Returns the keys in encrypted files. Only Ansible knows each place of its password.
 fn names_in_vaults(vaults: &BTreeSet<PathBuf>) -> Result<BTreeSet<String>, String> {
     if vaults.is_empty() {
         return Ok(BTreeSet::new());
@@ -323,13 +328,33 @@ fn names_in_vaults(vaults: &BTreeSet<PathBuf>) -> Result<BTreeSet<String>, Strin
     if !view.status.success() {
         return Err(format!("`ansible-vault`: {}", String::from_utf8_lossy(&view.stderr).trim()));
     }
-    let text = String::from_utf8_lossy(&plain);
+    Ok(keys_in(&String::from_utf8_lossy(&plain)))
+}
+
+/// Ansible does not say which file has a value, so this looks for the name and the value in the file's `text`.
+fn note_plain_values(hosts: &mut [Host], path: &Path, text: &str) {
+    let keys = keys_in(text);
+    for host in hosts {
+        for (name, value) in host.variables.iter().filter(|(name, _)| keys.contains(*name)) {
+            let json = value.json().unwrap_or_default();
+            let is_in_text = match json.as_str() {
+                Some(string) => string.lines().next().is_some_and(|line| text.contains(line)),
+                None => !json.is_null(),
+            };
+            host.in_plain_files
+                .extend(is_in_text.then(|| (name.clone(), path.display().to_string())));
+        }
+    }
+}
+
+/// Returns the keys in YAML, JSON or INI, at any depth.
+fn keys_in(text: &str) -> BTreeSet<String> {
     let before_separators = text.rsplit([':', '=']).skip(1);
     let names = before_separators.filter_map(|part| {
         part.rsplit(|c: char| c.is_whitespace() || "\"'{,".contains(c))
             .find(|word| !word.is_empty())
     });
-    Ok(names.map(str::to_owned).collect())
+    names.map(str::to_owned).collect()
 }
 
 /// Runs a command with the shell of this computer. Its errors go to the terminal.

@@ -133,7 +133,7 @@ pub struct Preparation {
     /// They keep the directories with the downloads of [`HostBundle`]s, which may be temporary.
     acquirers: Mutex<Vec<Arc<dyn Acquire>>>,
     /// True for each file of variables that git may commit. Many hosts share one file.
-    committable: Mutex<BTreeMap<String, bool>>,
+    committable: Mutex<BTreeMap<String, Result<bool, String>>>,
 }
 
 impl Preparation {
@@ -342,15 +342,21 @@ impl Preparation {
             let is_committable = committable.entry(file.to_owned()).or_insert_with(|| {
                 let path = Path::new(file);
                 let place = Checkout::around(&manifest_directory(path)).zip(path.file_name());
-                place.is_some_and(|(checkout, name)| checkout.may_commit_plain(name))
+                place.map_or(Ok(false), |(checkout, name)| checkout.may_commit_plain(name))
             });
-            if *is_committable {
-                let warning = Diagnostic::general(format!(
-                    "`{file}` has the sensitive variable `{variable}` in plain text, and git does not ignore that file"
-                ));
-                let hint = "encrypt the value (`runtime help secrets`), or keep the file out of git; change a value that was committed";
-                warnings.push(warning.hint(hint.to_owned()).into_warning());
-            }
+            let risk = match is_committable {
+                Ok(false) => continue,
+                Ok(true) => "git does not ignore that file".to_owned(),
+                Err(error) => format!(
+                    "git cannot say whether it ignores that file ({})",
+                    error.lines().next().unwrap_or_default()
+                ),
+            };
+            let warning = Diagnostic::general(format!(
+                "`{file}` has the sensitive variable `{variable}` in plain text, and {risk}"
+            ));
+            let hint = "encrypt the value (`runtime help secrets`), or keep the file out of git; change a value that was committed";
+            warnings.push(warning.hint(hint.to_owned()).into_warning());
         }
         warnings
     }

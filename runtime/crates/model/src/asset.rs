@@ -10,7 +10,7 @@ use super::digest::{AssetDigest, TypedDigestError};
 use super::ids::{NameError, SecretSlot};
 
 /// Prefix of a reference to sensitive bytes.
-const SECRET_PREFIX: &str = "secret:";
+pub(crate) const SECRET_PREFIX: &str = "secret:";
 
 /// Reference to bytes that a resource needs on the node.
 ///

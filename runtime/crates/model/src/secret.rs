@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use zeroize::Zeroizing;
 
+use super::asset::SECRET_PREFIX;
 use super::canonical::CanonicalJson;
 use super::expression::{Expression, ExpressionKind};
 use super::ids::SecretSlot;
@@ -91,6 +92,30 @@ pub fn slot_of(json: &Json) -> Result<Option<SecretSlot>, ReservedKey> {
     let slot =
         if members.len() == 1 { members.get(SECRET_KEY).and_then(Json::as_str) } else { None };
     slot.and_then(|slot| slot.parse().ok()).map(Some).ok_or(ReservedKey)
+}
+
+/// Returns true for the placeholder of a sensitive value, and for the name of sensitive content.
+fn is_slot(json: &Json) -> bool {
+    json.get(SECRET_KEY).is_some()
+        || json.as_str().is_some_and(|name| name.starts_with(SECRET_PREFIX))
+}
+
+/// Returns true if `after` has a slot in a place where `before` has an ordinary value.
+pub fn has_become_sensitive(before: &Json, after: &Json) -> bool {
+    match (before, after) {
+        (Json::Null, _) => false,
+        _ if is_slot(after) => !has_slot(before) && before != "",
+        (_, Json::Object(members)) => {
+            members.iter().any(|(key, member)| has_become_sensitive(&before[key], member))
+        }
+        // An edit can move the items of a list, so any item that is gone may have become the slot.
+        (Json::Array(before), Json::Array(after)) => {
+            let slots = |items: &[Json]| items.iter().filter(|item| has_slot(item)).count();
+            slots(after) > slots(before)
+                && before.iter().any(|item| !has_slot(item) && !after.contains(item))
+        }
+        _ => false,
+    }
 }
 
 /// Error for an object that has the reserved key `$secret` but is not a valid slot.
@@ -179,7 +204,7 @@ fn constant_secret_name(arguments: &[Expression]) -> Option<&str> {
 /// Returns true if `value` has a slot anywhere, also as the name of an asset.
 pub fn has_slot(value: &Json) -> bool {
     match value {
-        Json::String(asset) => asset.starts_with("secret:"),
+        Json::String(asset) => asset.starts_with(SECRET_PREFIX),
         Json::Array(items) => items.iter().any(has_slot),
         Json::Object(members) => {
             slot_of(value).is_ok_and(|slot| slot.is_some()) || members.values().any(has_slot)
@@ -198,6 +223,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn value_becomes_sensitive_if_slot_replaces_it() {
+        let slot = json!({"$secret": "s0"});
+        for (before, after, expected) in [
+            (json!("a"), slot.clone(), true),
+            (json!({"a": "b", "c": slot}), json!({"a": slot, "c": slot}), true),
+            (json!(["a", "b"]), json!(["c", "a", slot]), true),
+            (json!("sha256:00"), json!("secret:s0"), true),
+            (json!(null), slot.clone(), false),
+            (json!({"$secret": "s1"}), slot.clone(), false),
+            (json!({"a": "b"}), json!({"a": "c", "d": slot}), false),
+            (json!(["a"]), json!([slot, "a"]), false),
+        ] {
+            assert_eq!(has_become_sensitive(&before, &after), expected, "{before} to {after}");
+        }
+    }
 
     #[test]
     fn secret_value_debug_is_redacted() {

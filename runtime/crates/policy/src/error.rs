@@ -59,7 +59,12 @@ impl PolicyError {
         match self {
             Self::Owner { path, .. } => Some(format!("chown root {}", path.display())),
             Self::Writable { path, .. } => Some(format!("chmod go-w {}", path.display())),
-            Self::Directory { source, .. } => source.hint(),
+            Self::Directory { path, source } => source.hint().map(|rule| {
+                format!(
+                    "{rule}; with `sudo`, use a copy: `sudo install -m 644 {} /root/`",
+                    path.display()
+                )
+            }),
             _ => None,
         }
     }

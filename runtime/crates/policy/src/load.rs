@@ -70,7 +70,7 @@ fn check_file(path: &Path, metadata: &std::fs::Metadata) -> Result<(), PolicyErr
         return Err(PolicyError::Owner { path: path.to_owned(), owner });
     }
     let mode = metadata.mode() & 0o7777;
-    if mode & 0o022 != 0 {
+    if private_directory::others_can_write(path, mode, metadata.gid()) {
         return Err(PolicyError::Writable { path: path.to_owned(), mode });
     }
     Ok(())
@@ -91,6 +91,11 @@ mod tests {
         (directory, path)
     }
 
+    /// The group of an ordinary user may be private.
+    fn is_always_refused(mode: &u32) -> bool {
+        mode & 0o002 != 0 || rustix::process::geteuid().is_root()
+    }
+
     #[test]
     fn load_accepts_own_file() {
         let (_directory, path) = file(b"# nothing\n", 0o644);
@@ -108,7 +113,7 @@ mod tests {
 
     #[test]
     fn load_rejects_writable_file() {
-        for mode in [0o664, 0o646, 0o666, 0o620] {
+        for mode in [0o664, 0o646, 0o666, 0o620].into_iter().filter(is_always_refused) {
             let (_directory, path) = file(b"", mode);
             let error = Policy::load(&path, Builtins::default()).unwrap_err();
             assert!(
@@ -146,7 +151,7 @@ mod tests {
             |mode| std::fs::set_permissions(&open, std::fs::Permissions::from_mode(mode)).unwrap();
         let link = directory.path().join("link.hcl");
         std::os::unix::fs::symlink(&path, &link).unwrap();
-        for mode in [0o777, 0o775] {
+        for mode in [0o777, 0o775].into_iter().filter(is_always_refused) {
             set(mode);
             for policy_path in [&path, &link] {
                 let error = Policy::load(policy_path, Builtins::default()).unwrap_err();

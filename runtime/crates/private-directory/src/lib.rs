@@ -10,9 +10,13 @@ mod replace;
 mod unix;
 #[cfg(windows)]
 mod windows;
+#[cfg(unix)]
+mod writers;
 
 pub use replace::{Durability, replace};
 #[cfg(unix)]
 pub use unix::*;
 #[cfg(windows)]
 pub use windows::*;
+#[cfg(unix)]
+pub use writers::others_can_write;

@@ -3,7 +3,8 @@
 //!
 //! Every directory from `/` down must belong to root or to the current user. No other user may be
 //! able to write to it. A directory with the sticky bit, such as `/tmp`, is allowed on the way,
-//! because others cannot touch our files there. It is not allowed as the private directory itself.
+//! because others cannot touch our files there. So is a directory that the user's private group can
+//! write to. Neither is allowed as the private directory itself.
 //!
 //! Symbolic links are followed one at a time. Each must belong to root or to the current user.
 //! After these checks, no other user can change where the path leads.
@@ -267,8 +268,9 @@ impl PathWalk {
         if !is_trusted(stat.st_uid) {
             return Err(self.refuse(path, format!("belongs to user id {}", stat.st_uid)));
         }
-        let mode = Mode::from_raw_mode(stat.st_mode);
-        if mode.intersects(WRITABLE_BY_OTHERS) && !mode.contains(Mode::SVTX) {
+        let is_sticky = Mode::from_raw_mode(stat.st_mode).contains(Mode::SVTX);
+        #[allow(clippy::useless_conversion, reason = "a mode has 16 bits on macOS")]
+        if !is_sticky && crate::others_can_write(path, stat.st_mode.into(), stat.st_gid) {
             return Err(self.refuse(path, "can be written by other users"));
         }
         Ok(())

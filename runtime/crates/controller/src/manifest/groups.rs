@@ -195,6 +195,11 @@ pub(super) fn inherit_variables(
             host.variables.insert(name.clone(), chosen.value.clone());
         }
         host.origins.insert(name.clone(), setters.iter().map(origin).collect());
+        for (_, setter) in setters {
+            if !setter.is_unreadable && super::inputs::is_plain_value(&setter.value) {
+                host.in_plain_files.insert((name.clone(), setter.file.clone()));
+            }
+        }
     }
     host.hidden = layers
         .hidden

@@ -50,6 +50,8 @@ pub struct Host {
     pub variables: BTreeMap<String, Value>,
     /// Places that set each variable. The first overrides the others.
     pub origins: BTreeMap<String, Vec<VariableOrigin>>,
+    /// Each variable with a value in a plain file, and the name of that file, even if another value overrides it.
+    pub in_plain_files: BTreeSet<(String, String)>,
     /// Variables of an inventory that only Ansible can evaluate.
     pub unreadable: BTreeSet<String>,
     /// Variables of its files that are not decrypted.
@@ -97,6 +99,7 @@ impl Host {
             labels: Vec::new(),
             variables: BTreeMap::new(),
             origins: BTreeMap::new(),
+            in_plain_files: BTreeSet::new(),
             unreadable: BTreeSet::new(),
             hidden: Vec::new(),
             foreign_route: None,

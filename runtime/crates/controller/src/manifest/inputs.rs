@@ -76,6 +76,11 @@ pub trait OtherHosts: fmt::Debug + Send + Sync {
     fn facts(&self, name: &str) -> Result<OtherFacts, String>;
 }
 
+/// Returns true for a value that is neither encrypted nor empty.
+pub(super) fn is_plain_value(value: &Value) -> bool {
+    !value.marks().is_sensitive() && value.json().is_some_and(|json| !json.is_null() && json != "")
+}
+
 impl VariableInputs {
     /// Allows variables without a value. What reads them is not checked.
     pub fn allow_missing_values(&mut self) {
@@ -116,16 +121,10 @@ impl VariableInputs {
         self.hidden.extend(file.hidden);
         for (name, value, span) in file.values {
             self.sensitive.extend(value.marks().is_sensitive().then(|| name.clone()));
-            self.note_if_plain(&name, &value, &file.name);
+            self.in_plain_files
+                .extend(is_plain_value(&value).then(|| (name.clone(), file.name.clone())));
             let input = VariableInput::Value { value: Ok(value), span };
             self.entries.push((name, format!("`{}`", file.name), input));
-        }
-    }
-
-    fn note_if_plain(&mut self, variable: &str, value: &Value, file: &str) {
-        let is_empty = value.json().is_none_or(|json| json.is_null() || json == "");
-        if !value.marks().is_sensitive() && !is_empty {
-            self.in_plain_files.insert((variable.to_owned(), file.to_owned()));
         }
     }
 
@@ -179,9 +178,7 @@ impl VariableInputs {
         self.hidden.extend_from_slice(&host.hidden);
         let declared =
             host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
-        for (name, value) in declared.clone() {
-            self.note_if_plain(name, value, &host.origins[name][0].file);
-        }
+        self.in_plain_files.extend(host.in_plain_files.iter().cloned());
         let origin = |name: &String| host.origins[name][0].to_string();
         let entry = |(name, value): (&String, &Value)| {
             (
@@ -293,7 +290,11 @@ fn host_values(host: &Host, manifest: &Manifest) -> Result<[(&'static str, Value
 fn missing_value_error(name: &str, variable: &ManifestVariable) -> Diagnostic {
     Diagnostic::error(&variable.span, format!("no value for the variable `{name}`"))
         .label("no default")
-        .hint(format!("pass `--var {name}=…` or a `--var-file`"))
+        .hint(if variable.sensitive {
+            "set it in a `--var-file`, or in an encrypted file (`runtime help secrets`)".to_owned()
+        } else {
+            format!("pass `--var {name}=…` or a `--var-file`")
+        })
 }
 
 fn unknown_variable_error(

@@ -681,7 +681,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
 fn nothing_to_undo() -> NodeError {
     ErrorKind::Usage
         .error("no run has changes that can be rolled back")
-        .hint("`runtime history` lists the runs; `runtime undo RUN` also rolls back an undo")
+        .hint("`--on HOST` selects a server; `runtime history` lists the runs; `runtime undo RUN` also rolls back an undo")
         .into()
 }
 

@@ -23,7 +23,7 @@ pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, Command
     let name = &args.name;
     let text = format!(
         "wrote a crate for `{name}` to `{display_path}`, {count} files\n\
-         next: edit `src/lib.rs`, then run\n  cargo test --lib --manifest-path {display_path}/Cargo.toml\n  runtime module build {display_path} -o {name}.wasm\n"
+         next: edit `src/lib.rs` in that directory, and run there\n  cargo test --lib\n  runtime module build -o {name}.wasm\n"
     );
     Ok(CommandResult::remark(
         text,

@@ -8,9 +8,9 @@ use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Removed;
 use runtime_model::description::{ABSENT, Description};
 use runtime_model::desired_state::DesiredState;
-use runtime_model::digest::AssetDigest;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Outcome, RunMode};
+use runtime_model::secret::has_become_sensitive;
 use runtime_state::journal::{JournalError, Removal, ResourceRecord};
 use serde_json::Value as Json;
 
@@ -37,23 +37,21 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Warns if the last run has applied a value in plain text that is now sensitive.
+    /// Warns if the last run has applied an attribute in plain text that is now sensitive.
+    /// It compares no values, because the warning would then confirm a guess of the secret.
     pub(super) fn warn_of_late_secret(&mut self) {
         let present = &self.resolved.desired_with_provider;
         let Some(last) = self.recorded().map(|record| &record.inputs) else { return };
         if self.resolved.secrets.is_empty() || last == present {
             return;
         }
-        let secrets = &self.run.fingerprints.secrets;
-        let mut values = self.resolved.secrets.iter().filter_map(|slot| secrets.slot(slot));
-        let was_plain = values.any(|value| {
-            // The record has the content of a file as a digest.
-            let digest = value.content().map(|content| AssetDigest::of(&content).to_string());
-            let mut forms = digest.as_deref().into_iter().chain([value.text()]);
-            forms.any(|form| last.text().contains(form) && !present.text().contains(form))
-        });
-        if was_plain {
-            self.report.log.push("warning: a value was applied before it was marked as sensitive, so earlier reports and the state of the node may show it; change the value".to_owned());
+        let has_provider = self.resolved.provider.is_some();
+        let states = [last, present].map(|state| DesiredState::read(state.json(), has_provider));
+        let [Ok(last), Ok(present)] = states else { return };
+        for (name, value) in present.desired.as_object().into_iter().flatten() {
+            if has_become_sensitive(&last.desired[name], value) {
+                self.report.log.push(format!("warning: `{name}` was not sensitive in the last run, so earlier reports and the state of the node may show its value; if that value had a secret, change the secret"));
+            }
         }
     }
 
