@@ -83,7 +83,7 @@ impl Checkout {
 
     /// Writes the files of a revision to a temporary directory in `scratch`.
     pub fn export(&self, revision: &str, scratch: &Path) -> Result<ExportedTree, String> {
-        let mut builder = tempfile::Builder::new();
+        let builder = &mut tempfile::Builder::new();
         #[cfg(unix)]
         builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
         let directory = builder.tempdir_in(scratch).map_err(|error| error.to_string())?;

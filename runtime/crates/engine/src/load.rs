@@ -10,11 +10,11 @@ use runtime_model::digest::ComponentDigest;
 use runtime_signing::{ModuleMetadata, request_lines};
 use wasmtime::component::Component;
 
+#[cfg(target_os = "linux")]
 use super::attached_code;
 use super::component::get_or_try_init;
 use super::definition::on_large_stack;
 use super::error::EngineError;
-#[cfg(target_os = "linux")]
 use super::limits::MAX_COMPONENT_BYTES;
 use super::provider::Provider;
 use super::resource_type::Module;

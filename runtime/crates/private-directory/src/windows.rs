@@ -9,3 +9,9 @@ pub fn create_private(directory: &Path) -> io::Result<PathBuf> {
     std::fs::create_dir_all(directory)?;
     std::path::absolute(directory)
 }
+
+/// Returns the absolute path of `directory`, or `None` if it does not exist.
+#[expect(clippy::disallowed_methods, reason = "looks for our own directories")]
+pub fn existing(directory: &Path) -> io::Result<Option<PathBuf>> {
+    directory.try_exists()?.then(|| std::path::absolute(directory)).transpose()
+}
