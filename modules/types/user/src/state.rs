@@ -32,7 +32,7 @@ pub struct State {
     pub home_users: Vec<String>,
     /// True if a new user gets an existing group, because the group has the user's name.
     pub has_own_group: bool,
-    /// Result of [`dropped_groups`]. The user leaves them.
+    /// Result of `dropped_groups`. The user leaves them.
     #[serde(skip)]
     pub dropped_groups: Vec<String>,
 }
