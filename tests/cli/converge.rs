@@ -133,7 +133,8 @@ fn second_apply_finds_nothing_to_do() {
 
 #[test]
 fn drift_is_reported_and_repaired() {
-    let node = compiled(SITE);
+    // With 0640, the file is private only if root runs the test.
+    let node = compiled(&SITE.replace("0640", "0600"));
     node.run(&["apply", "site.wasm.tar"]).success();
     node.write("root/srv/note", "one\nthree\n");
     let before = snapshot(&node);

@@ -1,7 +1,7 @@
 //! Runs the node's own account tools.
 //!
-//! One function for each family of tools turns a change into a list of [`ToolCommand`]s, and
-//! [`run`] runs them. Text from a guest cannot become an option. Names are checked earlier, and
+//! One function for each family of tools turns a change into a list of `ToolCommand`s, and
+//! `run` runs them. Text from a guest cannot become an option. Names are checked earlier, and
 //! every other text follows the option that takes it.
 
 mod busybox;
