@@ -153,15 +153,6 @@ fn checkout_chooses_no_program_and_no_image() {
 }
 
 #[test]
-fn directory_that_looks_like_a_repository_runs_no_filter() {
-    let node = job(r#"rm -r ../.git; echo '* filter=a' > .gitattributes; git init -q; git add .
-        git config core.worktree .; git config filter.a.clean "touch $PRIVATE/ran; cat"; mv .git/* .; rmdir .git
-        touch -d 2001-01-01 hosts.hcl; git init -q ..; git -c safe.bareRepository=all status > /dev/null; rm $PRIVATE/ran; touch -d 2002-01-01 hosts.hcl"#);
-    let (has_applied, output) = run(&node, "apply infra/site.hcl");
-    assert!(has_applied && !node.path("private/ran").exists(), "{output}");
-}
-
-#[test]
 fn validate_needs_no_keys() {
     let node = job("mkdir group_vars; echo unreadable > group_vars/all.yaml.age");
     let file = |name: &str, content: &str| {
@@ -181,4 +172,20 @@ fn validate_needs_no_keys() {
         }
     }
     assert!(!run(&node, "compile infra/site.hcl --host web1 -o a.wasm.tar").0);
+}
+
+mod root {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs git"]
+    fn directory_that_looks_like_a_repository_runs_no_filter() {
+        let node = job(
+            r#"rm -r ../.git; echo '* filter=a' > .gitattributes; git init -q; git add .
+        git config core.worktree .; git config filter.a.clean "touch $PRIVATE/ran; cat"; mv .git/* .; rmdir .git
+        touch -d 2001-01-01 hosts.hcl; git init -q ..; git -c safe.bareRepository=all status > /dev/null; rm $PRIVATE/ran; touch -d 2002-01-01 hosts.hcl"#,
+        );
+        let (has_applied, output) = run(&node, "apply infra/site.hcl");
+        assert!(has_applied && !node.path("private/ran").exists(), "{output}");
+    }
 }
