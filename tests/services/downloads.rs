@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use testkit::machine::{Machine, Setup, System};
 use testkit::markdown::blocks;
 
+use crate::services::containers::PODMAN_SETTINGS;
 use crate::services::fixture::assert_contains;
 
 /// Gives the machine a web server with the result of `cargo xtask release`.
@@ -45,24 +46,11 @@ fn assert_applies(machine: &Machine) {
 
 #[test]
 #[ignore = "needs the downloads: `cargo xtask prerelease package`"]
-fn script_installs_only_signed_program() {
+fn script_installs_only_unchanged_program() {
     for system in [System::Debian12Server, System::Debian13, System::Alpine] {
         let machine = Setup::new(system).enter();
         serve(&machine);
         let install = || machine.run(&["sh", "-ec", &commands("With a script")]);
-        if system == System::Alpine {
-            assert_contains(&install().exits_with(1), "apk add openssl");
-            // No mirror of Alpine is at hand, so the machine gets the program of this computer.
-            let script = "ldd /usr/bin/openssl | grep -o '/[^ ]*lib\\(ssl\\|crypto\\)[^ ]*' | xargs cp --parents -Lt \"$0\"; cp /usr/bin/openssl \"$0/usr/bin\"";
-            assert!(
-                std::process::Command::new("sh")
-                    .args(["-ec", script])
-                    .arg(machine.root())
-                    .status()
-                    .unwrap()
-                    .success()
-            );
-        }
         machine.shell("mkdir -p /opt/taken/runtime /opt/noexec; touch /opt/file");
         for (preparation, directory, reason) in [
             (":", "/opt/taken", "is a directory"),
@@ -149,6 +137,7 @@ fn removal_disables_only_agent_of_package() {
 fn image_runs_in_podman() {
     let machine = Setup::new(System::Debian13).with_packages("podman").boot();
     serve(&machine);
-    let run = "podman --storage-driver vfs run --rm --network none --cgroups disabled oci-archive:$(echo /srv/package/*.oci.tar) --version";
+    machine.shell(PODMAN_SETTINGS);
+    let run = "podman run --rm --network none oci-archive:$(echo /srv/package/*.oci.tar) --version";
     assert!(machine.shell(run).contains(concat!("runtime ", env!("CARGO_PKG_VERSION"))));
 }

@@ -133,12 +133,13 @@ fn directory() -> Result<PathBuf, Failure> {
 /// could omit them unnoticed.
 fn check_counters(program: &str, directory: &Path) -> Result<(), Failure> {
     let directory = text(directory);
+    // The run ends at its finding, after 45 seconds of a slow processor. The limit leaves room for a busy one.
     let maze = [
         program,
         "run",
         "faulty-maze",
         "--seconds",
-        "60",
+        "600",
         "--seed",
         "1",
         "--directory",
