@@ -64,8 +64,8 @@ fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut 
         if kind != FileType::Directory {
             let (is_deleted, changed) =
                 (kind == FileType::CharacterDevice, (stat.st_ctime, stat.st_ctime_nsec));
-            let bytes =
-                stat.st_blocks.unsigned_abs() * 512 / u64::from(stat.st_nlink as u32).max(1);
+            #[allow(clippy::useless_conversion, reason = "the count has 32 bits on arm64")]
+            let bytes = stat.st_blocks.unsigned_abs() * 512 / u64::from(stat.st_nlink).max(1);
             let (mode, modified) = (stat.st_mode, stat.st_mtime);
             let is_changed_in_place = mode & 0o111 != 0 && has_origin(directory, name);
             let file =
