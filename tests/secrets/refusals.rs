@@ -64,7 +64,7 @@ fn missing_or_readable_secret_refuses_run() {
     assert_refused(&node, "this node has no secret `token`");
     put_secret(&node, "token", "Zq7#x");
     fs::set_permissions(node.path("secrets/token"), fs::Permissions::from_mode(0o644)).unwrap();
-    assert_refused(&node, "hint: chmod go= ");
+    assert_refused(&node, "hint: run `chmod go= ");
     put_secret(&node, "token", "Zq7#x");
     assert_eq!(of(&node.apply("site"), "file.b").outcome, Outcome::Changed);
 }

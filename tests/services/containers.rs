@@ -252,7 +252,7 @@ fn compose_takes_over_project_that_somebody_has_started() {
             + &file(
                 "project",
                 &format!(
-                    "services: {{ a: {{ build: ., ports: ['8081:80'], labels: [{version}] }} }}"
+                    "{{ services: {{ a: {{ build: ., ports: ['8081:80'], labels: [{version}], configs: [c] }} }}, configs: {{ c: {{ content: inline }} }} }}"
                 ),
             )
             + &resource(
@@ -262,6 +262,12 @@ fn compose_takes_over_project_that_somebody_has_started() {
             )
     };
     let _ = (node.converges(&built("one")), node.converges(&built("two")));
+    shell("docker exec built-a-1 sh -c 'echo > /www/orders.db'");
+    let only_refresh = built("two").replace("GREETING=two", "GREETING=three");
+    assert_contains(
+        &node.manifest("plan", &only_refresh),
+        "outside its volumes, such as `/www/orders.db`;",
+    );
     undo(&node);
     assert_eq!(node.neighbour("10.0.0.2:8081/cgi-bin/show"), "one");
 

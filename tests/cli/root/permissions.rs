@@ -192,7 +192,7 @@ fn writable_policy_is_refused() {
             exit 65
             --- stderr
             error: other users can write to the policy `policy.hcl` (mode 0664)
-            hint: chmod go-w policy.hcl
+            hint: check that nobody has changed the policy, then run `chmod go-w policy.hcl`
             "#);
         }
         chown(user_node.path("policy.hcl"), Some(EVE), None).unwrap();
@@ -201,7 +201,7 @@ fn writable_policy_is_refused() {
         exit 65
         --- stderr
         error: the policy `policy.hcl` belongs to user id 54322, but must belong to root or the current user
-        hint: chown root policy.hcl
+        hint: check that nobody has changed the policy, then run `chown root policy.hcl`
         "#);
         assert!(!user_node.path("root/srv/note").exists());
     });
@@ -220,7 +220,7 @@ fn replaceable_policy_is_refused() {
         --- stderr
         error: other users can replace the policy `open/closed/policy.hcl`
           caused by: the directory `$TEST/open/closed` is not safe to use: `$TEST/open` can be written by other users
-        hint: every directory from `/` down must belong to root or to you, and be writable only by its owner; with `sudo`, use a copy: `sudo install -m 644 open/closed/policy.hcl /root/`
+        hint: check that nobody has changed the policy, then move it, or copy it for `sudo` with `sudo install -m 644 open/closed/policy.hcl /root/`; every directory from `/` down must belong to root or to you, and be writable only by its owner
         "#);
         assert!(!user_node.path("root/srv/note").exists());
         set_mode(&user_node.path("open"), 0o755);

@@ -339,19 +339,20 @@ impl Project {
         {
             require_success(model, &call, finished)?;
         }
+        let mut replaced = BTreeSet::new();
         for line in output.lines() {
             if let [.., "Container", name, event] = line.split_whitespace().collect::<Vec<_>>()[..]
                 && let Some(index) = CHANGES.iter().position(|change| *change == event)
             {
                 pending.insert(format!("{name} {}", ["is missing", "is outdated"][index]));
+                replaced.insert(name);
             }
         }
-        pending.extend(
-            self.orphans(model, members)?
-                .iter()
-                .map(|member| format!("{} has no service", member.name)),
-        );
-        Self::report_unsaved_data(members, model, &pending);
+        for orphan in self.orphans(model, members)? {
+            pending.insert(format!("{} has no service", orphan.name));
+            replaced.insert(&orphan.name);
+        }
+        Self::report_unsaved_data(members, model, &replaced);
         if !pending.is_empty() {
             let dropped =
                 members.iter().flat_map(Member::files).filter(|path| !model.files.contains(path));
@@ -360,13 +361,11 @@ impl Project {
         Ok(pending)
     }
 
-    /// A refresh, or a file that the plan has yet to write, can replace a container that is not `pending`. Such a container
+    /// A refresh, or a file that the plan has yet to write, can replace a container that is not in `replaced`. Such a container
     /// gets a plain message, which the report shows only if the project may change.
-    fn report_unsaved_data(members: &[Member], model: &Model, pending: &BTreeSet<String>) {
+    fn report_unsaved_data(members: &[Member], model: &Model, replaced: &BTreeSet<&str>) {
         for member in members {
-            let is_replaced = ["is outdated", "has no service"]
-                .iter()
-                .any(|problem| pending.contains(&format!("{} {problem}", member.name)));
+            let is_replaced = replaced.contains(member.name.as_str());
             if (is_replaced || model.has(member))
                 && let Some(loss) =
                     unsaved::loss(&member.name, member.unsaved_paths(model).ok().as_deref())

@@ -8,6 +8,7 @@ use serde_json::{Value as Json, json};
 
 use super::digest::ComponentDigest;
 use super::ids::ProviderName;
+use super::secret::has_become_sensitive;
 
 /// Desired state with its provider. It has no debug output, because it may hold sensitive values.
 #[derive(Clone, PartialEq)]
@@ -66,11 +67,39 @@ impl DesiredState {
             envelope.map_err(|_| "the recorded state has no provider".to_owned())?;
         Ok(Self { desired, provider: Some(provider) })
     }
+
+    /// Returns the names of the attributes and options that are sensitive here, and plain in `last`.
+    pub fn newly_sensitive<'a>(&'a self, last: &'a Self) -> impl Iterator<Item = &'a str> {
+        let providers = last.provider.as_ref().zip(self.provider.as_ref());
+        let options = providers.map(|(last, present)| (&last.options, &present.options));
+        [(&last.desired, &self.desired)].into_iter().chain(options).flat_map(|(last, present)| {
+            let members = present.as_object().into_iter().flatten();
+            members
+                .filter(|(name, value)| has_become_sensitive(&last[*name], value))
+                .map(|(name, _)| name.as_str())
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn attributes_and_options_can_become_sensitive() {
+        let state = |value: Json| DesiredState {
+            desired: json!({"name": "a", "password": value}),
+            provider: Some(RecordedProvider {
+                provider: "apt".parse().unwrap(),
+                component: ComponentDigest::from_bytes([7; 32]),
+                schema_version: 2,
+                options: json!({"token": value}),
+            }),
+        };
+        let (plain, sensitive) = (state(json!("b")), state(json!({"$secret": "s0"})));
+        assert_eq!(Vec::from_iter(sensitive.newly_sensitive(&plain)), ["password", "token"]);
+        assert_eq!(plain.newly_sensitive(&sensitive).next(), None);
+    }
 
     #[test]
     fn desired_state_round_trips() {

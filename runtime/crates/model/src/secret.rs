@@ -101,7 +101,7 @@ fn is_slot(json: &Json) -> bool {
 }
 
 /// Returns true if `after` has a slot in a place where `before` has an ordinary value.
-pub fn has_become_sensitive(before: &Json, after: &Json) -> bool {
+pub(crate) fn has_become_sensitive(before: &Json, after: &Json) -> bool {
     match (before, after) {
         (Json::Null, _) => false,
         _ if is_slot(after) => !has_slot(before) && before != "",

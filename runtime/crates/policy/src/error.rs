@@ -56,17 +56,17 @@ pub enum PolicyError {
 impl PolicyError {
     /// Returns advice on how to fix the error.
     pub fn hint(&self) -> Option<String> {
-        match self {
-            Self::Owner { path, .. } => Some(format!("chown root {}", path.display())),
-            Self::Writable { path, .. } => Some(format!("chmod go-w {}", path.display())),
-            Self::Directory { path, source } => source.hint().map(|rule| {
-                format!(
-                    "{rule}; with `sudo`, use a copy: `sudo install -m 644 {} /root/`",
-                    path.display()
-                )
-            }),
-            _ => None,
-        }
+        let remedy = match self {
+            Self::Owner { path, .. } => format!("run `chown root {}`", path.display()),
+            Self::Writable { path, .. } => format!("run `chmod go-w {}`", path.display()),
+            Self::Directory { path, source } => format!(
+                "move it, or copy it for `sudo` with `sudo install -m 644 {} /root/`; {}",
+                path.display(),
+                source.hint()?
+            ),
+            _ => return None,
+        };
+        Some(format!("check that nobody has changed the policy, then {remedy}"))
     }
 
     /// Returns the errors in the text. Empty for all other kinds of error.

@@ -120,7 +120,7 @@ mod tests {
                 matches!(error, PolicyError::Writable { mode: found, .. } if found == mode),
                 "{error}"
             );
-            assert!(error.hint().unwrap().starts_with("chmod go-w /"));
+            assert!(error.hint().unwrap().contains("`chmod go-w /"));
         }
     }
 
@@ -163,7 +163,7 @@ mod tests {
                     "{source}"
                 );
                 assert!(
-                    error.hint().unwrap().starts_with("every directory from `/` down"),
+                    error.hint().unwrap().contains("every directory from `/` down"),
                     "{error:?}"
                 );
             }

@@ -56,6 +56,13 @@ pub enum SecretError {
     },
 }
 
+fn exposure_hint(command: &str, path: &Path) -> String {
+    format!(
+        "run `{command} {}`; if another user may have read or changed the file, also change the secret",
+        display_path(path)
+    )
+}
+
 impl SecretError {
     /// Returns advice on how to fix the error.
     pub fn hint(&self) -> Option<String> {
@@ -65,8 +72,8 @@ impl SecretError {
                 "create the file on this node, readable only by root: `install -m 600 FILE {}`",
                 display_path(path)
             )),
-            Self::Owner { path, .. } => Some(format!("chown root {}", display_path(path))),
-            Self::Access { path, .. } => Some(format!("chmod go= {}", display_path(path))),
+            Self::Owner { path, .. } => Some(exposure_hint("chown root", path)),
+            Self::Access { path, .. } => Some(exposure_hint("chmod go=", path)),
             Self::NotAFile { .. } => {
                 Some("store the secret in a regular file: links are not followed".to_owned())
             }

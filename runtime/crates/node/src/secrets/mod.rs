@@ -193,7 +193,7 @@ mod tests {
                 matches!(error, SecretError::Access { mode: found, .. } if found == mode),
                 "{error}"
             );
-            assert!(error.hint().unwrap().starts_with("chmod go= "), "{error}");
+            assert!(error.hint().unwrap().starts_with("run `chmod go= "), "{error}");
         }
         directory.set_mode("db", 0o400);
         directory.read("db").unwrap();

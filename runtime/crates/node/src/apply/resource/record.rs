@@ -10,7 +10,6 @@ use runtime_model::description::{ABSENT, Description};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Outcome, RunMode};
-use runtime_model::secret::has_become_sensitive;
 use runtime_state::journal::{JournalError, Removal, ResourceRecord};
 use serde_json::Value as Json;
 
@@ -48,10 +47,8 @@ impl ResourceTurn<'_> {
         let has_provider = self.resolved.provider.is_some();
         let states = [last, present].map(|state| DesiredState::read(state.json(), has_provider));
         let [Ok(last), Ok(present)] = states else { return };
-        for (name, value) in present.desired.as_object().into_iter().flatten() {
-            if has_become_sensitive(&last.desired[name], value) {
-                self.report.log.push(format!("warning: `{name}` was not sensitive in the last run, so earlier reports and the state of the node may show its value; if that value had a secret, change the secret"));
-            }
+        for name in present.newly_sensitive(&last) {
+            self.report.log.push(format!("warning: `{name}` was not sensitive in the last run, so earlier reports and the state of the node may show its value; if that value had a secret, change the secret"));
         }
     }
 
