@@ -296,7 +296,7 @@ fn all_independent_errors_are_reported() {
     22 | resource "fil" "c" {
        |          ^^^^^
        |
-       = help: did you mean `file`?
+       = help: did you mean `file`? A type of your own needs a `module` block or `--module`
 
     error: `file.d` needs the attribute `path`
       --> site.hcl:26:1

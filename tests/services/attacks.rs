@@ -196,7 +196,7 @@ fn lost_policy_is_refused() {
     for arguments in [&["plan", "/root/site.hcl"][..], &["apply", "/root/site.hcl"], &["recover"]] {
         assert_contains(
             &node.run(arguments).exits_with(4),
-            "the policy file of earlier runs is missing",
+            "earlier runs had a policy file, and this run has none",
         );
     }
     node.run(&["apply", "/root/site.hcl", "--policy=none"]).exits_with(0);

@@ -292,7 +292,7 @@ fn firewall_that_cuts_the_source_off_is_taken_back() {
 
     // No open policy takes the place of a lost one.
     let output = typed(&node, &format!("rm /etc/runtime/policy.hcl; {enable}")).exits_with(4);
-    assert!(output.stderr.contains("policy file of earlier runs"), "{output}");
+    assert!(output.stderr.contains("earlier runs had a policy file"), "{output}");
 }
 
 #[test]

@@ -62,7 +62,7 @@ variable "host_key" {
 
   validation {
     condition     = var.host_key == null || can(regex(local.public_key, var.host_key))
-    error_message = "this must be the text of a key, such as `ssh-ed25519 AAAA…`; for a file, write `file(\"vault.pub\")`"
+    error_message = "this must be the text of a key, such as `ssh-ed25519 AAAA…`; for a file, write `file(\"vault.pub\")`, and check that the file is not empty"
   }
 }
 

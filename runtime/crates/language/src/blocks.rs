@@ -197,6 +197,7 @@ impl BlockReader<'_> {
             format!("`{name}` must be a constant, without references, functions or templates"),
         );
         error.label = "not a constant".to_owned();
+        error.hint = Some("if the value is text, write it in double quotes".to_owned());
         None
     }
 

@@ -180,7 +180,12 @@ fn syntax_error(source: &SourceText, error: &Error) -> Diagnostic {
         return Diagnostic::error(&span, "nested deeper than 64 levels").label("too deep");
     }
     let label = message.replace('\n', "\\n");
-    Diagnostic::error(&span, "invalid HCL syntax").label(label).hint(hint(source, offset))
+    let hint = if message.contains("heredoc end delimiter") {
+        Some("end the text with a line that has only the word after `<<`".to_owned())
+    } else {
+        hint(source, offset)
+    };
+    Diagnostic::error(&span, "invalid HCL syntax").label(label).hint(hint)
 }
 
 /// Returns advice for mistakes that the parser's message does not explain.
@@ -287,6 +292,8 @@ mod tests {
     fn small_texts_get_parser_errors() {
         let open = error_of("a = \"$".to_owned());
         assert!(open.contains("invalid HCL syntax"), "{open}");
+        let endless = error_of("a = <<END\n-----BEGIN\n".to_owned());
+        assert!(endless.contains("only the word after `<<`"), "{endless}");
         let many = format!("a = {}{}\n", "[".repeat(300), "]".repeat(300));
         assert!(error_of(many).contains("nested deeper than 64 levels"));
         let empty = "a = <<E\nE\nb = \"%{ if true }\"%{ endif }\"\n".to_owned();

@@ -167,10 +167,10 @@ impl NodeRequest {
         let is_missing = self.policy.is_none() && !self.without_policy && self.is_for_system();
         if is_missing && view.origin(&self.root)?.had_policy {
             Err(ErrorKind::Refused
-                .error("the policy file of earlier runs is missing")
+                .error("earlier runs had a policy file, and this run has none")
                 .hint(
-                    "restore it, name it with `--policy FILE`, \
- or pass `--policy=none` once to run without a policy from now on",
+                    "pass `--policy FILE`, put the policy into `/etc/runtime/policy.hcl`, \
+                     or pass `--policy=none` once to run without a policy from now on",
                 )
                 .into())
         } else {

@@ -89,10 +89,10 @@ fn unknown_type_error(
             )
         })
         .or_else(|| other_tools::advice_for_type(name))
-        .or_else(|| suggest::did_you_mean(name, known))
         .unwrap_or_else(|| {
-            "`runtime help` lists the built-in types; a type of your own needs a `module` block"
-                .to_owned()
+            let builtin = suggest::did_you_mean(name, known)
+                .unwrap_or_else(|| "`runtime help` lists the built-in types.".to_owned());
+            format!("{builtin} A type of your own needs a `module` block or `--module`")
         });
     Diagnostic::error(&declaration.type_span, format!("unknown resource type `{name}`")).hint(hint)
 }
