@@ -1,15 +1,27 @@
 //! Commands for module authors, such as `module new`, `build` and `inspect`, and a custom module
 //! on a node.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use component_build::{Environment, Target, Toolchain, nested_target_directory};
 use insta::assert_snapshot;
 use testkit::TestNode;
 
 use crate::cli::node;
 
+/// `modules/build/tests/outside.rs` has the same directories, so Debian's toolchain compiles the
+/// standard library only once for both.
 fn greeting_crate() -> PathBuf {
-    Path::new(env!("CARGO_TARGET_TMPDIR")).join("cli-module/greeting")
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join("outside")
+}
+
+/// Returns the target directory of the built-in components, and that of [`greeting_crate`].
+fn target_directories() -> [PathBuf; 2] {
+    let toolchain = Toolchain::find(&Environment::new(std::env::vars_os()), Target::Bare).unwrap();
+    let (components, origin) =
+        (nested_target_directory(&greeting_crate()), toolchain.origin().name());
+    [components.join(origin), components.join(format!("outside-{origin}"))]
 }
 
 /// Creates the crate `greeting`, builds it to `greeting.wasm`, and returns its digest.
@@ -25,11 +37,13 @@ fn build_greeting(node: &TestNode) -> String {
     .unwrap();
     // With the profile of the built-in components, cargo reuses their macros. The WebAssembly code
     // has other flags, and must not replace theirs.
-    let components = component_build::nested_target_directory(&krate).join("rustup/release");
-    for directory in [&components, &krate.join("target/runtime")] {
+    let [builtin, own] = target_directories();
+    let (macros, link) = (builtin.join("release"), own.join("runtime/release"));
+    for directory in [&macros, &own.join("runtime")] {
         std::fs::create_dir_all(directory).unwrap();
     }
-    std::os::unix::fs::symlink(components, krate.join("target/runtime/release")).unwrap();
+    let _ = std::fs::remove_file(&link);
+    std::os::unix::fs::symlink(macros, link).unwrap();
     let profile = "profile.release.package.serde_json.opt-level = 's'";
     node.write(krate.join(".cargo/config.toml").to_str().unwrap(), profile);
     let output = run_with_compiler(
@@ -42,7 +56,8 @@ fn build_greeting(node: &TestNode) -> String {
 
 fn run_with_compiler(node: &TestNode, arguments: &[&str]) -> std::process::Output {
     let mut command = node.command(arguments);
-    command.env("CARGO_TARGET_DIR", greeting_crate().join("target"));
+    let [_, target_directory] = target_directories();
+    command.env("CARGO_TARGET_DIR", target_directory);
     // Compilers need these variables of this computer.
     for name in [
         "PATH",
@@ -182,6 +197,8 @@ fn new_never_overwrites_crate() {
 #[test]
 fn new_module_runs_within_grant() {
     let node = node();
+    let lock = File::create(greeting_crate().with_extension("lock")).unwrap();
+    lock.lock().unwrap();
     let digest = build_greeting(&node);
     assert_snapshot!(node.run(&["module", "inspect", "greeting.wasm"]), @r#"
     exit 0
@@ -293,7 +310,8 @@ fn new_module_runs_within_grant() {
             "{output:?}"
         );
     }
-    let rebuilt = krate.join("target/runtime/greeting.wasm");
+    let [_, target_directory] = target_directories();
+    let rebuilt = target_directory.join("runtime/greeting.wasm");
     let module = format!("greeting={}", rebuilt.display());
     let refused = node.run(&["plan", "site.hcl", "--policy", "policy.hcl", "--module", &module]);
     assert!(refused.to_string().starts_with("exit 4"), "{refused}");

@@ -1,10 +1,8 @@
 //! Builds crates from outside the workspace, like `runtime module build`.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a test: it writes crates into temporary directories"
-)]
+#![allow(clippy::disallowed_methods, reason = "a test: it writes crates into the build directory")]
 
-use std::path::Path;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 
 use component_build::{
     BuildError, Component, Environment, Target, Toolchain, build_crate, interfaces,
@@ -26,6 +24,7 @@ crate-type = ["cdylib"]
 wit-bindgen = { version = "=0.61.1", default-features = false, features = ["macros", "realloc"] }
 # With the macros and the profile of the built-in components, cargo reuses their build.
 runtime-sdk-derive = { path = "MODULES/sdk/derive" }
+thiserror = "2"
 
 [profile.release]
 opt-level = "s"
@@ -50,23 +49,31 @@ impl Guest for Outsider {
 }
 "#;
 
-/// A crate in a temporary directory. It has the workspace's lock file, so that cargo selects no
-/// newer dependency.
-struct Crate(tempfile::TempDir);
+/// The crate of a test. It has the workspace's lock file, so that cargo selects no newer dependency.
+///
+/// All tests use one directory in turn, also that of `runtime module build`. The path is among the
+/// flags of the compiler, so Debian's toolchain would compile the standard library for each other one.
+struct Crate {
+    directory: PathBuf,
+    _lock: File,
+}
 
 impl Crate {
     fn new(manifest: &str, source: &str) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        std::fs::create_dir(directory.path().join("src")).unwrap();
+        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("outside");
+        let lock = File::create(directory.with_extension("lock")).unwrap();
+        lock.lock().unwrap();
+        let _ = std::fs::remove_dir_all(&directory);
+        std::fs::create_dir_all(directory.join("src")).unwrap();
         std::fs::write(
-            directory.path().join("Cargo.toml"),
+            directory.join("Cargo.toml"),
             manifest.replace("MODULES", concat!(env!("CARGO_MANIFEST_DIR"), "/..")),
         )
         .unwrap();
-        std::fs::write(directory.path().join("src/lib.rs"), source).unwrap();
-        let lock = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.lock");
-        std::fs::copy(lock, directory.path().join("Cargo.lock")).unwrap();
-        Self(directory)
+        std::fs::write(directory.join("src/lib.rs"), source).unwrap();
+        let versions = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.lock");
+        std::fs::copy(versions, directory.join("Cargo.lock")).unwrap();
+        Self { directory, _lock: lock }
     }
 
     fn build(&self, target: Target) -> Result<Component, BuildError> {
@@ -76,15 +83,17 @@ impl Crate {
             });
         // Only the macros are shared. The WebAssembly code has other flags, and must not replace
         // that of the built-in components.
-        let components = nested_target_directory(Path::new(env!("CARGO_TARGET_TMPDIR")));
-        let macros = components.join(toolchain.origin().name()).join("release");
-        let target_directory = self.0.path().join("target");
+        let (components, origin) =
+            (nested_target_directory(&self.directory), toolchain.origin().name());
+        let macros = components.join(origin).join("release");
+        let target_directory = components.join(format!("outside-{origin}/runtime"));
         for directory in [&macros, &target_directory] {
             std::fs::create_dir_all(directory).unwrap();
         }
+        let _ = std::fs::remove_file(target_directory.join("release"));
         #[cfg(unix)]
         std::os::unix::fs::symlink(macros, target_directory.join("release")).unwrap();
-        build_crate(&toolchain, self.0.path(), &target_directory)
+        build_crate(&toolchain, &self.directory, &target_directory)
     }
 }
 
@@ -116,17 +125,15 @@ fn crate_without_cdylib_gets_hint() {
 mod root {
     use super::*;
 
+    /// The crate has no macros, which a second toolchain would compile again. The slow test
+    /// `inspect_accepts_module_with_wasi` has them.
     #[test]
     #[ignore = "needs the target wasm32-wasip2"]
     fn wasip2_target_builds_component() {
-        let component = Crate::new(MANIFEST, SOURCE).build(Target::Wasip2).unwrap();
-        let interfaces = interfaces(&component.bytes).unwrap();
-        assert!(interfaces.imports.contains(&"note".to_owned()), "{:?}", interfaces.imports);
-        assert!(
-            interfaces.imports.iter().any(|name| name.starts_with("wasi:")),
-            "{:?}",
-            interfaces.imports
-        );
-        assert_eq!(interfaces.exports, ["greet"]);
+        let (manifest, _) = MANIFEST.split_once("[dependencies]").unwrap();
+        let source = r#"#[unsafe(no_mangle)] extern "C" fn greet() { println!("hello") }"#;
+        let component = Crate::new(manifest, source).build(Target::Wasip2).unwrap();
+        let imports = interfaces(&component.bytes).unwrap().imports;
+        assert!(imports.iter().any(|name| name.starts_with("wasi:cli/stdout")), "{imports:?}");
     }
 }
