@@ -51,8 +51,8 @@ impl Guest for Outsider {
 
 /// The crate of a test. It has the workspace's lock file, so that cargo selects no newer dependency.
 ///
-/// All tests use one directory in turn, also that of `runtime module build`. The path is among the
-/// flags of the compiler, so Debian's toolchain would compile the standard library for each other one.
+/// These tests and `tests/cli/module.rs` take turns in one directory. Its path is in the compiler's
+/// flags, so with a new path Debian's toolchain would compile the standard library again.
 struct Crate {
     directory: PathBuf,
     _lock: File,
