@@ -296,6 +296,23 @@ fn sensitive_option_is_never_reported() {
     assert_eq!(of(&node.apply("site"), "gadget.it").outcome, Outcome::Unchanged);
 }
 
+#[test]
+fn plan_warns_when_applied_option_becomes_sensitive() {
+    let (node, _) = applied(&options("note = \"needle-7\""));
+    let has_warning = |report: &Report| {
+        let log = &of(report, "gadget.it").log;
+        log.iter().any(|line| line.contains("`note` was not sensitive in the last run"))
+    };
+    assert!(!has_warning(&node.noop("site")));
+    node.compile("site", &options("note = sensitive(\"needle-7\")"));
+    let plan = node.noop("site");
+    assert!(has_warning(&plan), "{plan:?}");
+    assert!(!serde_json::to_string(&plan).unwrap().contains("needle-7"));
+
+    assert!(has_warning(&node.apply("site")));
+    assert!(!has_warning(&node.noop("site")), "the last run had the option as sensitive");
+}
+
 /// Applies a manifest whose provider performs `act`. Returns the node and the report of the
 /// resource.
 #[track_caller]

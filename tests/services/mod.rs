@@ -57,6 +57,7 @@ mod servers;
 mod sharing;
 mod shipped_types;
 mod signals;
+mod sudo_install;
 mod systemd;
 mod takeover;
 mod text_files;
