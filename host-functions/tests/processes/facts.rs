@@ -119,8 +119,9 @@ fn fact_program_writable_by_others_fails() {
     );
     for directory in [DIRECTORY, "etc/runtime", "etc", ""] {
         assert!(
-            error_with_mode(directory, 0o777)
-                .contains("other users can write to a directory in its path"),
+            error_with_mode(directory, 0o777).contains(
+                "other users can write to a directory in its path: check that nobody has"
+            ),
             "{directory}"
         );
     }

@@ -197,7 +197,7 @@ fn open(root: &Root, name: &[u8]) -> Result<TrustedFile, FactFileError> {
     let mode = Mode::from_raw_mode(stat.st_mode);
     if mode.intersects(Mode::WGRP | Mode::WOTH) || !resolve::is_trusted_owner(root, stat.st_uid) {
         return Err(FactFileError::Invalid(
-            "other users can write to the file: change its owner to root, and run `chmod go-w` on it".to_owned(),
+            "other users can write to the file: check that nobody has changed the file, then change its owner to root, and run `chmod go-w` on it".to_owned(),
         ));
     }
     Ok(TrustedFile { fd, path, mode })
@@ -368,7 +368,7 @@ mod tests {
                 gather(&root)
                     .unwrap_err()
                     .to_string()
-                    .contains("other users can write to the file")
+                    .contains("other users can write to the file: check that nobody has changed")
             );
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
             gather(&root).unwrap();
@@ -377,7 +377,7 @@ mod tests {
                 gather(&root)
                     .unwrap_err()
                     .to_string()
-                    .contains("other users can write to the file")
+                    .contains("other users can write to the file: check that nobody has changed")
             );
         }
     }

@@ -42,7 +42,7 @@ pub fn run(
     let invalid = |what: String| Err(FactFileError::Invalid(what));
     if !is_in_safe_directories(root, path).map_err(FactFileError::Call)? {
         return invalid(
-            "other users can write to a directory in its path: change the owner of these directories to root, and run `chmod go-w` on them"
+            "other users can write to a directory in its path: check that nobody has replaced the program, then change the owner of these directories to root, and run `chmod go-w` on them"
                 .to_owned(),
         );
     }
