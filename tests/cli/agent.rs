@@ -1,6 +1,7 @@
 //! Releases in a directory, and runs of the agent. `services::agent` has the servers and the timer.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use insta::assert_snapshot;
@@ -502,6 +503,19 @@ fn repair_respects_what_a_person_has_done() {
     agent.write("site.hcl", "manifest { serial = 5 }\n".to_owned() + &motd("hotfix"));
     let _ = agent.typed("apply site.hcl --policy policy.hcl").success();
     agent.assert_keeps("drift", 4, "--allow-older");
+}
+
+#[test]
+fn agent_refuses_settings_that_others_can_write() {
+    let agent = Agent::new();
+    agent.push(&motd("one"));
+    fs::set_permissions(agent.path("agent.hcl"), fs::Permissions::from_mode(0o666)).unwrap();
+    assert_snapshot!(agent.run_agent(), @r"
+    exit 65
+    --- stderr
+    error: cannot use `agent.hcl`: the directory `$TEST` is not safe to use: `$TEST/agent.hcl` can be written by other users; check that nobody has changed the settings. The file and every directory from `/` down must belong to root or to you, and be writable only by its owner
+    ");
+    assert!(!agent.path("root/etc/motd").exists());
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn writable_state_directory_is_refused() {
             exit 74
             --- stderr
             error: the directory `$TEST/state` is not safe to use: `$TEST/state` can be written by other users
-            hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
+            hint: every directory from `/` down must belong to root or to you, and be writable only by its owner; if another user may have changed the state, also restore the state from a backup
             "#);
         }
         assert_eq!(
@@ -157,7 +157,7 @@ fn writable_state_parent_is_refused() {
         exit 74
         --- stderr
         error: the directory `open/closed/state` is not safe to use: `$TEST/open` can be written by other users
-        hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
+        hint: every directory from `/` down must belong to root or to you, and be writable only by its owner; if another user may have changed the state, also restore the state from a backup
         "#);
         assert!(!user_node.path("open/closed/state").exists());
         set_mode(&user_node.path("open"), 0o1777);
@@ -175,7 +175,7 @@ fn foreign_state_directory_is_refused() {
         exit 74
         --- stderr
         error: the directory `$TEST/state` is not safe to use: `$TEST/state` belongs to user id 54322
-        hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
+        hint: every directory from `/` down must belong to root or to you, and be writable only by its owner; if another user may have changed the state, also restore the state from a backup
         "#);
     });
 }

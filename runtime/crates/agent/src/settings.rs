@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use private_directory::DirectoryError;
 use runtime_command::error::{CommandError, usage};
 use runtime_controller::sources::UrlPrefix;
 use runtime_distribution::Address;
@@ -92,10 +93,14 @@ impl AgentSettings {
             let message = format!("`{}` does not exist", path.display());
             return Err(usage(message, "run `runtime agent enable` first"));
         }
-        let real =
-            private_directory::check_ancestors(path).map_err(|error| invalid(error.to_string()))?;
-        private_directory::own_file(real.parent().unwrap_or(&real), &real)
-            .map_err(|error| invalid(format!("{error}; it must belong to root, with mode 0644")))?;
+        let refuse = |error: DirectoryError| match error.hint() {
+            Some(rule) => invalid(format!(
+                "{error}; check that nobody has changed the settings. The file and {rule}"
+            )),
+            None => invalid(error.to_string()),
+        };
+        let real = private_directory::check_ancestors(path).map_err(refuse)?;
+        private_directory::own_file(real.parent().unwrap_or(&real), &real).map_err(refuse)?;
         let settings = Self::parse(runtime_controller::read_text(&real)?).map_err(invalid)?;
         let source = settings.source().map_err(invalid)?;
         Ok((settings, source))

@@ -133,7 +133,7 @@ impl StoreError {
         match self {
             Self::Locked { .. } => Some("wait until that run ends: the lock ends with its process".into()),
             Self::Busy { .. } => Some("close that program".into()),
-            Self::Directory(error) => error.hint(),
+            Self::Directory(error) => Some(format!("{}; if another user may have changed the state, also restore the state from a backup", error.hint()?)),
             Self::ScratchInside { .. } => Some("set `TMPDIR` to another directory".into()),
             Self::AwaitsConfirmation { run } => Some(format!("keep it with `runtime confirm {run}`, or wait for its undo")),
             Self::LockFileMissing { .. } => Some("run `runtime recover` to create it again".into()),

@@ -67,7 +67,10 @@ impl SecretError {
     /// Returns advice on how to fix the error.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Directory { source } => source.hint(),
+            Self::Directory { source } => Some(format!(
+                "{}; if another user may have replaced a secret, also change the secret",
+                source.hint()?
+            )),
             Self::Missing { path, .. } => Some(format!(
                 "create the file on this node, readable only by root: `install -m 600 FILE {}`",
                 display_path(path)

@@ -202,7 +202,9 @@ mod tests {
             assert!(matches!(directory.read("db"), Err(SecretError::Access { .. })), "{mode:o}");
         }
         directory.set_mode("", 0o770);
-        assert!(matches!(directory.read("db"), Err(SecretError::Directory { .. })));
+        let error = directory.read("db").unwrap_err();
+        assert!(matches!(error, SecretError::Directory { .. }), "{error}");
+        assert!(error.hint().unwrap().ends_with("also change the secret"), "{error}");
         directory.set_mode("", 0o700);
         if rustix::process::geteuid().is_root() {
             chown(directory.path("db"), Some(12345), None).unwrap();
