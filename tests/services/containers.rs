@@ -351,9 +351,9 @@ fn quadlets_run_for_system_and_user() {
         runuser -u app -- mkdir -p /home/app/.config/containers/systemd"
     ));
     let site = |greeting: &str| {
-        let quadlet = |name: &str, directory: &str, port: u16| {
+        let quadlet = |name: &str, directory: &str, port: u16, service_line: &str| {
             let content = format!(
-                r"[Container]\nImage=localhost/web:1\nNetwork=host\nExec=httpd -f -p {port} -h /www\nEnvironment=GREETING={greeting}\nStopSignal=KILL\n[Service]\nSuccessExitStatus=137\n[Quadlet]\nDefaultDependencies=false\n[Install]\nWantedBy=default.target\n"
+                r"[Container]\nImage=localhost/web:1\nNetwork=host\nExec=httpd -f -p {port} -h /www\nEnvironment=GREETING={greeting}\nStopSignal=KILL\n[Service]\n{service_line}\nSuccessExitStatus=137\n[Quadlet]\nDefaultDependencies=false\n[Install]\nWantedBy=default.target\n"
             );
             resource(
                 "file",
@@ -365,8 +365,9 @@ fn quadlets_run_for_system_and_user() {
         };
         [
             DELETING.to_owned(),
-            quadlet("system", "/etc", 8080),
-            quadlet("user", "/home/app/.config", 8081),
+            quadlet("system", "/etc", 8080, ""),
+            // A user's first podman reports its start from a child, which can end before systemd reads the report.
+            quadlet("user", "/home/app/.config", 8081, "ExecStartPre=podman unshare true"),
             resource(
                 "service",
                 "web",
