@@ -13,7 +13,7 @@ echo 'role "docker" {}' | settle
 # Writes the archive of an image, which Docker then no longer has.
 build() {
     rm -rf image; mkdir -p image/bin image/cgi-bin; cp /usr/bin/busybox image/bin; ln -s busybox image/bin/sh
-    printf '#!/bin/sh\nsleep 2; echo; echo %s\n' $1 | install /dev/stdin image/cgi-bin/slow
+    printf '#!/bin/sh\nsleep ${QUERY_STRING:-2}; echo; echo %s\n' $1 | install /dev/stdin image/cgi-bin/slow
     printf '#!/bin/sh\necho Status: 500 Broken; echo\n' | install /dev/stdin image/cgi-bin/index.cgi
     [ $1 = broken ] || echo $1 > image/index.html
     tar -c -C image . | docker import --change "CMD httpd -h /; sleep ${2:-9999}; exit 1" - shop:$1
@@ -54,12 +54,14 @@ choose crashing null; exits 1 apply; serves one
 
 # Kills a deploy once the condition holds.
 interrupt() { choose $1 2; runtime apply --again > output 2>&1 & eventually "$2"; kill -9 $!; wait; sleep 1; }
+# This request is still open when the run after the kill begins.
+long_visit() { (set +x; get --retry 0 --max-time 60 'https://shop.test/cgi-bin/slow?12' >> /root/answers 2>&1 &); }
 marked='test -e /var/lib/runtime-stand-ins/8080'; own='curl -s --noproxy \* 127.0.0.1:8080'
 interrupt two 'curl -s --noproxy \* 127.0.0.250:8080'
-interrupt two "$marked"
+long_visit; interrupt two "$marked"
 interrupt two "! $own"
 interrupt two "$own | grep two"
-interrupt two "! $marked"
+long_visit; interrupt two "! $marked"
 runtime apply; serves two; exits 0 apply
 systemctl stop visitors; wc -l /root/answers; grep -q two /root/answers
 

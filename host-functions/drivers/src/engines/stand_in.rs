@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use container_settings::{CreateRequest, Deploy, Inspection, STAND_IN_ADDRESS, Settings};
 use host_base::error::HostCallError;
+use serde_json::Value;
 use ureq::Agent;
 use ureq::http::Response;
 use ureq::tls::{TlsConfig, TlsProvider};
@@ -132,6 +133,12 @@ fn marked_port(name: &str) -> Result<Option<u16>, HostCallError> {
     Ok(None)
 }
 
+/// Returns the only port that a stand-in publishes.
+fn published_port(stand_in: &Value) -> Option<u16> {
+    let ports = stand_in["HostConfig"]["PortBindings"].as_object()?;
+    ports.values().find_map(|bindings| bindings[0]["HostPort"].as_str()?.parse().ok())
+}
+
 /// Fails unless the container with this name becomes ready.
 pub type ReadyCheck<'c> = &'c dyn Fn(&str) -> Result<(), HostCallError>;
 
@@ -172,7 +179,10 @@ impl EngineApi<'_> {
         let marked = marked_port(name)?;
         let is_serving =
             || marked == Some(deploy.port) && bad_answer(deploy, Some(STAND_IN_ADDRESS)).is_none();
-        if !is_serving() {
+        if is_serving() {
+            // The interrupted run may not have waited for the open requests of the old container.
+            self.drain(name, Ipv4Addr::LOCALHOST, deploy.port)?;
+        } else {
             self.dismiss_stand_in(name)?;
             let listens = |port: u16| sockets::accepts((Ipv4Addr::LOCALHOST, port).into());
             let has_visitors = self.container(name)?.is_some_and(|old| {
@@ -235,6 +245,9 @@ impl EngineApi<'_> {
     pub fn dismiss_stand_in(&self, name: &str) -> Result<(), HostCallError> {
         if let Some(port) = marked_port(name)? {
             set_marker(port, None)?;
+        }
+        // Also without a marker: an interrupted run may have deleted the marker while requests were open.
+        if let Some(port) = self.container(&stand_in(name))?.as_ref().and_then(published_port) {
             self.drain(&stand_in(name), STAND_IN_ADDRESS, port)?;
         }
         self.remove(&stand_in(name))
