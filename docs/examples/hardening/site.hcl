@@ -122,6 +122,9 @@ resource "setting" "ssh" {
     X11Forwarding          = "no"
   }
   validate = ["/usr/sbin/sshd", "-t", "-f", "{}"]
+  meta {
+    require = [package.wanted["openssh-server"]]
+  }
 }
 
 resource "service" "ssh" {
@@ -225,4 +228,7 @@ resource "service" "log" {
   name    = "rsyslog"
   ensure  = "running"
   enabled = true
+  meta {
+    require = [package.wanted["rsyslog"]]
+  }
 }

@@ -359,9 +359,8 @@ impl HostContext {
     ) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let ticket = BatchTicket::new(manager, transaction, self.deadline());
-        node.packages().declared().join(&self.permissions().resource);
         let lent_permit = node.worker_permits().lend();
-        let turn = node.packages().begin_or_join(&ticket)?;
+        let turn = node.packages().begin_or_join(&self.permissions().resource, &ticket)?;
         drop(lent_permit);
         let (alone, group) = match turn {
             LockOutcome::Acquired(guard, group) => (guard, group),

@@ -167,7 +167,10 @@ impl TicketQueue {
         })
     }
 
-    fn with_waiting_tickets<T>(&self, act: impl FnOnce(&mut Vec<Arc<BatchTicket>>) -> T) -> T {
+    pub(super) fn with_waiting_tickets<T>(
+        &self,
+        act: impl FnOnce(&mut Vec<Arc<BatchTicket>>) -> T,
+    ) -> T {
         act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

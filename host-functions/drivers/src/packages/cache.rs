@@ -142,12 +142,15 @@ impl PackageCache {
     /// Fails at the deadline.
     pub fn begin_or_join(
         &self,
+        resource: &str,
         ticket: &Arc<BatchTicket>,
     ) -> Result<LockOutcome<'_>, HostCallError> {
         let joined = Instant::now();
         // The transaction itself needs time too.
         let latest = joined + ticket.deadline.saturating_duration_since(joined) / 2;
+        // The others stop waiting when this resource has joined, so its ticket must be there first.
         self.queue.join(ticket);
+        self.declared.join(resource);
         loop {
             let is_early = Instant::now() < latest && self.declared.expects_more_resources();
             let turn = match self.transaction.try_lock() {

@@ -152,13 +152,17 @@ pub fn transaction_of<'n>(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use host_access::{CapabilityRequest, Grant, ModuleLabel, PermittedEffect, Phase};
 
     use super::*;
 
     /// Returns the permissions of a resource that may apply one verb to one package.
-    fn permissions(resource: &str, package: &str, verb: PackageVerb) -> Permissions {
+    pub(in crate::packages) fn permissions(
+        resource: &str,
+        package: &str,
+        verb: PackageVerb,
+    ) -> Permissions {
         let actions = vec![verb.as_str().to_owned()];
         let effect = PermittedEffect {
             domain: "package".into(),

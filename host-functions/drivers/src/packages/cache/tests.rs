@@ -5,8 +5,10 @@ use std::path::Path;
 
 use host_base::tree::root::Root;
 
-use super::super::PackageState;
+use super::super::declared::tests::permissions;
+use super::super::declared::transaction_of;
 use super::super::tools::{ToolInvocation, ToolOutput};
+use super::super::{PackageState, PackageVerb};
 use super::*;
 
 /// Fake programs of a Debian node with `count` packages, which all have the same version.
@@ -209,4 +211,22 @@ fn manager_files_invalidate_cache() {
         read_versions(&cache, &tools, 0);
         assert_eq!(tools.ran().0, before + 1, "{path}");
     }
+}
+
+#[test]
+fn resource_is_expected_until_its_ticket_is_queued() {
+    let cache = PackageCache::default();
+    cache.declared.add(permissions("package.at", "at", PackageVerb::Install), []);
+    let transaction = transaction_of([("at", PackageVerb::Install)]);
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let ticket = BatchTicket::new(PackageManager::Apt, transaction, deadline);
+    std::thread::scope(|scope| {
+        cache.queue.with_waiting_tickets(|_| {
+            scope.spawn(|| cache.begin_or_join("package.at", &ticket).is_ok());
+            // Lets the thread reach the locked queue.
+            std::thread::sleep(Duration::from_millis(50));
+            assert!(cache.declared.expects_more_resources());
+        });
+    });
+    assert!(!cache.declared.expects_more_resources());
 }
