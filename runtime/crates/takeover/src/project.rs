@@ -13,6 +13,9 @@ use serde_json::{Value as Json, json};
 /// A longer list gets one line for each item.
 const MAX_LINE: usize = 80;
 
+/// A longer list of requirements is written only once. Otherwise a node could make a manifest grow with the square of its answer.
+const MAX_REPEATED_REQUIREMENTS: usize = 16;
+
 #[derive(Debug, Default)]
 pub struct Project {
     /// The declarations of the variables.
@@ -68,6 +71,16 @@ fn list(items: &[String], indent: &str) -> String {
     )
 }
 
+/// Shortens a long list to its last address. Also returns the other addresses, which that resource must then require.
+fn gather(mut addresses: Vec<String>) -> (Vec<String>, BTreeMap<String, Vec<String>>) {
+    if addresses.len() > MAX_REPEATED_REQUIREMENTS
+        && let Some(last) = addresses.pop()
+    {
+        return (vec![last.clone()], BTreeMap::from([(last, addresses)]));
+    }
+    (addresses, BTreeMap::new())
+}
+
 /// Returns `NAME = VALUE` lines, aligned as `runtime fmt` does.
 fn assignments(pairs: &[(impl AsRef<str>, String)], indent: &str) -> String {
     let mut text = String::new();
@@ -111,6 +124,10 @@ impl Project {
                     entries.values().filter(|entry| entry.category == category).map(Entry::address),
                 )
             });
+        let [(repositories, mut gathered), (packages, more_gathered)] =
+            [repositories, packages].map(gather);
+        gathered.extend(more_gathered);
+
         let mut sections = BTreeMap::<_, Vec<_>>::new();
         for (id, entry) in &entries {
             let service =
@@ -130,15 +147,19 @@ impl Project {
             section.sort_by_key(|entry| entry.kind);
             for entry in section {
                 // A package brings directories, groups and units.
-                let required = match entry.category {
-                    Category::Repositories | Category::SshKeys => None,
-                    Category::Packages => Some(&repositories),
-                    _ => Some(&packages),
+                let mut required = match entry.category {
+                    Category::Repositories | Category::SshKeys => Vec::new(),
+                    Category::Packages => repositories.clone(),
+                    _ => packages.clone(),
                 };
+                required.extend(gathered.remove(&entry.address()).unwrap_or_default());
                 project.add(
                     entry,
                     title,
-                    [("require", required), ("subscribe", subscriptions.get(&entry.resource.id))],
+                    [
+                        ("require", Some(&required)),
+                        ("subscribe", subscriptions.get(&entry.resource.id)),
+                    ],
                 );
             }
         }
@@ -316,6 +337,24 @@ mod tests {
     fn finding(id: &str, attributes: Json, parts: Vec<Part>) -> Finding {
         let content = (!parts.is_empty()).then_some(Content::Text(parts));
         Finding::default().declared(Resource { content, ..Resource::new(id, attributes) })
+    }
+
+    #[test]
+    fn manifest_grows_in_step_with_findings() {
+        let package = |number| Finding {
+            category: Category::Packages,
+            ..finding(&format!("package:p{number}"), json!({ "name": "p" }), Vec::new())
+        };
+        let file = |number| Finding {
+            category: Category::Units,
+            ..finding(&format!("file:/f{number}"), json!({ "path": "/f" }), Vec::new())
+        };
+
+        let findings = (0..500).map(package).chain((0..500).map(file)).collect();
+        let manifest = Project::new(findings, false).unwrap().resources;
+
+        assert_eq!(manifest.matches("package.p0,").count(), 1);
+        assert_eq!(manifest.matches("require = [package.p99]").count(), 500);
     }
 
     #[test]
