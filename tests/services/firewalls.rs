@@ -161,3 +161,13 @@ fn rules_of_firewalld_follow_their_declaration() {
     node.compile(&resource("firewall", "main", r#"provider = "firewalld""#));
     assert_contains(&node.site("plan").exits_with(1), "lets in all connections");
 }
+
+#[test]
+fn role_drops_its_last_port() {
+    let node = ServiceTestMachine::debian_13("nftables");
+    let _ = node.converges("role \"firewall\" { open = { web = { port = 81 } } }");
+
+    let _ = node.converges("role \"firewall\" {}");
+
+    assert!(!node.machine.shell("nft list ruleset").contains("dport 81"));
+}

@@ -406,7 +406,7 @@ impl Planner<'_> {
                 "check the plan, and then",
             ));
         }
-        if removals > 0 && !self.shares_object(inventory) {
+        if removals > 0 && !self.is_same_project(inventory, deleted) {
             return Err(NodeError::needs_option(
                 "--allow-removals",
                 format!(
@@ -418,8 +418,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns true if the manifest still declares an object that shows it to be the same project.
-    fn shares_object(&self, inventory: &Inventory) -> bool {
+    /// Returns true if the manifest still declares an object that shows it to be the same project, or only closes ports.
+    fn is_same_project(&self, inventory: &Inventory, deleted: &[Undeclared<'_>]) -> bool {
         let held = BTreeSet::from_iter(inventory.own.values().flatten());
         let is_shared = |resource: &Resource| {
             let mut claims = resource.claims.clone();
@@ -429,11 +429,16 @@ impl Planner<'_> {
                 None => inventory.recorded.contains_key(&resource.id),
             }
         };
-        self.admitted
-            .catalog
-            .resources
-            .iter()
-            .any(|resource| !is_commonplace(resource) && is_shared(resource))
+        let resources = &self.admitted.catalog.resources;
+        let is_firewall_rule = |object: &Undeclared<'_>| {
+            resources.iter().any(|resource| {
+                resource.id.type_name == object.id.type_name
+                    && has_domain(resource, Domain::Firewall)
+            })
+        };
+
+        resources.iter().any(|resource| !is_commonplace(resource) && is_shared(resource))
+            || (deleted.iter().all(is_firewall_rule) && resources.iter().all(is_shared))
     }
 
     /// Returns the modules of a resource: those of the bundle, or else the built-in ones.
@@ -541,11 +546,14 @@ impl Planner<'_> {
 /// Returns true for a resource that unrelated projects have in common: a package, a service, or a fixed part of a built-in
 /// role. What a user lists for a role has a key, but so do the role's own ports.
 fn is_commonplace(resource: &Resource) -> bool {
-    let has_domain =
-        |domain: Domain| resource.effects.iter().any(|effect| effect.domain == domain.as_str());
+    let has_domain = |domain| has_domain(resource, domain);
     let is_fixed = resource.id.split_key().is_none() || has_domain(Domain::Firewall);
     (resource.providers.is_some() && (has_domain(Domain::Package) || has_domain(Domain::Unit)))
         || (resource.source.file.starts_with(BUILTIN_ROLE_PREFIX) && is_fixed)
+}
+
+fn has_domain(resource: &Resource, domain: Domain) -> bool {
+    resource.effects.iter().any(|effect| effect.domain == domain.as_str())
 }
 
 /// Notes that the objects which `stuck` has required must stay too. Otherwise a run would delete a user,
