@@ -7,13 +7,11 @@ use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
 use runtime_controller::{CompileRequest, TargetFacts};
 use runtime_model::report::RunMode;
+use runtime_node::secrets::SECRETS_PATH;
 use runtime_node::{NodeRequest, StateRequest};
 
 use crate::cli::args::{NodeOptions, RunArgs, StateOptions};
 use crate::cli::context;
-
-/// Directory of this machine's secrets.
-pub const SECRETS_PATH: &str = "/etc/runtime/secrets";
 
 /// Default number of resources that are processed in parallel. It exceeds the usual number of
 /// processors, because most changes wait for the disk.

@@ -88,7 +88,7 @@ impl SecretError {
                 display_path(record)
             )),
             Self::InImage { .. } => {
-                Some("apply the resources that read it on each machine".to_owned())
+                Some("apply the resources that read it on each machine; for the root of one machine, pass its `--secrets-dir`".to_owned())
             }
             Self::Io { .. } | Self::NotGenerated { .. } => None,
         }

@@ -10,7 +10,7 @@ use runtime_model::report::{Note, RunMode, Severity};
 use runtime_model::secret::{SecretReads, SecretValue};
 use zeroize::Zeroizing;
 
-use super::{NodeSecrets, SecretError, read};
+use super::{NodeSecrets, SECRETS_PATH, SecretError, read};
 use crate::error::NodeError;
 use crate::removals::stored_modules::write_file;
 use crate::request::NodeRequest;
@@ -44,6 +44,10 @@ pub(crate) fn read_or_generate(
         let is_recorded = record
             .try_exists()
             .map_err(|source| SecretError::Io { path: record.clone(), source })?;
+        // Another root would get the secret of this machine, and so would each other root.
+        if !request.is_for_system() && request.secrets_dir == Path::new(SECRETS_PATH) {
+            return Err(SecretError::InImage { name }.into());
+        }
         match read(&request.secrets_dir, std::slice::from_ref(&name)) {
             Err(SecretError::Missing { path, .. }) if is_recorded => {
                 return Err(SecretError::Lost { path, record }.into());

@@ -22,6 +22,9 @@ use rustix::io::Errno;
 use serde_json::Value as Json;
 use zeroize::Zeroizing;
 
+/// Directory of this machine's secrets.
+pub const SECRETS_PATH: &str = "/etc/runtime/secrets";
+
 /// Maximum size of a secret, in bytes.
 pub const MAX_SECRET_BYTES: u64 = 64 << 10;
 
