@@ -119,16 +119,37 @@ impl HostContext {
         let named = Vec::from_iter(
             view.sockets.iter().chain(view.writable.iter().flatten()).chain(&program),
         );
-        let is_granted = |path: &[u8]| {
-            let (own, mut patterns) =
-                (Path::new(OsStr::from_bytes(path)), self.permissions().grant.files.read.iter());
-            patterns.any(|pattern| {
-                pattern.matches(path)
-                    || host_access::is_beneath(pattern.as_str().as_bytes(), path)
-                    || pattern.covers_beneath(path)
-            }) || named.iter().any(|named| named.starts_with(own) || own.starts_with(named))
-        };
-        private.iter().filter(|path| !is_granted(path)).cloned().map(OsString::from_vec).collect()
+        let patterns = &self.permissions().grant.files.read;
+
+        let (mut unchecked, mut hidden) = (private.clone(), Vec::new());
+        while let Some(path) = unchecked.pop() {
+            let own = Path::new(OsStr::from_bytes(&path));
+            if patterns.iter().any(|pattern| pattern.covers_beneath(&path))
+                || named.iter().any(|named| own.starts_with(named))
+            {
+                continue;
+            }
+
+            let is_granted = patterns.iter().any(|pattern| pattern.matches(&path));
+            let leads_to_grant = patterns.iter().any(|pattern| pattern.touches_beneath(&path))
+                || named.iter().any(|named| named.starts_with(own));
+            match open_directory(self.node().root(), &path) {
+                // The other entries of a private directory are private too, whatever their modes are.
+                Ok(PathTarget::Opened { fd, path: real })
+                    if real == path && (is_granted || leads_to_grant) =>
+                {
+                    unchecked.extend(
+                        entries(&fd, "*")
+                            .iter()
+                            .filter(|name| !is_link(&fd, name))
+                            .map(|name| join(&path, name)),
+                    );
+                }
+                _ if is_granted => {}
+                _ => hidden.push(OsString::from_vec(path)),
+            }
+        }
+        hidden
     }
 
     /// Returns the paths that the program of a module that is not built in sees: those of the system, those that the
@@ -250,6 +271,10 @@ impl HostContext {
         }
         Ok(writable)
     }
+}
+
+fn is_link(directory: impl rustix::fd::AsFd, name: &[u8]) -> bool {
+    rustix::fs::readlinkat(directory, name, Vec::new()).is_ok()
 }
 
 fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
