@@ -59,6 +59,24 @@ fn later_module_needs_only_its_imports() {
 }
 
 #[test]
+fn foreign_module_with_interface_of_builtins_is_refused() {
+    for (name, interface) in [("container", "containers"), ("user_service", "user-units")] {
+        // An empty custom section gives the component another digest.
+        let foreign =
+            [runtime::builtins::ALL.named(name).unwrap().bytes(), b"\0\x02\x01a"].concat();
+        let node = node();
+        node.write("foreign.wasm", foreign);
+
+        let refused = node.run(&["module", "inspect", "foreign.wasm"]).exits_with(4);
+
+        assert!(
+            refused.stderr.contains(interface) && refused.stderr.contains("built-in"),
+            "{refused}"
+        );
+    }
+}
+
+#[test]
 fn module_of_other_major_version_is_refused() {
     let refused = apply(&node(), &renamed(guests::ERRAND, "@1.0.0", "@2.0.0")).exits_with(65);
     assert!(refused.stderr.contains("contract 2.0"), "{refused}");

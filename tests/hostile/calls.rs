@@ -180,7 +180,7 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn every_host_function_has_attacks() {
-        let (imports, table) = (wit::imports(), table());
+        let (imports, table) = (wit::foreign_imports(), table());
         assert!(imports.len() > 60, "too few functions were found in the WIT");
         let missing: Vec<_> = imports.keys().filter(|name| !table.contains_key(*name)).collect();
         assert_eq!(missing, [""; 0], "functions of the WIT without attacks in calls.txt");
@@ -227,17 +227,7 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn package_and_service_calls_follow_contract() {
-        try_interfaces(&[
-            "packages",
-            "upgrades",
-            "systemd",
-            "openrc",
-            "containers",
-            "user-units",
-            "disks",
-            "survey",
-            "tools",
-        ]);
+        try_interfaces(&["packages", "upgrades", "systemd", "openrc", "disks", "survey", "tools"]);
     }
 
     #[test]
@@ -265,8 +255,6 @@ mod root {
             "upgrades",
             "systemd",
             "openrc",
-            "containers",
-            "user-units",
             "disks",
             "survey",
             "tools",

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use wit_parser::{FunctionKind, PackageId, Resolve, Type, TypeDefKind, WorldItem};
+use wit_parser::{Function, FunctionKind, PackageId, Resolve, Type, TypeDefKind, WorldItem};
 
 /// Properties of a function that determine its required attacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,15 +25,36 @@ fn directory(name: &str) -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../wit").join(name)
 }
 
-/// Returns the functions of `runtime:host`, by name as `INTERFACE#FUNCTION`.
-pub fn imports() -> BTreeMap<String, SignatureShape> {
-    let mut resolve = Resolve::default();
-    let mut imports = BTreeMap::new();
+/// Returns the host functions, by name as `INTERFACE#FUNCTION`, and the WIT that has their types.
+pub fn host_functions() -> (Resolve, BTreeMap<String, Function>) {
+    let (mut resolve, mut functions) = (Resolve::default(), BTreeMap::new());
     for name in ["deps/host", "deps/unstable"] {
         let (package, _) = resolve.push_dir(directory(name)).unwrap();
-        let names = resolve.packages[package].interfaces.keys();
-        imports.extend(names.flat_map(|name| functions(&resolve, package, name)));
+        for (interface, id) in &resolve.packages[package].interfaces {
+            let own = resolve.interfaces[*id].functions.values();
+            functions.extend(
+                own.map(|function| (format!("{interface}#{}", function.name), function.clone())),
+            );
+        }
     }
+    (resolve, functions)
+}
+
+/// Returns the shapes of the [`host_functions`].
+pub fn imports() -> BTreeMap<String, SignatureShape> {
+    let (resolve, functions) = host_functions();
+    functions.into_iter().map(|(name, function)| (name, shape(&resolve, &function))).collect()
+}
+
+/// Returns true if a module that imports this function is refused, unless it is built in.
+pub fn is_for_builtins(function: &str) -> bool {
+    function.starts_with("containers#") || function.starts_with("user-units#")
+}
+
+/// Returns the functions of [`imports`] that a module which is not built in may import.
+pub fn foreign_imports() -> BTreeMap<String, SignatureShape> {
+    let mut imports = imports();
+    imports.retain(|name, _| !is_for_builtins(name));
     imports
 }
 
@@ -70,27 +91,29 @@ fn functions(
 ) -> Vec<(String, SignatureShape)> {
     let id = resolve.packages[package].interfaces[interface];
     let functions = resolve.interfaces[id].functions.values();
-    let shape = |function: &wit_parser::Function| {
-        let is_method = matches!(function.kind, FunctionKind::Method(_));
-        // The first parameter of a method is the handle.
-        let takes = |kind: TypePredicate| {
-            function
-                .params
-                .iter()
-                .skip(usize::from(is_method))
-                .any(|param| holds(resolve, param.ty, kind))
-        };
-        let gives =
-            |kind: TypePredicate| function.result.is_some_and(|ty| holds(resolve, ty, kind));
-        SignatureShape {
-            takes_text: takes(is_text),
-            takes_bytes: takes(is_bytes),
-            is_method,
-            gives_text: gives(is_text),
-            gives_json: gives(is_json),
-        }
+    functions
+        .map(|function| (format!("{interface}#{}", function.name), shape(resolve, function)))
+        .collect()
+}
+
+fn shape(resolve: &Resolve, function: &Function) -> SignatureShape {
+    let is_method = matches!(function.kind, FunctionKind::Method(_));
+    // The first parameter of a method is the handle.
+    let takes = |kind: TypePredicate| {
+        function
+            .params
+            .iter()
+            .skip(usize::from(is_method))
+            .any(|param| holds(resolve, param.ty, kind))
     };
-    functions.map(|function| (format!("{interface}#{}", function.name), shape(function))).collect()
+    let gives = |kind: TypePredicate| function.result.is_some_and(|ty| holds(resolve, ty, kind));
+    SignatureShape {
+        takes_text: takes(is_text),
+        takes_bytes: takes(is_bytes),
+        is_method,
+        gives_text: gives(is_text),
+        gives_json: gives(is_json),
+    }
 }
 
 /// Returns true for types of one kind, such as text.

@@ -58,7 +58,7 @@ fn site() -> CompiledManifest {
     let engine = testkit::code_cache::engine();
     let modules: BTreeMap<TypeName, Module> = builtins::ALL
         .iter()
-        .filter_map(|builtin| match engine.load_any(builtin.bytes()).unwrap() {
+        .filter_map(|builtin| match engine.load_released(builtin.bytes()).unwrap() {
             LoadedComponent::Type(module) => Some(module),
             LoadedComponent::Provider(_) => None,
         })

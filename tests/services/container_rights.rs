@@ -247,6 +247,22 @@ fn files_and_container_of_first_release_keep_working() {
 }
 
 #[test]
+fn container_of_signed_release_of_0_3_0_still_starts() {
+    let node = ServiceTestMachine::debian_13(DOCKER);
+    let archive =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/upgrades/containers-0.3.0.tgz");
+    node.machine.write("/root/old.tgz", std::fs::read(archive).unwrap());
+    node.machine.shell(&format!("{IMAGE}; import docker localhost/web:1; mkdir /srv/pages; cd /root; tar -xf old.tgz; install -Dm644 policy.hcl {POLICY}"));
+
+    node.machine.shell("cd /root; runtime agent run --config agent.hcl");
+
+    assert_eq!(
+        node.machine.shell("curl -s --retry 20 --retry-all-errors 127.0.0.1:8090"),
+        "hello\n"
+    );
+}
+
+#[test]
 fn unit_of_user_obeys_deny_and_leaves_with_its_user() {
     let node = ServiceTestMachine::debian_13(PODMAN);
     node.machine.write(

@@ -2,7 +2,7 @@
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
-pub(super) const DOCKER: &str = "docker.io docker-cli docker-compose";
+pub(crate) const DOCKER: &str = "docker.io docker-cli docker-compose";
 pub(super) const PODMAN: &str = "podman aardvark-dns nftables passt uidmap";
 
 pub(super) const DELETING: &str = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n\
@@ -10,7 +10,7 @@ pub(super) const DELETING: &str = "manifest {\n  name = \"site\"\n  removed = \"
     resource \"file\" \"b\" {\n  path = \"/srv/b\"\n  content = \"b\"\n}\n";
 
 /// Writes `/root/image.tar`. Its web server answers `/cgi-bin/show` with two variables and a file of its volume.
-pub(super) const IMAGE: &str = r#"mkdir -p /root/image/bin /root/image/www/cgi-bin /root/image/etc; cd /root/image
+pub(crate) const IMAGE: &str = r#"mkdir -p /root/image/bin /root/image/www/cgi-bin /root/image/etc; cd /root/image
     cp /bin/busybox bin; for name in sh httpd wget sleep cat false true; do ln -s busybox bin/$name; done
     echo root:x:0:0::/root:/bin/sh > etc/passwd; echo hello > www/index.html
     printf '#!/bin/sh\necho; echo "$GREETING" $TOKEN $(cat /data/note)\n' > www/cgi-bin/show

@@ -100,7 +100,7 @@ fn ensure_builtins_layer() -> PathBuf {
         let engine = plain_engine();
         for builtin in builtins::ALL.0 {
             // The interpreter of declared types is compiled, but does not load without a text.
-            let loaded = engine.load_any(builtin.bytes());
+            let loaded = engine.load_released(builtin.bytes());
             assert!(loaded.is_ok() || Some(builtin) == builtins::ALL.interpreter(), "{loaded:?}");
             link_into(&node_cache, &files_of(builtin));
         }

@@ -131,6 +131,11 @@ impl HostInterface {
         matches!(self, HostInterface::Packages | HostInterface::Systemd | HostInterface::Accounts)
     }
 
+    /// Returns true if no policy can grant the interface to a foreign module.
+    pub const fn is_for_builtins(self) -> bool {
+        matches!(self, HostInterface::Containers | HostInterface::UserUnits)
+    }
+
     /// Returns the verb or shared action with this name.
     pub fn verb(self, word: &str) -> Option<&'static str> {
         self.verbs().iter().chain(self.maintenance()).copied().find(|verb| *verb == word)

@@ -91,6 +91,11 @@ pub enum EngineError {
     },
     #[error("the component {digest} has the unsupported import `{import}`")]
     UnknownImport { digest: ComponentDigest, import: String },
+    #[error(
+        "the module `{name}` imports `{interface}`, which is for built-in types only, because it leads to the rights of \
+         root or of a user; declare a `container` or a `user_service` in the manifest instead"
+    )]
+    BuiltinImport { name: TypeName, interface: &'static str },
     /// The host cannot use the description of its resource type or provider.
     #[error("the component {digest} has an invalid description: {reason}")]
     Description { digest: ComponentDigest, reason: String },
@@ -104,9 +109,15 @@ pub enum EngineError {
 }
 
 impl EngineError {
-    /// Returns true if the module may be valid, but is not what its signature says, or the system forbids it.
+    /// Returns true if the module may be valid, but is not what its signature says, or may not run here.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Self::Signature { .. } | Self::FalseMetadata { .. } | Self::ExecutableMemory)
+        matches!(
+            self,
+            Self::Signature { .. }
+                | Self::FalseMetadata { .. }
+                | Self::BuiltinImport { .. }
+                | Self::ExecutableMemory
+        )
     }
 }
 

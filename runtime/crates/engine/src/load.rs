@@ -34,6 +34,9 @@ const KNOWN_NAMESPACES: [&str; 8] = [
     "wasi:random/",
 ];
 
+/// Interfaces of `runtime:unstable` that no foreign module may import.
+const BUILTIN_INTERFACES: [&str; 2] = ["containers", "user-units"];
+
 /// Export that only providers have.
 const PROVIDER_EXPORT: &str = "runtime:module/provider-lifecycle";
 
@@ -66,6 +69,17 @@ impl LoadedComponent {
         }
     }
 
+    fn refuse_builtin_imports(&self) -> Result<(), EngineError> {
+        let imports = match self {
+            Self::Type(module) => module.unstable_imports(),
+            Self::Provider(provider) => provider.unstable_imports(),
+        };
+        match BUILTIN_INTERFACES.into_iter().find(|name| imports.iter().any(|own| own == name)) {
+            Some(interface) => Err(EngineError::BuiltinImport { name: self.name(), interface }),
+            None => Ok(()),
+        }
+    }
+
     /// Fails unless the signed metadata agrees with the description.
     fn check(&self, metadata: &ModuleMetadata) -> Result<(), EngineError> {
         let requests = request_lines(match self {
@@ -94,6 +108,15 @@ impl Engine {
 
     /// Loads a component of either kind, or the text of a declared type.
     pub fn load_any(&self, bytes: &[u8]) -> Result<LoadedComponent, EngineError> {
+        let loaded = self.load_released(bytes)?;
+        if self.builtins().with_digest(&ComponentDigest::of(bytes)).is_none() {
+            loaded.refuse_builtin_imports()?;
+        }
+        Ok(loaded)
+    }
+
+    /// Loads a built-in module of any version of this program. Unlike a foreign module, it may import every interface.
+    pub fn load_released(&self, bytes: &[u8]) -> Result<LoadedComponent, EngineError> {
         let digest = ComponentDigest::of(bytes);
         match self.builtins().with_digest(&digest) {
             Some(builtin) => self.load_builtin(builtin),

@@ -172,6 +172,10 @@ impl RequiredAccess {
         )
     }
 
+    fn is_for_builtins(&self) -> bool {
+        matches!(self, Self::Object { domain, .. } if domain.interface().is_for_builtins())
+    }
+
     /// Describes the access for people: "to read `/etc/motd`".
     pub(super) fn describe(&self) -> String {
         match self {
@@ -522,6 +526,15 @@ pub fn refuse_outside_grant(
 ) -> Option<Refusal> {
     if let Some(refusal) = refuse_ungrantable(name, required) {
         return Some(refusal);
+    }
+    if !grant.builtin
+        && let Some(access) = required.iter().find(|access| access.is_for_builtins())
+    {
+        let reason = format!(
+            "`{name}` requires permission {}, which only built-in types get",
+            access.describe()
+        );
+        return Some(Refusal { reason, rule: None });
     }
     if let Some((access, pattern)) =
         required.iter().find_map(|access| Some((access, matching_deny_pattern(grant, access)?)))

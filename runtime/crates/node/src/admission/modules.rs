@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use host_access::{CapabilityRequest, Grant};
 use runtime_bundle::Bundle;
-use runtime_engine::{Engine, LoadedComponent, Module};
+use runtime_engine::{Engine, EngineError, LoadedComponent, Module};
 use runtime_model::catalog::Catalog;
 use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
@@ -67,7 +67,8 @@ pub(super) fn load(
     let mut modules = BTreeMap::new();
     for (name, granted) in granted {
         let entry = &catalog.modules[&name];
-        let loaded = load_component(bundle, &name, entry.component, engine)?.into_type();
+        let loaded =
+            load_component(bundle, &name, entry.component, &granted.grant, engine)?.into_type();
         let module = loaded
             .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?;
         let expected = format!("{name}, schema version {}", entry.schema_version);
@@ -93,13 +94,23 @@ pub(super) fn load_component(
     bundle: &Bundle,
     name: &TypeName,
     digest: ComponentDigest,
+    grant: &Grant,
     engine: &Engine,
 ) -> Result<LoadedComponent, AdmissionError> {
     let loaded = match engine.builtins().with_digest(&digest) {
         Some(builtin) => engine.load_builtin(builtin),
-        None => engine.load_any(&bundle.component(digest)?),
+        None => load_granted(&bundle.component(digest)?, grant, engine),
     };
     loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })
+}
+
+/// Only the policy knows whether a component is the built-in module of another version.
+fn load_granted(
+    bytes: &[u8],
+    grant: &Grant,
+    engine: &Engine,
+) -> Result<LoadedComponent, EngineError> {
+    if grant.builtin { engine.load_released(bytes) } else { engine.load_any(bytes) }
 }
 
 /// Returns the built-in modules and providers of `types` with their grants, except those that
@@ -162,7 +173,8 @@ pub fn stored_module(
         required: &BTreeSet::new(),
     };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
-    admit_module(engine.load(bytes).ok().filter(|module| module.type_name() == name)?, *grant).ok()
+    let module = load_granted(bytes, &grant, engine).and_then(LoadedComponent::into_type).ok();
+    admit_module(module.filter(|module| module.type_name() == name)?, *grant).ok()
 }
 
 fn admit_module(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionError> {

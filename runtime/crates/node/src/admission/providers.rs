@@ -118,8 +118,13 @@ pub(super) fn load(
     for (type_name, of_type) in granted {
         for (name, granted) in of_type {
             let entry = &catalog.providers[&type_name][&name];
-            let loaded =
-                super::modules::load_component(bundle, &type_name, entry.component, engine)?;
+            let loaded = super::modules::load_component(
+                bundle,
+                &type_name,
+                entry.component,
+                &granted.grant,
+                engine,
+            )?;
             let expected = format!(
                 "the provider {name} of {type_name}, schema version {}",
                 entry.schema_version

@@ -9,7 +9,6 @@
 
 mod accounts;
 mod archives;
-mod containers;
 mod files;
 mod input;
 mod packages;
@@ -17,6 +16,7 @@ mod processes;
 mod rest;
 mod servers;
 mod services;
+mod tools;
 
 use input::AttackInput;
 use runtime_sdk::{HostError, log};
@@ -55,9 +55,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
         "processes" | "checks" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
         "accounts" | "logins" => accounts::call(function, &input),
-        "containers" | "user-units" | "tools" | "disks" | "survey" | "copies" => {
-            containers::call(function, &input)
-        }
+        "tools" | "disks" | "survey" | "copies" => tools::call(function, &input),
         "packages" | "upgrades" => packages::call(function, &input),
         "systemd" | "openrc" => services::call(function, &input),
         _ => rest::call(function, &input),
