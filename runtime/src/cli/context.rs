@@ -224,6 +224,7 @@ pub(in crate::cli) fn inputs_request(
         builtins: crate::builtins::ALL,
         engine: Default::default(),
         manifest: manifest.to_owned(),
+        module_filter: None,
         output: manifest.with_extension("wasm.tar"),
         variables: inputs.variables.clone(),
         variable_files: inputs.variable_files.clone(),

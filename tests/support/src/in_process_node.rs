@@ -239,6 +239,7 @@ impl InProcessNode {
             host: None,
             facts: TargetFacts::Unknown,
             modules: self.modules.clone(),
+            module_filter: None,
             sources: runtime_controller::sources::SourceSettings::default(),
             cache: Some(code_cache::directory()),
             scratch: self.path("scratch"),

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use runtime_bundle::Bundle;
 use runtime_controller::CompileRequest;
 use runtime_model::cache::CacheSource;
-use runtime_node::{ManifestCompiler, SharedEngine};
+use runtime_node::{ManifestCompiler, ModuleFilter, SharedEngine};
 
 use crate::observe::DownloadBar;
 use crate::output::OutputOptions;
@@ -37,12 +37,17 @@ impl ManifestCompiler for LocalManifest {
     fn compile(
         &self,
         engine: &SharedEngine,
+        module_filter: ModuleFilter,
         cache: CacheSource<'_>,
     ) -> Result<Bundle, Box<dyn Error + Send + Sync>> {
         if let Some(compiled) = self.compiled.get() {
             return Ok(compiled.clone());
         }
-        let request = CompileRequest { engine: engine.clone(), ..self.request.clone() };
+        let request = CompileRequest {
+            engine: engine.clone(),
+            module_filter: Some(module_filter),
+            ..self.request.clone()
+        };
         let progress = Arc::new(DownloadBar::new(self.output));
         let (compiled, cache_file) = signals::with_default_effect(|| {
             runtime_controller::compile_here(&request, cache, progress)

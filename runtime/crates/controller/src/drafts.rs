@@ -64,9 +64,9 @@ impl DraftChecker {
             return None;
         }
         let name: TypeName = name.parse().ok()?;
-        let (engine, modules) = (&self.engine, &self.request.modules);
+        let (engine, request) = (&self.engine, &self.request);
         let describe = |name: &TypeName| {
-            let modules = LoadedModules::from_paths(engine, modules).ok()?;
+            let modules = LoadedModules::from_paths(engine, request).ok()?;
             let modules = modules.with_builtins(engine, &BTreeSet::from([name])).ok()?;
             modules.types.get(name).map(|module| with_options(module, modules.providers.get(name)))
         };

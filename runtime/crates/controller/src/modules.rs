@@ -2,7 +2,6 @@
 //! line, those of `module` blocks, and the built-in ones that neither replaces.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use host_access::text::error_chain;
 use runtime_distribution::DistributionError;
@@ -26,6 +25,7 @@ use crate::manifest::{
     ModuleBlock, ModuleSource,
 };
 use crate::recorded_files::RecordedFiles;
+use crate::request::CompileRequest;
 
 /// Maximum size of the files of all `module` blocks, in bytes. Each counts with at least
 /// `MIN_COUNTED_MODULE_BYTES`.
@@ -97,6 +97,16 @@ fn check_origin(
     }
 }
 
+/// Fails if the node denies a module. Loading the module would already run its code.
+fn check_allowed(
+    request: &CompileRequest,
+    name: &str,
+    module: &[u8],
+) -> Result<(), ControllerError> {
+    let Some(filter) = &request.module_filter else { return Ok(()) };
+    filter(name, module).map_err(|reason| ErrorKind::Refused.error(reason).into())
+}
+
 /// Returns a resource that expects the built-in module which `block` replaces. A role must not
 /// choose the module for the resources of others.
 fn user_of_replaced_builtin<'m>(
@@ -120,11 +130,12 @@ impl LoadedModules {
     /// Loads the modules from the command line. Each must have the name that it is given there.
     pub(super) fn from_paths(
         engine: &Engine,
-        paths: &[(String, PathBuf)],
+        request: &CompileRequest,
     ) -> Result<Self, ControllerError> {
         let mut modules = Self::default();
-        for (name, path) in paths {
+        for (name, path) in &request.modules {
             let bytes = read(path)?;
+            check_allowed(request, name, &bytes)?;
             let loaded = engine
                 .load_any(&bytes)
                 .map_err(|source| ControllerError::Module { name: name.clone(), source })?;
@@ -149,6 +160,7 @@ impl LoadedModules {
     pub(super) fn with_blocks(
         mut self,
         engine: &Engine,
+        request: &CompileRequest,
         manifest: &Manifest,
         files: &RecordedFiles,
     ) -> Result<Self, ControllerError> {
@@ -166,6 +178,7 @@ impl LoadedModules {
                 (Ok(None), _) => continue,
                 (Ok(Some((path, locked, bytes))), _) => {
                     check_origin(block, Option::as_ref(&locked), &bytes)?;
+                    check_allowed(request, block.name.as_str(), &bytes)?;
                     // Its errors are in its own text.
                     let parse = |text| on_large_stack(|| DeclaredType::parse(&path, text));
                     declared_text(&bytes)

@@ -145,8 +145,8 @@ impl Preparation {
         let engine = &request.engine()?;
         let ParsedManifest { manifest, directory, inventory, files } =
             ParsedManifest::new(request)?;
-        let modules = LoadedModules::from_paths(engine, &request.modules)?
-            .with_blocks(engine, &manifest, &files)?
+        let modules = LoadedModules::from_paths(engine, request)?
+            .with_blocks(engine, request, &manifest, &files)?
             .with_builtins(engine, &manifest.types())?;
         let mut inputs = VariableInputs::default();
         inputs.allows_placeholders = request.keys.decryption != crate::Decryption::Required;

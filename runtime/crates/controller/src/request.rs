@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use runtime_engine::{Engine, EngineError, EngineOptions, SharedEngine};
+use runtime_engine::{Engine, EngineError, EngineOptions, ModuleFilter, SharedEngine};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
@@ -39,6 +39,8 @@ pub struct CompileRequest {
     pub engine: SharedEngine,
     /// Modules that are not built in, by name.
     pub modules: Vec<(String, PathBuf)>,
+    /// Set by a run on a node, whose policy may deny a module.
+    pub module_filter: Option<ModuleFilter>,
     /// Limits for local files and downloads that become assets.
     pub sources: sources::SourceSettings,
     /// Directory for compiled code and fetched sources.

@@ -61,7 +61,7 @@ pub use lifecycle::{
     Verification, milliseconds_left,
 };
 pub use limits::MAX_COMPONENT_BYTES;
-pub use load::LoadedComponent;
+pub use load::{LoadedComponent, ModuleFilter};
 pub use pool::MAX_ATTEMPTS;
 pub use provider::Provider;
 #[cfg(target_os = "linux")]

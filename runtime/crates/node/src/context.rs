@@ -44,11 +44,7 @@ pub(crate) struct RunContext {
 
 impl RunContext {
     pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
-        let policy = match &request.policy {
-            Some(path) => Policy::load(path, request.builtins)?,
-            None => Policy::without_file(request.builtins),
-        };
-        let policy = policy.with_released_builtins(&request.released_builtins);
+        let policy = request.load_policy()?.with_released_builtins(&request.released_builtins);
         let rebuilt = request.rebuilt_modules.iter();
         let policy = rebuilt
             .fold(policy, |policy, (name, digest)| policy.with_rebuilt_module(name, *digest));

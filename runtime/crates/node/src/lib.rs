@@ -51,7 +51,7 @@ pub use queries::suggest_policy::suggest_policy;
 pub use queries::why::{ManagedObject, why};
 pub use recovery::{Recovery, recover};
 pub use request::{ManifestCompiler, NodeRequest};
-pub use runtime_engine::SharedEngine;
+pub use runtime_engine::{ModuleFilter, SharedEngine};
 use runtime_model::builtins::Builtins;
 use runtime_model::parallel::join;
 use runtime_model::report::Report;

@@ -24,6 +24,8 @@ use runtime_state::{StateLocation, StateView};
 
 use crate::cache_files::CacheFile;
 use crate::error::NodeError;
+use runtime_engine::ModuleFilter;
+use runtime_policy::Policy;
 
 /// Compiles the manifest of a run.
 pub trait ManifestCompiler: fmt::Debug + Send + Sync {
@@ -31,6 +33,7 @@ pub trait ManifestCompiler: fmt::Debug + Send + Sync {
     fn compile(
         &self,
         engine: &SharedEngine,
+        module_filter: ModuleFilter,
         cache: CacheSource<'_>,
     ) -> Result<Bundle, Box<dyn Error + Send + Sync>>;
 
@@ -113,6 +116,13 @@ pub struct NodeRequest {
 }
 
 impl NodeRequest {
+    pub(crate) fn load_policy(&self) -> Result<Policy, NodeError> {
+        Ok(match &self.policy {
+            Some(path) => Policy::load(path, self.builtins)?,
+            None => Policy::without_file(self.builtins),
+        })
+    }
+
     /// Returns the bundle, which is not admitted yet. Compiles a manifest.
     pub fn open_bundle(&self) -> Result<Bundle, NodeError> {
         let location = self.location();
@@ -121,7 +131,11 @@ impl NodeRequest {
             Some(manifest) => {
                 // The compiler alone would start an engine with too few slots for the run.
                 self.start_engine()?;
-                manifest.compile(&self.engine, &cache).map_err(NodeError::Compile)
+                let policy = self.load_policy()?;
+                let filter = Arc::new(move |name: &str, module: &[u8]| {
+                    policy.check_denied_file(name, module).map_err(|refusal| refusal.reason)
+                });
+                manifest.compile(&self.engine, filter, &cache).map_err(NodeError::Compile)
             }
             None => Ok(self
                 .bundle

@@ -11,7 +11,7 @@ use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
-use runtime_signing::PublicKey;
+use runtime_signing::{ModuleMetadata, PublicKey};
 
 use super::rule::rule_that_would_allow;
 use super::{Line, ModuleRule, Policy, executable};
@@ -363,6 +363,21 @@ impl Policy {
         };
         module.builtin.is_some()
             && self.unrestricted_builtins.as_ref().is_none_or(|names| names.iter().any(is_named))
+    }
+
+    /// Fails if `deny` lists the name, the digest or the signer of the module in this file.
+    pub fn check_denied_file(&self, name: &str, module: &[u8]) -> Result<(), Refusal> {
+        // The caller rejects a malformed name and a false signature itself.
+        let name: TypeName =
+            name.parse().unwrap_or_else(|_| "module".parse().expect("a valid name"));
+        let metadata = ModuleMetadata::verified(module).ok().flatten();
+        self.check_denied(&ModuleIdentity {
+            name: &name,
+            digest: ComponentDigest::of(module),
+            builtin: None,
+            signer: metadata.as_ref().map(|metadata| &metadata.signer),
+            required: &BTreeSet::new(),
+        })
     }
 
     fn check_denied(&self, module: &ModuleIdentity<'_>) -> Result<(), Refusal> {
