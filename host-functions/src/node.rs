@@ -145,6 +145,7 @@ impl Node {
             interfaces: InterfaceStates::default(),
         };
         protected.iter().try_for_each(|path| node.protect(path))?;
+        node.watch_container_directories();
         Ok(node)
     }
 

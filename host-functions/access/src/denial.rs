@@ -120,6 +120,11 @@ pub enum DenialRule {
         /// Description of the protected object.
         what: String,
     },
+    /// The call could redirect a path that the policy lets a container mount.
+    Mountable {
+        /// Pattern of that path.
+        pattern: String,
+    },
     /// The resource's `validate` did not list the asset.
     AssetNotListed,
     /// The asset is sensitive, so the guest cannot read it.
@@ -209,6 +214,11 @@ impl Denial {
 /// Returns the policy rule that would lift `rule`, if there is one.
 fn suggested_policy_rule(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
     let setting = match rule {
+        DenialRule::Mountable { .. } if permissions.grant.builtin => {
+            return Some(
+                "module \"container\" {\n  containers { privileged = [\"*\"] }\n}".to_owned(),
+            );
+        }
         DenialRule::NotGranted { access, path, beneath } => {
             let path = as_policy_literal(path)?;
             let beneath = if *beneath { format!(", \"{path}/**\"") } else { String::new() };
@@ -378,6 +388,7 @@ impl fmt::Display for DenialRule {
             DenialRule::PolicyDenies { pattern } => write!(f, "policy denies `{}`", escape_bytes(pattern.as_bytes())),
             DenialRule::PrivilegeFlag { flag, what } => write!(f, "{what} needs the flag `{flag}` in policy"),
             DenialRule::Protected { what } => write!(f, "no policy can allow this call for {what}"),
+            DenialRule::Mountable { pattern } => write!(f, "a container may mount `{}`, and would get any file through a link at or above that path; mount a path that only root can replace", escape_bytes(pattern.as_bytes())),
             DenialRule::AssetNotListed => f.write_str("the module's `validate` did not list this asset"),
             DenialRule::SensitiveAsset => f.write_str("the asset is sensitive"),
             DenialRule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),

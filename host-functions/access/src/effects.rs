@@ -76,6 +76,11 @@ impl PermittedEffect {
         (writes && self.tree_root().is_none()).then_some(&self.key[..])
     }
 
+    /// Returns the directory of an effect that allows changing everything beneath it, if `path` lies beneath it.
+    pub fn written_tree_above(&self, path: &[u8]) -> Option<&[u8]> {
+        self.tree_root().filter(|tree| self.allows_access(Access::Write) && is_beneath(path, tree))
+    }
+
     /// Returns what `effects` allow in `/home/USER`, moved to the real `home`, if one of them asks
     /// for that.
     pub fn in_home(effects: &[Self], user: &str, home: &str) -> Vec<Self> {

@@ -71,6 +71,10 @@ pub struct FileGrant {
     pub links: bool,
     /// Allows writing in places whose files run as root, see [`super::needs_code`].
     pub code: bool,
+    /// Paths that the policy lets a container mount without `privileged`. The module may redirect none of them.
+    pub mountable: Vec<PathPattern>,
+    /// Paths that the policy lets any foreign module write. A file there may be a trap for a secret.
+    pub of_foreign_modules: Vec<PathPattern>,
 }
 
 impl FileGrant {
@@ -127,6 +131,8 @@ impl Grant {
             chown: true,
             links: true,
             code: true,
+            mountable: Vec::new(),
+            of_foreign_modules: Vec::new(),
         };
         Self {
             builtin,

@@ -124,16 +124,20 @@ pub(super) fn check_link(
     path: &[u8],
     target: &[u8],
 ) -> Result<(), DenialRule> {
-    let directory = split(path).map_or(&b"/"[..], |(directory, _)| directory);
-    let is_within =
-        || check_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok();
-    if context.permissions.grant.files.links || (!has_dot_dot_after_name(target) && is_within()) {
+    if context.permissions.grant.files.links || stays_writable(context, path, target) {
         return Ok(());
     }
     Err(DenialRule::PrivilegeFlag {
         flag: "links",
         what: "a symbolic link to a path that the module may not write",
     })
+}
+
+/// Returns true if a link at `path` leads to a path that the module may write itself.
+pub fn stays_writable(context: &AuthorizationContext<'_>, path: &[u8], target: &[u8]) -> bool {
+    let directory = split(path).map_or(&b"/"[..], |(directory, _)| directory);
+    !has_dot_dot_after_name(target)
+        && check_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok()
 }
 
 fn check_effects(

@@ -103,6 +103,17 @@ impl accounts::Host for HostContext {
         if change.id.is_some() {
             self.refuse_superusers_account(&request, AccountKind::User, &name)?;
         }
+        // With a new id or group, `usermod` walks the home.
+        if (change.id.is_some() || change.group.is_some())
+            && let Some(user) = self.node().user(&name)?
+        {
+            for home in [&user.home].into_iter().chain(&change.home) {
+                host_base::tree::resolve::destination_for_program(
+                    self.node().root(),
+                    home.as_bytes(),
+                )?;
+            }
+        }
         let hash = change.password.as_ref().map(|secret| self.password_hash(secret)).transpose()?;
         self.record_user(&name)?;
         self.with_change_mark(|context| {

@@ -41,7 +41,7 @@ impl archives::Host for HostContext {
         let (path, archive) = (NodePath::parse(directory)?, Archive::try_from(archive)?);
         let request = requests::unpack(&path, &archive);
         self.authorize(&request)?;
-        self.refuse_protected_members(&request, &path, members.iter().chain(&obsolete))?;
+        self.refuse_protected_members(&request, &path, obsolete.iter())?;
         let paths = |context: &Self| {
             let beneath = members.iter().map(|name| {
                 host_access::join(path.as_bytes(), name.trim_end_matches('/').as_bytes())

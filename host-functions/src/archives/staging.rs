@@ -160,6 +160,12 @@ impl StagingDirectory {
         name: &str,
     ) -> Result<(), Errno> {
         rustix::fs::linkat(directory, file, &self.fd, STAGED_LINK_NAME, AtFlags::empty())?;
+        // Another resource may manage `file`. If it is a symbolic link, its new name would lead somewhere else.
+        let linked = rustix::fs::statat(&self.fd, STAGED_LINK_NAME, AtFlags::SYMLINK_NOFOLLOW)?;
+        if !rustix::fs::FileType::from_raw_mode(linked.st_mode).is_file() {
+            rustix::fs::unlinkat(&self.fd, STAGED_LINK_NAME, AtFlags::empty())?;
+            return Err(Errno::PERM);
+        }
         self.put(STAGED_LINK_NAME, parent, name)?;
         // A rename onto another name of the same file does nothing.
         match rustix::fs::unlinkat(&self.fd, STAGED_LINK_NAME, AtFlags::empty()) {

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_access::{AccessRequest, NodePath};
+use host_access::{AccessRequest, DenialRule, NodePath};
 use host_base::error::HostCallError;
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::files::takeover::inherits_foreign_access_list;
+use host_base::tree::protected::ObjectImpact;
 use host_drivers::archives::DIRECTORY_MODE;
 use host_drivers::archives::listing::{ListedMember, Listing, parse, wit_name};
 use rustix::fd::AsFd as _;
@@ -16,6 +17,8 @@ use super::Archive;
 use super::directory::OpenDirectory;
 use super::staging::{Ownership, StagingDirectory, remove_members, remove_top};
 use crate::context::HostContext;
+use crate::engines::Redirection;
+use crate::processes::Writers;
 use crate::undo::Extent;
 
 /// Archive whose files are complete in the staging directory.
@@ -42,6 +45,16 @@ impl HostContext {
         obsolete.iter().try_for_each(|name| parse(name).map(drop))?;
         let changed_before = self.may_have_changed();
         let resolved = self.locate(request, path)?.require_parent()?;
+        let real = self.require_real_path(path, &resolved)?;
+        if resolved.stat()?.is_none() {
+            self.check_member(
+                request,
+                &real,
+                &ListedMember::Directory { mode: DIRECTORY_MODE },
+                archive,
+            )
+            .inspect_err(|_| self.clear_change_mark(changed_before))?;
+        }
         self.record_path(path.as_bytes(), Extent::Attributes)
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let (directory, is_new) = open_or_create(&resolved, archive)?;
@@ -66,6 +79,14 @@ impl HostContext {
                     .members
                     .iter()
                     .filter(|(name, member)| is_placed(name, member, &selected));
+                for (name, member) in placed.clone() {
+                    self.check_member(
+                        request,
+                        &host_access::join(&real, name.as_bytes()),
+                        member,
+                        archive,
+                    )?;
+                }
                 self.record_members(path, obsolete.iter().rev().chain(placed.map(|(name, _)| name)))
                     .map(|()| prepared)
             });
@@ -81,6 +102,29 @@ impl HostContext {
                 self.clear_change_mark(changed_before);
                 Err(error)
             }
+        }
+    }
+
+    /// Checks what the archive really puts at `path`. The guest's list of members says neither all names nor their kinds.
+    fn check_member(
+        &mut self,
+        request: &AccessRequest,
+        path: &[u8],
+        member: &ListedMember,
+        archive: &Archive,
+    ) -> Result<(), HostCallError> {
+        if let Some(what) = self.node().protected().find_path(path, ObjectImpact::InPlace) {
+            return Err(self.deny(request, DenialRule::Protected { what }));
+        }
+        match member {
+            ListedMember::Symlink { .. } => {
+                self.refuse_redirection(request, path, Redirection::Link)
+            }
+            ListedMember::Directory { .. } => {
+                let owner = archive.owner.unwrap_or_default();
+                self.refuse_new_writer(request, path, None, Writers { owner, ..Writers::ROOT })
+            }
+            ListedMember::File { .. } | ListedMember::HardLink { .. } => Ok(()),
         }
     }
 

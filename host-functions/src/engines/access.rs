@@ -1,17 +1,20 @@
 //! Checks the mounts of containers, and hides the files of engines from modules.
 
-use std::os::unix::ffi::OsStrExt as _;
-
 use container_settings::syntax::Mount;
 use host_access::objects::{PRIVILEGED, USE};
-use host_access::{AccessRequest, DenialRule, Domain, KERNEL_DIRECTORIES, is_beneath};
+use host_access::{
+    AccessRequest, DenialRule, Domain, KERNEL_DIRECTORIES, ObjectRule, is_beneath, is_for_data,
+};
 use host_base::error::HostCallError;
 use host_base::tree::protected::ObjectImpact;
 use host_base::tree::resolve::{self, PathTarget};
 use host_drivers::engines::api::docker_settings;
 use rustix::fs::{FileType, OFlags};
 
+use super::Redirection;
 use crate::context::HostContext;
+use crate::log::Level;
+use crate::processes::Writers;
 
 /// Directories in which engines keep the variables of containers, besides Docker's `data-root`.
 const SECRET_DIRECTORIES: [&str; 7] = [
@@ -23,6 +26,15 @@ const SECRET_DIRECTORIES: [&str; 7] = [
     "/var/lib/containerd",
     "/var/lib/containers/storage",
 ];
+
+/// Podman, and Docker before version 25, make only the topmost file system of a mount read-only.
+fn has_writable_mount_beneath(path: &[u8]) -> bool {
+    host_drivers::facts::mounts::read().is_none_or(|mounts| {
+        mounts.iter().any(|(place, mount)| {
+            is_beneath(place, path) && !mount.options.iter().any(|option| option == "ro")
+        })
+    })
+}
 
 impl HostContext {
     /// Returns the directories of engines that this module may not read.
@@ -68,6 +80,61 @@ impl HostContext {
         )))
     }
 
+    /// Says who could replace one of the `steps` to a mount of the container `name` with a link.
+    fn writer_on_the_way(
+        &self,
+        name: &str,
+        steps: &[Vec<u8>],
+    ) -> Result<Option<String>, HostCallError> {
+        let (root, existing) = (self.node().root(), self.node().existing_mounts()?);
+        let written_by_others: Vec<_> = existing
+            .iter()
+            .filter(|mount| mount.is_writable && mount.container != name)
+            .filter_map(|mount| resolve::steps_to(root, mount.source.as_bytes()).pop())
+            .collect();
+
+        for step in &steps[..steps.len().saturating_sub(1)] {
+            let path = String::from_utf8_lossy(step);
+            if written_by_others.contains(step)
+                || self.permissions().grant.objects.grants(Domain::Volume, USE, &path)
+            {
+                return Ok(Some(format!("a container with `{path}` could replace it with a link")));
+            }
+            // The sticky bit of `/tmp` protects nothing once the entry is gone.
+            if let PathTarget::Opened { fd, path: real } = resolve::open_directory(root, step)?
+                && real == *step
+                && !self.controls_engines(Writers::of(&fd)?)?
+            {
+                return Ok(Some(format!("another user could put a link into `{path}`")));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Warns if a container can replace the source of one of its mounts. Without `privileged`, such a mount is refused.
+    pub(super) fn warn_of_nested_mount(&mut self, mounts: &[Mount]) {
+        let sources = |is_wanted: fn(&&Mount) -> bool| {
+            mounts.iter().filter(is_wanted).filter_map(|mount| mount.source.as_deref())
+        };
+        let nested = sources(|mount| !mount.is_read_only)
+            .filter(|outer| outer.starts_with('/'))
+            .find_map(|outer| {
+                Some((
+                    outer,
+                    sources(|_| true)
+                        .find(|inner| is_beneath(inner.as_bytes(), outer.as_bytes()))?,
+                ))
+            });
+
+        if let Some((outer, inner)) = nested {
+            let [outer, inner] = [outer, inner].map(host_access::text::escape);
+            let message = format!(
+                "the container can replace `{inner}` with a link, and so mount any path at its next start; mount `{outer}` with `:ro`, or move `{inner}` out of it"
+            );
+            let _ = self.log.add(Level::Warning, &message);
+        }
+    }
+
     /// Checks a bind mount of the container `name` against the node. The request covers the path as it is written.
     pub(super) fn check_mount(
         &mut self,
@@ -88,6 +155,9 @@ impl HostContext {
         let (grant, real) =
             (self.permissions().grant.clone(), String::from_utf8_lossy(target.path()).into_owned());
         self.refuse_replaceable_mount(target.path())?;
+        if !mount.is_read_only {
+            self.node().root().untrusted_links().add_directories([target.path().to_vec()])?;
+        }
         if grant.objects.grants(Domain::Container, PRIVILEGED, name) {
             return Ok(());
         }
@@ -108,25 +178,26 @@ impl HostContext {
                 DenialRule::ObjectNotGranted { domain: Domain::Volume, verb: USE, name: volume },
             ));
         }
-        let secrets = self.node().secret_files().existing(self.node().root());
-        if !grant.builtin
-            && let Some(secret) = secrets.iter().find(|secret| {
-                secret.starts_with(&real) && !self.may_read_secret(secret.as_os_str().as_bytes())
-            })
-        {
+        // Modules cannot redirect what the rule lists. Outside the directories for data, they need the rights of root.
+        let steps = resolve::steps_to(self.node().root(), source.as_bytes());
+        let mountable: Vec<_> =
+            grant.objects.rules.iter().flat_map(ObjectRule::mountable_paths).collect();
+        let is_exposed = |step: &&Vec<u8>| {
+            is_for_data(step) && Redirection::Link.find(step, &mountable).is_none()
+        };
+        if let Some(step) = steps.iter().rfind(is_exposed) {
+            let name = String::from_utf8_lossy(step).into_owned()
+                + if mount.is_read_only { ":ro" } else { "" };
             return Err(self.deny(
                 request,
-                DenialRule::SecretFile { path: secret.as_os_str().as_bytes().to_vec() },
+                DenialRule::ObjectNotGranted { domain: Domain::Volume, verb: USE, name },
             ));
         }
-        // The engine follows links at each start. A container that writes a directory above the path could plant one.
-        let mut parents = [source, &real]
-            .into_iter()
-            .flat_map(|path| path.match_indices('/').skip(1).map(|(end, _)| &path[..end]));
-        let reason = if let Some(parent) =
-            parents.find(|parent| grant.objects.grants(Domain::Volume, USE, parent))
-        {
-            format!("a container with `{parent}` could replace it with a link")
+
+        let reason = if let Some(reason) = self.writer_on_the_way(name, &steps)? {
+            reason
+        } else if mount.is_read_only && has_writable_mount_beneath(target.path()) {
+            "`:ro` may not cover the file system that is mounted beneath it".to_owned()
         } else if container_settings::exposes_node(&real)
             || docker_settings(self.node().root())["data-root"]
                 .as_str()

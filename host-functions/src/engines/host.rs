@@ -132,11 +132,33 @@ impl HostContext {
                 request.needs(Permission::Asset { name: archive.parse()?, usage: AssetUse::Read });
         }
         self.authorize(&request)?;
-        settings
-            .volumes
-            .iter()
-            .filter_map(|text| Mount::parse(text))
-            .try_for_each(|mount| self.check_mount(&request, &settings.name, &mount))
+        let mounts: Vec<Mount> =
+            settings.volumes.iter().filter_map(|text| Mount::parse(text)).collect();
+        mounts.iter().try_for_each(|mount| self.check_mount(&request, &settings.name, mount))?;
+        self.warn_of_nested_mount(&mounts);
+        Ok(())
+    }
+
+    /// Authorises the start of the container that the engine has under the declared name. Somebody else may have created it.
+    fn authorize_existing(
+        &mut self,
+        mut request: AccessRequest,
+        declared: &Settings,
+    ) -> Result<(), HostCallError> {
+        if self.permissions().grant.objects.grants(Domain::Container, PRIVILEGED, &declared.name) {
+            return Ok(());
+        }
+        let api = self.engine_api(declared.engine);
+        let mut found =
+            api.inspection(&api.container(&declared.name)?.ok_or(HostCallError::NotFound)?, None)?;
+        if let Some(image) = &declared.image {
+            found.declared_image = api.image_id(image)?;
+        }
+
+        if found.has_unlisted_privilege() {
+            request = request.needs_object(Domain::Container, PRIVILEGED, &declared.name);
+        }
+        self.authorize_creation(request, &found.settings(declared))
     }
 }
 
@@ -176,10 +198,14 @@ impl wit::Host for HostContext {
         let request = declaration.request("containers.change", Operation::Change);
         // The engine resolves the paths of the mounts at each start.
         if matches!(action, Action::Replace | Action::Start | Action::Restart) {
-            self.authorize_creation(request, settings)?;
+            self.authorize_creation(request.clone(), settings)?;
         } else {
             self.authorize(&request)?;
         }
+        if matches!(action, Action::Start | Action::Restart | Action::SetRestartPolicy) {
+            self.authorize_existing(request, settings)?;
+        }
+        self.node().note_containers()?;
         let object = ObjectName::Container(settings.engine, name.to_owned());
         if action != Action::Recover {
             self.record_object(object.clone(), Extent::Whole)?;
@@ -194,7 +220,7 @@ impl wit::Host for HostContext {
         };
         let start = || api.start(name).and_then(|()| require_ready(name));
         let deploy = if settings.running { settings.deploy() } else { None };
-        match action {
+        let change = || match action {
             Action::Replace => {
                 self.bring_image(&api, settings)?;
                 let old = api
@@ -221,7 +247,9 @@ impl wit::Host for HostContext {
             Action::SetRestartPolicy => api.set_restart_policy(name, &settings.restart),
             Action::Remove => api.dismiss_stand_in(name).and_then(|()| api.remove(name)),
             Action::Recover => api.recover(name).and_then(|()| api.recover_after_upgrade(name)),
-        }
+        };
+        let changed = change();
+        changed.and(self.node().note_containers())
     }
 
     fn check_login(

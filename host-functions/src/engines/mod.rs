@@ -3,3 +3,6 @@
 mod access;
 mod host;
 mod images;
+mod mounts;
+
+pub(crate) use mounts::Redirection;

@@ -16,6 +16,7 @@ use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
 use crate::context::HostContext;
+use crate::processes::Writers;
 use crate::undo::Extent;
 
 const STICKY_BIT: u32 = 0o1000;
@@ -73,6 +74,11 @@ impl HostContext {
         }
         if kind == FileKind::File && ownership(&stat, desired).is_some() {
             self.authorize_capabilities(request, &resolved, handle.as_fd())?;
+        }
+        if kind == FileKind::Directory {
+            let (real, present) =
+                (self.require_real_path(&object.path, &resolved)?, Writers::of(&handle)?);
+            self.refuse_new_writer(request, &real, Some(present), present.with(desired))?;
         }
         // The host has compared the inode, which is more exact.
         if !self.is_of_host {
@@ -159,6 +165,21 @@ impl HostContext {
             "`{}` has other hard links, so it may be any file",
             resolved.display_path
         )))
+    }
+
+    /// Like [`Self::may_be_planted`], and also true if a foreign module could have chosen who can read the object at `path`.
+    pub(super) fn may_be_trap_for_secret(
+        &self,
+        path: &[u8],
+        resolved: &ResolvedPath,
+    ) -> Result<bool, HostCallError> {
+        let grant = &self.permissions().grant;
+        let is_of_module = grant.builtin
+            && !grant.files.of_foreign_modules.is_empty()
+            && self.node().real_entry(path).is_none_or(|real| {
+                grant.files.of_foreign_modules.iter().any(|pattern| pattern.matches(&real))
+            });
+        Ok(is_of_module || self.may_be_planted(resolved)?)
     }
 
     /// Returns true if another user could have created the object or moved a directory above it,

@@ -16,6 +16,7 @@ use rustix::io::Errno;
 use super::attributes::set_attributes_on_fd;
 use super::requests;
 use crate::context::HostContext;
+use crate::processes::Writers;
 use crate::undo::Extent;
 
 /// Mode that programs pass to `mkdir`, before the umask applies.
@@ -51,6 +52,15 @@ impl HostContext {
     /// process, and only its owner can write to it.
     pub(crate) fn check_directories_above(&self, path: &[u8]) -> Result<(), HostCallError> {
         let root = self.node().root();
+        let real = self.node().real_entry(path).unwrap_or_else(|| path.to_vec());
+        if let Some(directory) = root.untrusted_links().directory_above(&real)? {
+            return Err(HostCallError::UnsafePath(format!(
+                "a container or a third-party module can change `{}`, and so make `{}` lead anywhere; create that directory with a `file` resource",
+                escape_bytes(&directory),
+                escape_bytes(path)
+            )));
+        }
+
         let ends = path
             .iter()
             .enumerate()
@@ -98,6 +108,14 @@ impl HostContext {
             return Err(HostCallError::AlreadyExists);
         }
         resolved.refuse_append_only()?;
+        // The directory may inherit a group and an access list.
+        let inherited = Writers {
+            owner: self.node().run_as().0,
+            mode: Writers::ROOT.mode,
+            ..Writers::of(&resolved.parent)?
+        };
+        let real = self.require_real_path(&object.path, &resolved)?;
+        self.refuse_new_writer(request, &real, None, inherited.with(attributes))?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let name = self.staging_name()?;
         rustix::fs::mkdirat(&resolved.parent, name, Mode::RWXU).map_err(|errno| match errno {

@@ -103,7 +103,13 @@ impl HostContext {
             Attributes { mode: None, ..desired },
         )?;
         if self.is_new_secret(content) {
-            self.refuse_open_file(&resolved, handle.as_fd(), &stat, desired)?;
+            self.refuse_open_file(
+                object.path.as_bytes(),
+                &resolved,
+                handle.as_fd(),
+                &stat,
+                desired,
+            )?;
         }
         if protected::is_on_kernel_file_system(handle.as_fd())
             .map_err(|errno| resolved.failed("accessing", errno))?
@@ -130,13 +136,14 @@ impl HostContext {
     /// Fails if a user who must not read the secret may have the file open.
     fn refuse_open_file(
         &self,
+        path: &[u8],
         resolved: &ResolvedPath,
         handle: BorrowedFd<'_>,
         stat: &Stat,
         desired: Attributes,
     ) -> Result<(), HostCallError> {
         let display_path = &resolved.display_path;
-        let is_planted = self.may_be_planted(resolved)?;
+        let is_planted = self.may_be_trap_for_secret(path, resolved)?;
         let Attributes { owner, group, mode } = if is_planted {
             self.attributes_of_secret(desired)
         } else {

@@ -122,6 +122,14 @@ impl HostContext {
             self.replace_permissions(permissions);
             return Ok(AssetName::Plain(digest));
         }
+        // The secret may be that of another manifest. With `code`, this manifest is root anyway.
+        let files = &self.permissions().grant.files;
+        if let Some(SecretFile { path, .. }) = &mark
+            && !files.code
+            && !files.secrets.iter().any(|pattern| pattern.matches(path))
+        {
+            return Err(self.deny(request, DenialRule::SecretFile { path: path.clone() }));
+        }
         // Another user could have linked a file here that only root may read.
         self.refuse_hard_links(&resolved, FileKind::File, &stat)?;
         if size > MAX_PRIVATE_BYTES {

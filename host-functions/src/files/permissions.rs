@@ -15,6 +15,7 @@ use super::attributes::{recorded_extent, set_attributes_on_fd, with_defaults_fro
 use crate::archives::directory::OpenDirectory;
 use crate::context::HostContext;
 use crate::log::Level;
+use crate::processes::Writers;
 
 /// Maximum number of names that a comparison returns.
 const MAX_REPORTED_NAMES: usize = 100;
@@ -85,8 +86,9 @@ impl HostContext {
         change: PermissionChange,
         corrects: bool,
     ) -> Result<PermissionDifferences, HostCallError> {
-        let (_, directory) = self.open_archive_directory(request, path)?;
-        let directory = directory.ok_or(HostCallError::NotFound)?;
+        let (resolved, directory) = self.open_archive_directory(request, path)?;
+        let (resolved, directory) = resolved.zip(directory).ok_or(HostCallError::NotFound)?;
+        let top = PathBuf::from(OsStr::from_bytes(&self.require_real_path(path, &resolved)?));
         let (mut pending, mut differing) = (vec![String::new()], PermissionDifferences::default());
         let secret_files = self.node().secret_files().existing(self.node().root());
         let mut first_opened = None;
@@ -130,7 +132,14 @@ impl HostContext {
                             Attributes { owner: change.owner, group: change.group, mode },
                         ),
                     )?;
-                    self.correct(request, &directory, &name, is_directory, change)?;
+                    let real = top.join(&name).components().collect::<PathBuf>();
+                    self.correct(
+                        request,
+                        (&directory, &name),
+                        real.as_os_str().as_bytes(),
+                        is_directory,
+                        change,
+                    )?;
                 }
             }
             if is_directory {
@@ -147,8 +156,8 @@ impl HostContext {
     fn correct(
         &mut self,
         request: &AccessRequest,
-        directory: &OpenDirectory,
-        name: &str,
+        (directory, name): (&OpenDirectory, &str),
+        real_path: &[u8],
         is_directory: bool,
         change: PermissionChange,
     ) -> Result<(), HostCallError> {
@@ -168,7 +177,15 @@ impl HostContext {
         let mode = with_defaults_from_stat(ownership, &stat)
             .mode
             .map(|current| change.mode(current, is_directory));
-        if !is_directory {
+        if is_directory {
+            let present = Writers::of(&fd)?;
+            self.refuse_new_writer(
+                request,
+                real_path,
+                Some(present),
+                present.with(Attributes { mode, ..ownership }),
+            )?;
+        } else {
             if stat.st_nlink > 1 {
                 let message = format!(
                     "`{}` has several hard links, and another may lie outside of the directory",

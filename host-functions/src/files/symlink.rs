@@ -2,7 +2,9 @@
 //! renaming them.
 
 use host_access::text::escape_bytes;
-use host_access::{AccessRequest, Attributes, MAX_PATH_BYTES};
+use host_access::{
+    AccessRequest, Attributes, MAX_PATH_BYTES, NodePath, is_beneath, is_for_data, paths,
+};
 use host_base::error::HostCallError;
 use host_base::files::atomic_replace::{StagedObject, staging_name_taken_error};
 use host_base::files::object::{FileHandle, FileKind, MatchLevel};
@@ -13,6 +15,7 @@ use rustix::io::Errno;
 
 use super::attributes::{chown_handle, with_defaults_from_stat};
 use crate::context::HostContext;
+use crate::engines::Redirection;
 use crate::undo::Extent;
 
 impl HostContext {
@@ -52,6 +55,35 @@ impl HostContext {
         })
     }
 
+    /// Records that a foreign module makes a link at `path`, or with `is_tree` beneath it, that may lead anywhere. Another
+    /// resource would follow that link with its own rights. `real` is the path without links.
+    pub(crate) fn distrust_links(
+        &self,
+        path: &NodePath,
+        real: &[u8],
+        is_tree: bool,
+    ) -> Result<(), HostCallError> {
+        // A module that writes elsewhere is as powerful as root anyway.
+        if !is_for_data(real) {
+            return Ok(());
+        }
+        // One entry covers the whole tree of the resource, so that a module cannot fill the list.
+        let links = self.node().root().untrusted_links();
+        let tree = self
+            .permissions()
+            .effects
+            .iter()
+            .find_map(|effect| effect.written_tree_above(path.as_bytes()));
+        match tree
+            .and_then(|tree| self.node().real_directory(tree))
+            .filter(|tree| is_for_data(tree) && is_beneath(real, tree))
+        {
+            Some(tree) => links.add_directories([tree]),
+            None if is_tree => links.add_directories([real.to_vec()]),
+            None => links.add_link(real),
+        }
+    }
+
     fn stage_symlink(
         &mut self,
         request: &AccessRequest,
@@ -60,6 +92,13 @@ impl HostContext {
         attributes: Attributes,
     ) -> Result<StagedObject, HostCallError> {
         let resolved = self.locate(request, &object.path)?.require_parent()?;
+        let real = self.require_real_path(&object.path, &resolved)?;
+        self.refuse_redirection(request, &real, Redirection::Link)?;
+        if !self.permissions().grant.builtin
+            && !paths::stays_writable(&self.authorization(), &real, target)
+        {
+            self.distrust_links(&object.path, &real, false)?;
+        }
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let now = resolved.stat()?;
         let attributes = match now

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use host_access::text::escape_bytes;
-use host_access::{join, split};
+use host_access::{NodePath, join, split};
 use host_base::error::HostCallError;
 use host_base::files::extended::ExtendedAttributes;
 use host_base::files::labels::Label;
@@ -199,6 +199,20 @@ impl HostContext {
                 resolved.display_path
             ))),
         }
+    }
+
+    /// Like [`real_path_of`](Self::real_path_of), for a check that must not be left out.
+    pub(crate) fn require_real_path(
+        &self,
+        path: &NodePath,
+        resolved: &ResolvedPath,
+    ) -> Result<Vec<u8>, HostCallError> {
+        if path.as_bytes() == b"/" {
+            return Ok(b"/".to_vec());
+        }
+        self.real_path_of(path.as_bytes(), resolved)?.ok_or_else(|| {
+            HostCallError::Changed(format!("another process replaced a directory above `{path}`"))
+        })
     }
 
     /// Records the object that `path` has led to.

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use container_settings::Engine;
 use host_access::text::{escape, truncate};
 use host_access::{AccessRequest, NodePath, ProgramInputs, TCP};
 use host_base::error::HostCallError;
@@ -17,6 +18,8 @@ use crate::context::HostContext;
 use crate::contract::supported;
 use crate::secrets::text::GuestText;
 use crate::undo::{RecordedCommand, UndoAction};
+
+const ENGINES: [Engine; 2] = [Engine::Docker, Engine::Podman];
 
 impl wit::Host for HostContext {
     fn query(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -53,7 +56,18 @@ impl wit::Host for HostContext {
                 .chain(context.program_outputs.keys().map(Vec::as_slice));
             Ok(tops.map(|top| context.tree_paths(top)).collect::<Result<Vec<_>, _>>()?.concat())
         };
+        // Compose creates and removes containers past the functions of `containers`.
+        let is_engine = |socket: &NodePath| {
+            ENGINES.iter().any(|engine| engine.socket().as_bytes() == socket.as_bytes())
+        };
+        let uses_engine = command.sockets.iter().any(is_engine);
+        if uses_engine {
+            self.node().note_containers()?;
+        }
         let report = self.labelling_new(written, |context| context.run_program(&command));
+        if uses_engine {
+            self.node().note_containers()?;
+        }
         // The program may have changed any package.
         self.node().packages().invalidate();
         self.record_new_outputs()?;

@@ -21,6 +21,7 @@ pub use checks::MissingAnswer;
 pub use command::{Command, MAX_SOCKETS, MAX_TEXT_BYTES, MAX_VARIABLES};
 pub use reveal::RevealedOutput;
 pub use start::check_health;
+pub(crate) use tools::Writers;
 pub use validate::ValidatorResult;
 
 pub use crate::secrets::text::{GuestText, SecretPart};

@@ -16,6 +16,7 @@ use rustix::fs::OFlags;
 
 use super::{Command, requests};
 use crate::context::HostContext;
+use crate::engines::Redirection;
 use crate::node::Node;
 
 /// Programs and libraries of the system, and the public files without which they do not work. The programs of every
@@ -264,8 +265,10 @@ impl HostContext {
             };
             self.authorize_resolved(&request, &path)?;
             self.require_control(command, directory)?;
+            self.refuse_redirection(&request, &path, Redirection::Entries)?;
             if !self.permissions().grant.builtin {
                 self.check_writable_tree(&request, command, fd, &path)?;
+                self.distrust_links(directory, &path, true)?;
             }
             writable.push(OsString::from_vec(path).into());
         }

@@ -12,6 +12,7 @@ use host_base::native::{
     Leftovers, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec,
     ProcessStatus, RunError, SensitiveBytes, starting,
 };
+use host_base::tree::resolve;
 use host_base::tree::secret_files::is_password_file;
 use host_drivers::accounts::AccountKind;
 use rustix::io::Errno;
@@ -282,6 +283,9 @@ impl HostContext {
                 .map_err(|_| HostCallError::invalid("a path is not UTF-8"))
         };
         let root = self.node().root();
+        if let Some(directory) = &command.directory {
+            resolve::destination_for_program(root, directory.as_bytes())?;
+        }
         let resolved = |text: &GuestText| self.resolve_text(text).map(SensitiveBytes::new);
         // The host has checked plain texts already.
         let without_nul = |text: &GuestText| match resolved(text)? {

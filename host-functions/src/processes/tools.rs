@@ -3,14 +3,15 @@
 use host_access::objects::{ANY, Domain, PRIVILEGED};
 use host_access::text::escape_bytes;
 use host_access::{
-    AccessRequest, DenialRule, KERNEL_DIRECTORIES, NodePath, Operation, PathOperation, PathPattern,
-    Permission, is_beneath, split,
+    AccessRequest, Attributes, DenialRule, KERNEL_DIRECTORIES, NodePath, Operation, PathOperation,
+    PathPattern, Permission, is_beneath, split,
 };
 use host_base::error::HostCallError;
 use host_base::files::takeover::has_named_entries;
 use host_base::tree::resolve::{self, PathTarget, is_trusted_owner};
 use host_base::tree::secret_files::SecretFile;
 use host_drivers::accounts::AccountKind;
+use rustix::fd::AsFd;
 use rustix::fs::{Mode, OFlags};
 
 use super::requests;
@@ -21,6 +22,42 @@ use crate::undo::{Extent, UndoAction};
 
 const MAX_STEPS: usize = 64;
 const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
+
+/// The attributes that decide who may write a file or directory.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Writers {
+    pub(crate) owner: u32,
+    pub(crate) group: u32,
+    pub(crate) mode: u32,
+    /// True if an access list names accounts. They get the bits of the group.
+    pub(crate) has_access_list: bool,
+}
+
+impl Writers {
+    /// Those of a new directory of root.
+    pub(crate) const ROOT: Self = Self { owner: 0, group: 0, mode: 0o755, has_access_list: false };
+
+    pub(crate) fn of(object: &impl AsFd) -> Result<Self, HostCallError> {
+        let stat = rustix::fs::fstat(object)
+            .map_err(|errno| HostCallError::system(errno, "reading the owner"))?;
+        Ok(Self {
+            owner: stat.st_uid,
+            group: stat.st_gid,
+            mode: stat.st_mode,
+            has_access_list: has_named_entries(object),
+        })
+    }
+
+    /// Returns the writers after a change of these attributes.
+    pub(crate) fn with(self, change: Attributes) -> Self {
+        Self {
+            owner: change.owner.unwrap_or(self.owner),
+            group: change.group.unwrap_or(self.group),
+            mode: change.mode.unwrap_or(self.mode),
+            ..self
+        }
+    }
+}
 
 impl wit::Host for HostContext {
     fn declare_path(&mut self, path: String, usage: PathUse) -> Result<(), HostCallError> {
@@ -141,37 +178,51 @@ impl HostContext {
             .map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
     }
 
+    /// Returns true if all `writers` are root, or members of `group`.
+    pub(crate) fn are_trusted(
+        &self,
+        writers: Writers,
+        group: Option<&str>,
+    ) -> Result<bool, HostCallError> {
+        let (root, accounts) = (self.node().root(), self.node().accounts());
+        let is_of_root = is_trusted_owner(root, writers.owner);
+        if is_of_root && writers.mode & 0o022 == 0 {
+            return Ok(true);
+        }
+
+        let group =
+            group.map(|name| accounts.find(root, AccountKind::Group, name)).transpose()?.flatten();
+        let is_of_member = !is_of_root
+            && accounts
+                .memberships(root, writers.owner)?
+                .zip(group)
+                .is_some_and(|(owner, group)| owner.groups.contains(&group));
+        // With the usual umask 002, the files of a user are writable for the group of the same name.
+        let has_trusted_group = [Some(0), group].contains(&Some(writers.group))
+            || (is_of_member
+                && accounts.name(root, AccountKind::Group, writers.group)?
+                    == accounts.name(root, AccountKind::User, writers.owner)?);
+        let others = if has_trusted_group && !writers.has_access_list { 0o002 } else { 0o022 };
+        Ok((is_of_root || is_of_member) && writers.mode & others == 0)
+    }
+
     /// Fails if somebody else than root and the members of `group` can change, create or replace the object at the real `path`.
     pub(crate) fn require_control_by_root(
         &self,
         path: &[u8],
         group: Option<&str>,
     ) -> Result<(), HostCallError> {
-        let (root, accounts) = (self.node().root(), self.node().accounts());
-        let group =
-            group.map(|name| accounts.find(root, AccountKind::Group, name)).transpose()?.flatten();
-        let mut has_entry = false;
+        let (root, mut has_entry) = (self.node().root(), false);
         for path in std::iter::successors(Some(path), |path| Some(split(path)?.0)) {
             let PathTarget::Opened { fd, .. } = resolve::open(root, path, OFlags::PATH)? else {
                 continue;
             };
-            let stat = rustix::fs::fstat(&fd)
-                .map_err(|errno| HostCallError::system(errno, "reading the owner"))?;
-            let is_of_root = is_trusted_owner(root, stat.st_uid);
-            let is_of_member = !is_of_root
-                && accounts
-                    .memberships(root, stat.st_uid)?
-                    .zip(group)
-                    .is_some_and(|(owner, group)| owner.groups.contains(&group));
-            // With the usual umask 002, the files of a user are writable for the group of the same name.
-            let has_trusted_group = [Some(0), group].contains(&Some(stat.st_gid))
-                || (is_of_member
-                    && accounts.name(root, AccountKind::Group, stat.st_gid)?
-                        == accounts.name(root, AccountKind::User, stat.st_uid)?);
-            let others = if has_trusted_group && !has_named_entries(&fd) { 0o002 } else { 0o022 };
+            let mut writers = Writers::of(&fd)?;
             // The sticky bit protects only entries that exist.
-            let is_sticky = has_entry && Mode::from_raw_mode(stat.st_mode).contains(Mode::SVTX);
-            if !(is_of_root || is_of_member) || (stat.st_mode & others != 0 && !is_sticky) {
+            if has_entry && Mode::from_raw_mode(writers.mode).contains(Mode::SVTX) {
+                writers.mode &= !0o022;
+            }
+            if !self.are_trusted(writers, group)? {
                 let path = escape_bytes(path);
                 return Err(HostCallError::UnsafePath(format!(
                     "another user can change `{path}`, and so become root; give it to root, and let nobody else write to it"

@@ -8,11 +8,16 @@ use host_access::{Domain, Grant, ObjectGrant, PathPattern, SecretLimit};
 use super::log::{RecordedCommand, RecordedModule};
 use super::state::{ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::context::HostContext;
+use crate::engines::Redirection;
+use crate::processes::Writers;
 
 /// What an undo asks of the node's policy.
 pub trait UndoPolicy {
     /// Returns the paths in `deny`, and a grant with the names in `deny`.
     fn denied(&self) -> (&[PathPattern], ObjectGrant);
+
+    /// Returns the paths that containers may mount, and that no link may redirect.
+    fn mountable(&self) -> Vec<PathPattern>;
 
     /// Returns what a module may do, or why it is refused.
     fn grant(&self, module: &RecordedModule) -> Result<Grant, String>;
@@ -111,6 +116,33 @@ pub(super) fn check_object(
     let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state)) = (object, earlier) else {
         return Ok(None);
     };
+    let writers = Writers {
+        owner: state.owner,
+        group: state.group,
+        mode: state.mode,
+        has_access_list: false,
+    };
+    let redirection = match state.kind {
+        PathKind::Symlink(_) => Some(Redirection::Link),
+        PathKind::Directory if !context.controls_engines(writers).unwrap_or_default() => {
+            Some(Redirection::Entries)
+        }
+        _ => None,
+    };
+    if let Some(redirection) = redirection
+        && let Some(mount) = redirection.find(path, &policy.mountable())
+    {
+        return Err(format!(
+            "its earlier state could redirect `{mount}`, which a container may mount"
+        ));
+    }
+    // Without a policy that limits mounts, an undo may move a link such as `current` back.
+    if redirection == Some(Redirection::Link)
+        && !policy.mountable().is_empty()
+        && context.is_on_way_to_mount(path, Redirection::Link).map_err(|error| error.to_string())?
+    {
+        return Err("its earlier state could redirect the mount of a container".to_owned());
+    }
     if !matches!(state.kind, PathKind::File(_)) {
         return Ok(None);
     }

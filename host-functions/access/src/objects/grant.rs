@@ -6,6 +6,8 @@ use super::{
     ArgumentsPattern, Domain, HostInterface, HttpTarget, NamePattern, ProgramInputs, RequestPattern,
 };
 
+use crate::path_pattern::PathPattern;
+
 /// Names under which the kernel has the same parameter.
 const PARAMETER_ALIASES: [[&str; 2]; 2] = [
     ["net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding"],
@@ -43,6 +45,21 @@ pub struct ObjectRule {
     pub names: Vec<NamePattern>,
     /// Granted verbs. Each includes reading.
     pub verbs: BTreeSet<&'static str>,
+}
+
+impl ObjectRule {
+    /// Returns true if the rule lets a container have the whole node.
+    pub fn is_privileged(&self) -> bool {
+        self.verbs.contains(super::PRIVILEGED) && !self.names.is_empty()
+    }
+
+    /// Returns the paths of the node that the rule lets a container mount. Each `*` stands for a part of one name.
+    pub fn mountable_paths(&self) -> impl Iterator<Item = PathPattern> {
+        let volumes = if self.domain == Domain::Volume { &self.names[..] } else { &[] };
+        volumes.iter().filter_map(|volume| {
+            PathPattern::parse(&volume.as_str().trim_end_matches(":ro").replace("**", "*")).ok()
+        })
+    }
 }
 
 /// Returns the files that these command lines run. A query runs its program, but reads its

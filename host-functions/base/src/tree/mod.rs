@@ -8,6 +8,7 @@ pub mod resolve;
 pub mod root;
 pub mod secret_files;
 pub mod staging;
+pub mod untrusted_links;
 
 pub use registry::{ObjectHolder, PathClaims};
 pub use root::{Root, RootError};

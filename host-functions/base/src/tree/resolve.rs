@@ -1,5 +1,5 @@
 //! Resolves paths beneath the root to open file descriptors. Follows only symbolic links that no
-//! other user could have changed.
+//! other user could have changed, and no link [out of the directory of a container](super::untrusted_links).
 //!
 //! The caller's descriptor always comes from one `openat2` call that follows no links
 //! (`RESOLVE_NO_SYMLINKS`). If that call meets a link (`ELOOP`), the link is read and checked.
@@ -15,6 +15,7 @@ use rustix::fs::{Dir, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use super::root::Root;
+use super::untrusted_links::UntrustedLink;
 use crate::error::HostCallError;
 
 /// Maximum number of symbolic links in one path, as in the kernel.
@@ -107,6 +108,39 @@ pub fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<PathTarget, HostC
     Err(HostCallError::Busy(format!("{}: the path keeps changing", doing())))
 }
 
+/// Returns each directory and link on the way to `path`, and last the object itself. Whoever can replace one of them can
+/// redirect the path. The list ends early at a link that may not be followed.
+pub fn steps_to(root: &Root, path: &[u8]) -> Vec<Vec<u8>> {
+    let mut links = 0;
+    let mut walk = Walk::new(root, path, &mut links);
+    // A link to `.` or `..` ends at an earlier step.
+    if let Ok(WalkOutcome::Path(end)) = walk.run()
+        && walk.visited.last() != Some(&end)
+    {
+        walk.visited.push(end);
+    }
+    walk.visited
+}
+
+/// Returns where `path` leads for a program, which also follows the links of other users. `None` if it leads nowhere.
+///
+/// # Errors
+/// If the way has a link that a container or a foreign module may have made, and that leads out of its place.
+pub fn destination_for_program(root: &Root, path: &[u8]) -> Result<Option<Vec<u8>>, HostCallError> {
+    let mut links = 0;
+    let mut walk = Walk { follows_users: true, ..Walk::new(root, path, &mut links) };
+    let end = match walk.expand() {
+        Ok(WalkOutcome::Path(end) | WalkOutcome::Missing(end)) => end,
+        // The program gets the same error, and reports it better.
+        Ok(WalkOutcome::NotDirectory { .. }) | Err(HostCallError::PermissionDenied(_)) => {
+            return Ok(None);
+        }
+        Err(error) => return Err(error),
+    };
+    walk.untrusted.iter().try_for_each(|link| link.check(&end))?;
+    Ok(Some(end))
+}
+
 /// Opens the directory `path` in two steps: `directory` beneath the root, then the rest beneath
 /// `directory`, which the kernel does not let it leave. `path` must have no links.
 pub fn open_confined(root: &Root, directory: &[u8], path: &[u8]) -> Result<OwnedFd, HostCallError> {
@@ -184,11 +218,25 @@ struct Walk<'r> {
     /// Number of links followed so far, over all walks of this path.
     links: &'r mut u32,
     declared: &'r [u8],
+    /// Paths of all parts so far, also of those that do not exist.
+    visited: Vec<Vec<u8>>,
+    untrusted: Vec<UntrustedLink>,
+    /// True to follow a link whoever owns it.
+    follows_users: bool,
 }
 
 impl<'r> Walk<'r> {
     fn new(root: &'r Root, declared: &'r [u8], links: &'r mut u32) -> Self {
-        let mut walk = Self { root, at: b"/".to_vec(), rest: Vec::new(), links, declared };
+        let mut walk = Self {
+            root,
+            at: b"/".to_vec(),
+            rest: Vec::new(),
+            links,
+            declared,
+            visited: Vec::new(),
+            untrusted: Vec::new(),
+            follows_users: false,
+        };
         walk.push(declared);
         walk
     }
@@ -202,7 +250,16 @@ impl<'r> Walk<'r> {
         );
     }
 
-    fn run(mut self) -> Result<WalkOutcome, HostCallError> {
+    fn run(&mut self) -> Result<WalkOutcome, HostCallError> {
+        let outcome = self.expand()?;
+        let (WalkOutcome::Path(end)
+        | WalkOutcome::Missing(end)
+        | WalkOutcome::NotDirectory { path: end, .. }) = &outcome;
+        self.untrusted.iter().try_for_each(|link| link.check(end))?;
+        Ok(outcome)
+    }
+
+    fn expand(&mut self) -> Result<WalkOutcome, HostCallError> {
         let mut directory = self.open_current_directory()?;
         while let Some(part) = self.rest.pop() {
             match part.as_slice() {
@@ -218,12 +275,13 @@ impl<'r> Walk<'r> {
                 },
             }
         }
-        Ok(WalkOutcome::Path(self.at))
+        Ok(WalkOutcome::Path(self.at.clone()))
     }
 
     /// Advances to `name` in `directory`, the current position.
     fn step(&mut self, directory: BorrowedFd<'_>, name: &[u8]) -> Result<WalkStep, HostCallError> {
         let next = join(&self.at, name);
+        self.visited.push(next.clone());
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let fd = match rustix::fs::openat2(
             directory,
@@ -241,7 +299,10 @@ impl<'r> Walk<'r> {
         let stat = rustix::fs::fstat(&fd).map_err(|errno| self.failed(errno))?;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::Symlink => {
-                self.check_link_owner(directory, fd.as_fd(), stat.st_uid, &next)?;
+                if !self.follows_users {
+                    self.check_link_owner(directory, fd.as_fd(), stat.st_uid, &next)?;
+                }
+                self.untrusted.extend(self.root.untrusted_links().find(&next)?);
                 let target = rustix::fs::readlinkat(&fd, "", Vec::new())
                     .map_err(|errno| self.failed(errno))?;
                 self.follow(target.as_bytes())?;
@@ -332,6 +393,7 @@ impl<'r> Walk<'r> {
     fn append_remaining(&mut self, mut path: Vec<u8>) -> Vec<u8> {
         while let Some(part) = self.rest.pop() {
             path = lexical_target(&path, &part);
+            self.visited.push(path.clone());
         }
         path
     }

@@ -14,6 +14,7 @@ use rustix::thread::CapabilitySet;
 use super::identity::FileIdentity;
 use super::resolve;
 use super::resolve::PathTarget;
+use super::untrusted_links::UntrustedLinks;
 use crate::error::HostCallError;
 
 /// Root directory of the node. The kernel resolves every path beneath it (`openat2`), without any
@@ -26,6 +27,7 @@ pub struct Root {
     is_system: bool,
     run_as: (u32, u32),
     may_set_capabilities: bool,
+    untrusted_links: UntrustedLinks,
 }
 
 /// Error for a root that cannot be used.
@@ -68,7 +70,20 @@ impl Root {
         let capabilities = rustix::thread::capabilities(None).map_err(failed)?;
         let may_set_capabilities = capabilities.effective.contains(CapabilitySet::SETFCAP);
         let is_system = identity == FileIdentity::of(&system);
-        Ok(Self { fd, path: path.to_owned(), identity, is_system, run_as, may_set_capabilities })
+        Ok(Self {
+            fd,
+            path: path.to_owned(),
+            identity,
+            is_system,
+            run_as,
+            may_set_capabilities,
+            untrusted_links: UntrustedLinks::default(),
+        })
+    }
+
+    /// Returns the places out of which no link is followed. The caller adds those of earlier runs.
+    pub fn untrusted_links(&self) -> &UntrustedLinks {
+        &self.untrusted_links
     }
 
     /// Returns true if this is the root of the running system. Only then do system lookups, such

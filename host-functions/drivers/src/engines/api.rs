@@ -71,11 +71,16 @@ impl EngineApi<'_> {
 
     /// Lists the running containers. Unlike other requests, this one does not make systemd start a stopped Docker.
     pub fn running_containers(&self) -> Result<Value, HostCallError> {
+        self.list_if_running("/containers/json")
+    }
+
+    /// Returns null if the engine does not run.
+    pub(super) fn list_if_running(&self, path: &str) -> Result<Value, HostCallError> {
         let pid_file = resolve::open(self.root, b"/run/docker.pid", OFlags::PATH)?;
         if self.engine == Engine::Docker && !matches!(pid_file, PathTarget::Opened { .. }) {
             return Ok(Value::Null);
         }
-        match self.send("GET", "/containers/json", &Value::Null) {
+        match self.send("GET", path, &Value::Null) {
             Err(HostCallError::WrongKind(_)) => Ok(Value::Null),
             listed => listed,
         }

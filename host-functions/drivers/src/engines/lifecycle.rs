@@ -394,10 +394,8 @@ impl EngineApi<'_> {
     /// The later container may have put a link in place of a mount.
     fn refuse_redirected_mounts(&self, state: &ContainerState) -> Result<(), HostCallError> {
         for (path, real) in &state.mounted_paths {
-            // An undo may just have moved a link such as `current` back.
-            if real.as_deref() == Some(path.as_bytes())
-                && self.root.real_directory(path.as_bytes()) != *real
-            {
+            // An undo has moved a link such as `current` back before, so only the recorded destination is right.
+            if self.root.real_directory(path.as_bytes()) != *real {
                 return Err(HostCallError::UnsafePath(format!(
                     "its mount `{}` leads to another path now; check that link, and apply the earlier manifest",
                     host_access::text::escape(path)
@@ -412,11 +410,8 @@ impl EngineApi<'_> {
         let Some(state) = state else { return self.remove(name) };
         let start = || {
             // The later container has stopped by now.
-            if state.is_started {
-                self.refuse_redirected_mounts(state).and_then(|()| self.start(name))
-            } else {
-                self.stop(name)
-            }
+            self.refuse_redirected_mounts(state)?;
+            if state.is_started { self.start(name) } else { self.stop(name) }
         };
         match self.state(name)?.filter(|present| present.origin == state.origin) {
             Some(present) if present.matches(state) => Ok(()),

@@ -7,7 +7,9 @@ pub mod api;
 mod client;
 mod images;
 mod lifecycle;
+mod mounts;
 mod stand_in;
 
 pub use api::EngineApi;
 pub use lifecycle::ContainerState;
+pub use mounts::BindMount;

@@ -152,8 +152,15 @@ impl EngineApi<'_> {
         let name = &settings.name;
         found.has_stand_in =
             marked_port(name)?.is_some() || self.container(&stand_in(name))?.is_some();
-        if let Some(deploy) = settings.deploy()
+        // A plan sends this request too. So the container itself says where it goes, and not the declaration.
+        let is_declared = |own: &Deploy| {
+            settings
+                .deploy()
+                .is_some_and(|declared| Deploy { min_ready: own.min_ready, ..declared } == *own)
+        };
+        if let Some(deploy) = found.deploy().filter(is_declared)
             && found.status() == "running"
+            && found.publishes(deploy.port)
         {
             // One bad answer is no reason for a restart.
             let ask = || bad_answer(&deploy, Some(Ipv4Addr::LOCALHOST));
@@ -185,8 +192,11 @@ impl EngineApi<'_> {
         } else {
             self.dismiss_stand_in(name)?;
             let listens = |port: u16| sockets::accepts((Ipv4Addr::LOCALHOST, port).into());
+            // Another program may listen on the port. Its visitors are not for this container.
             let has_visitors = self.container(name)?.is_some_and(|old| {
-                old["State"]["Running"] == true && old["State"]["Restarting"] != true
+                old["State"]["Running"] == true
+                    && old["State"]["Restarting"] != true
+                    && Inspection::new(&old, &Value::Null).publishes(deploy.port)
             }) && listens(deploy.port)
                 && (listens(80) || listens(443));
             if has_visitors
@@ -225,10 +235,7 @@ impl EngineApi<'_> {
         self.start(&stand_in(name))?;
         require_ready(&stand_in(name))?;
         set_marker(*port, Some(name))?;
-        if let Some(problem) = bad_answer(deploy, None) {
-            return Err(self.failure(&format!("the proxy of {site} on this server {problem}")));
-        }
-        // The good answer may have come from the old container.
+        // This comes first, so that no other site of the proxy gets a request for the declared path.
         let location = get(deploy, None, MARKER_PATH)
             .ok()
             .and_then(|answer| answer.headers().get("Location").cloned());
@@ -237,6 +244,9 @@ impl EngineApi<'_> {
         {
             return Err(self.failure(&format!("{site} does not switch to the new container; it must be a site of the role `nginx` or `caddy` \
                  with `proxy = \"http://127.0.0.1:{port}\"`. If this run has made that site, apply again")));
+        }
+        if let Some(problem) = bad_answer(deploy, None) {
+            return Err(self.failure(&format!("the proxy of {site} on this server {problem}")));
         }
         self.drain(name, Ipv4Addr::LOCALHOST, *port)
     }

@@ -200,6 +200,33 @@ impl Inspection {
         self.declared.as_ref().map(|declared| &declared.options[..])
     }
 
+    /// Returns how a run has deployed the container, if that run had `zero_downtime`.
+    pub fn deploy(&self) -> Option<crate::Deploy> {
+        self.declared.as_ref()?.deploy.clone()
+    }
+
+    /// Returns true if a connection to this TCP port on `127.0.0.1` leads to the container.
+    pub fn publishes(&self, port: u16) -> bool {
+        let is_local = |binding: &Value| {
+            text(&binding["HostPort"]).parse() == Ok(port)
+                && ["", "0.0.0.0", "127.0.0.1"].contains(&text(&binding["HostIp"]).as_str())
+        };
+        members(&self.container["host"]["PortBindings"])
+            .filter(|(inner, _)| inner.ends_with("/tcp"))
+            .any(|(_, bindings)| bindings.as_array().into_iter().flatten().any(is_local))
+    }
+
+    /// Returns true if the container may reach the node in a way that [`settings`](Self::settings) does not show.
+    pub fn has_unlisted_privilege(&self) -> bool {
+        let host = &self.container["host"];
+        let has_items = |key: &&str| host[key].as_array().is_some_and(|items| !items.is_empty());
+        let mut mounts = self.container["mounts"].as_array().into_iter().flatten();
+        ["IpcMode", "UTSMode", "UsernsMode"].iter().any(|key| host[key] == "host")
+            || ["DeviceCgroupRules", "DeviceRequests"].iter().any(has_items)
+            // No item of `volumes` can spell such a path.
+            || mounts.any(|mount| (text(&mount["Source"]) + &text(&mount["Destination"])).contains(':'))
+    }
+
     /// Returns further options that somebody has given the container, and that [`settings`](Self::settings) lacks.
     pub fn uncompared_options(&self, wanted: &Settings) -> BTreeSet<String> {
         let is_set = |value: &Value| {

@@ -13,7 +13,7 @@ use runtime_engine::Engine;
 use runtime_model::ids::OwnerName;
 use runtime_model::report::RunMode;
 use runtime_policy::Policy;
-use runtime_state::{StateLocation, secret_files};
+use runtime_state::{StateLocation, secret_files, untrusted_links};
 
 use crate::admission::{self, AdmittedBundle};
 use crate::cache_files::CacheFile;
@@ -51,7 +51,14 @@ impl RunContext {
         let context = Self::with_policy(request, policy)?;
         let marked = context.node.secret_files().add(secret_files::read(&request.state_dir)?);
         marked.expect("nothing saves marks yet");
+        context.node.root().untrusted_links().load(untrusted_links::read(&request.state_dir)?);
         Ok(context)
+    }
+
+    /// Lets host functions store what later runs must know. The caller must hold the lock of the state.
+    pub(crate) fn persist_marks(&self, state_dir: &Path) -> Result<(), NodeError> {
+        secret_files::persist(state_dir, self.node.secret_files())?;
+        Ok(untrusted_links::persist(state_dir, self.node.root().untrusted_links())?)
     }
 
     /// Returns the content of a file of the node for the operator. Refuses what no module may read, and files

@@ -26,7 +26,6 @@ use runtime_state::journal::{Journal, JournalHandle, OpenObligation};
 use runtime_state::undo_logs::{LogHeader, UndoLogs};
 use runtime_state::{
     Admission, FingerprintKey, Receipt, RunEnding, RunKind, StateOrigin, StateView, Store,
-    secret_files,
 };
 
 use crate::admission::AdmittedBundle;
@@ -718,7 +717,7 @@ impl<'r> Convergence<'r> {
             skipped,
             old: kept.old,
         })?;
-        secret_files::persist(&request.state_dir, context.node.secret_files())?;
+        context.persist_marks(&request.state_dir)?;
         store.move_records(run, self.owner(), &joined.renamed)?;
         store.hand_over(&kept.shared)?;
         undeclared::forget(store, &self.admitted, &joined.gone)?;

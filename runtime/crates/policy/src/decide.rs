@@ -5,7 +5,7 @@ use host_access::text::{escape, truncate};
 use host_access::{
     Access, CHECK, CONNECT, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant,
     GrantedLimits, HostInterface, JOIN, KERNEL_DIRECTORIES, KILL, MAKE_DIRECTORY, ObjectGrant,
-    PATH, PathPattern, ProgramInputs, is_read_only, needs_code,
+    ObjectRule, PATH, PathPattern, ProgramInputs, is_read_only, needs_code,
 };
 use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
@@ -325,6 +325,13 @@ impl Policy {
         grant.signer = module.signer.map(ToString::to_string);
         grant.files = self.file_grant(grant.files, is_open, &rules);
         grant.objects = self.object_grant(is_open, &rules);
+        grant.files.mountable = self.mountable_paths(grant.builtin);
+        let foreign_rules = self.modules.iter().filter(|rule| self.is_foreign(rule));
+        grant.files.of_foreign_modules =
+            foreign_rules.flat_map(|rule| rule.files.write.iter().flatten()).cloned().collect();
+        if !grant.builtin {
+            grant.objects.rules.retain(|rule| !rule.domain.interface().is_for_builtins());
+        }
         grant.accounts &= rules.iter().all(|rule| rule.accounts != Some(false));
         grant.facts &= rules.iter().all(|rule| rule.facts != Some(false));
         grant.limits = lowest_limits(&rules);
@@ -334,6 +341,17 @@ impl Policy {
             by += &format!("{comma}`module`, line {}", rule.line);
         }
         Ok((grant, by))
+    }
+
+    /// Returns the paths that containers may mount, as far as a built-in or a foreign module must not redirect them.
+    /// With `privileged`, a manifest has the whole node anyway.
+    pub fn mountable_paths(&self, is_for_builtin: bool) -> Vec<PathPattern> {
+        let builtin_rules = self.modules.iter().filter(|rule| !self.is_foreign(rule));
+        let rules: Vec<&ObjectRule> = builtin_rules.flat_map(|rule| &rule.objects.rules).collect();
+        if is_for_builtin && rules.iter().any(|rule| rule.is_privileged()) {
+            return Vec::new();
+        }
+        rules.into_iter().flat_map(ObjectRule::mountable_paths).collect()
     }
 
     pub(super) fn rules(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRule> {
@@ -419,6 +437,8 @@ impl Policy {
             chown: word(|rule| rule.files.chown),
             links: word(|rule| rule.files.links),
             code: word(|rule| rule.files.code),
+            mountable: Vec::new(),
+            of_foreign_modules: Vec::new(),
         }
     }
 

@@ -52,6 +52,7 @@ pub mod secret_files;
 /// The open database.
 mod store;
 pub mod undo_logs;
+pub mod untrusted_links;
 
 #[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "tests create files and processes")]

@@ -9,6 +9,8 @@ use std::path::Path;
 
 use host_functions::files::{SecretFile, SecretFiles};
 use rustix::fs::{Mode, OFlags};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::error::{StoreError, failed};
 
@@ -16,10 +18,18 @@ const FILE_NAME: &str = "secret-files";
 
 /// Returns the marks in the state directory `directory`.
 pub fn read(directory: &Path) -> Result<Vec<SecretFile>, StoreError> {
-    let Some(directory) = private_directory::existing(directory)? else { return Ok(Vec::new()) };
-    let path = directory.join(FILE_NAME);
+    read_list(directory, FILE_NAME)
+}
+
+/// Reads a list next to the database. A missing file is an empty list, and a damaged file is an error.
+pub fn read_list<T: DeserializeOwned + Default>(
+    directory: &Path,
+    name: &str,
+) -> Result<T, StoreError> {
+    let Some(directory) = private_directory::existing(directory)? else { return Ok(T::default()) };
+    let path = directory.join(name);
     if private_directory::own_file(&directory, &path)?.is_none() {
-        return Ok(Vec::new());
+        return Ok(T::default());
     }
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = File::from(
@@ -34,17 +44,19 @@ pub fn read(directory: &Path) -> Result<Vec<SecretFile>, StoreError> {
 /// directory.
 pub fn persist(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> {
     let (saved, owned) = (read(directory)?, directory.to_owned());
-    let saving = files.save_with(&saved, Box::new(move |marks| write(&owned, marks)));
+    let saving =
+        files.save_with(&saved, Box::new(move |marks| write_list(&owned, FILE_NAME, &marks)));
     saving.map_err(|error| failed("write", &directory.join(FILE_NAME), error))
 }
 
-fn write(directory: &Path, marks: &[SecretFile]) -> io::Result<()> {
-    let beside = directory.join(FILE_NAME).with_extension("new");
+/// Replaces a list next to the database durably.
+pub fn write_list(directory: &Path, name: &str, list: &impl Serialize) -> io::Result<()> {
+    let beside = directory.join(name).with_extension("new");
     let flags =
         OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let mut file = File::from(rustix::fs::open(&beside, flags, Mode::RUSR | Mode::WUSR)?);
-    file.write_all(&serde_json::to_vec(marks)?)?;
+    file.write_all(&serde_json::to_vec(list)?)?;
     file.sync_all()?;
-    rustix::fs::rename(&beside, directory.join(FILE_NAME))?;
+    rustix::fs::rename(&beside, directory.join(name))?;
     private_directory::sync(directory).map_err(io::Error::other)
 }

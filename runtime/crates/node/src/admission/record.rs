@@ -65,7 +65,19 @@ fn module_record(
 ) -> Json {
     let Grant { builtin: _, signer: _, files, accounts, objects: granted_objects, facts, limits } =
         &granted.grant;
-    let FileGrant { read, write, deny, secrets: secret_files, setuid, chown, links, code } = files;
+    // `mountable` repeats the rules for containers.
+    let FileGrant {
+        read,
+        write,
+        deny,
+        secrets: secret_files,
+        setuid,
+        chown,
+        links,
+        code,
+        mountable: _,
+        of_foreign_modules: _,
+    } = files;
     let GrantedLimits { memory, deadline } = limits;
     json!({
         "component": component,

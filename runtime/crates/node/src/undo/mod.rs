@@ -26,7 +26,7 @@ use runtime_model::report::{
 use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
-use runtime_state::{FingerprintKey, RunKind, StateView, Store, StoreError, secret_files};
+use runtime_state::{FingerprintKey, RunKind, StateView, Store, StoreError};
 
 use self::policy::TodaysPolicy;
 use crate::admission::AdmittedBundle;
@@ -110,7 +110,7 @@ impl Work for Undoing<'_> {
     ) -> Result<(), NodeError> {
         if id.is_some() {
             context.node.protect(&request.state_dir)?;
-            secret_files::persist(&request.state_dir, context.node.secret_files())?;
+            context.persist_marks(&request.state_dir)?;
         }
         Ok(())
     }

@@ -14,6 +14,10 @@ impl UndoPolicy for TodaysPolicy<'_> {
         (self.0.denied_files(), self.0.denied_objects())
     }
 
+    fn mountable(&self) -> Vec<PathPattern> {
+        self.0.mountable_paths(true)
+    }
+
     fn grant(&self, module: &RecordedModule) -> Result<Grant, String> {
         let (Ok(name), Ok(digest)) = (module.name.parse(), module.digest.parse()) else {
             return Err("its record is damaged".to_owned());
