@@ -95,14 +95,14 @@ impl Declaration {
         let mut log = api.last_log_lines(name)?;
         // The log may repeat a secret in any form.
         let slots = Vec::from_iter(self.values.iter().flat_map(GuestText::slots));
-        if !slots.is_empty() || !context.permissions().grant.builtin {
+        if !slots.is_empty() {
             context.reveal_text(
                 &self.settings.name,
                 std::mem::replace(&mut log, "`--reveal` shows it".to_owned()),
                 slots,
             );
         }
-        context.node().known_secrets().mask(&mut log);
+        context.node().known_secrets().note_output(log.as_bytes());
         let end = &log[log.floor_char_boundary(log.len().saturating_sub(500))..];
         Err(api.failure(&format!(
             "the container {problem}; its log: {}",

@@ -209,11 +209,7 @@ impl HostContext {
             Error::Protocol(_) | Error::Http(_) => {
                 HostCallError::Other("the request or its response is not valid HTTP".to_owned())
             }
-            error => {
-                let mut text = error.to_string();
-                self.node().known_secrets().mask(&mut text);
-                HostCallError::Other(escape(&text))
-            }
+            error => HostCallError::Other(escape(&error.to_string())),
         }
     }
 }

@@ -33,13 +33,7 @@ impl wit::Host for HostContext {
         let is_watched = !self.permissions().grant.builtin;
         let report = self.report_of_query("processes.query", &command, is_watched)?;
         self.require_answer(&report, &command)?;
-        let mut result = self.query_result(&report, &command)?;
-        // A sensitive value such as `postgres` may be in any answer. The type needs that answer, and the report is masked.
-        if report.ended == ProcessStatus::Exited(0) && !reads_secret(&report, &command) {
-            (result.stdout, result.stderr) = (report.stdout.to_vec(), report.stderr.to_vec());
-            (result.cut, result.withheld) = (report.cut, false);
-        }
-        Ok(result)
+        self.query_result(&report, &command)
     }
 
     fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -234,8 +228,8 @@ impl HostContext {
         self.guest_result(report, command, report.ended != ProcessStatus::Exited(0))
     }
 
-    /// Converts a report for the guest. Withholds the output if the program may have read a secret. With `reveals`,
-    /// the operator can ask for such output.
+    /// Converts a report for the guest. Withholds the output if the program may have read a secret, and never because of
+    /// its text: that would confirm a guess. With `reveals`, the operator can ask for withheld output.
     pub(super) fn guest_result(
         &mut self,
         report: &ProcessReport,
@@ -243,9 +237,11 @@ impl HostContext {
         reveals: bool,
     ) -> Result<wit::Finished, HostCallError> {
         self.refuse_moved_secret(report, command)?;
-        let withheld = reads_secret(report, command)
-            || self.has_known_secret(&report.stdout)
-            || self.has_known_secret(&report.stderr);
+        let withheld = reads_secret(report, command);
+        if !withheld {
+            self.node().known_secrets().note_output(&report.stdout);
+            self.node().known_secrets().note_output(&report.stderr);
+        }
         if withheld && reveals {
             self.reveal(command, report);
         }

@@ -53,6 +53,7 @@ impl HostContext {
         slots: impl IntoIterator<Item = &'s str>,
     ) {
         let Some(revealed) = self.node().revealed() else { return };
+        self.node().known_secrets().note_output(text.as_bytes());
         self.node().known_secrets().mask(&mut text);
         // The known values lack hashes, and short values.
         let values = slots.into_iter().filter_map(|slot| self.assets().secret(slot));

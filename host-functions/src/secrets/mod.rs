@@ -69,7 +69,7 @@ impl HostContext {
         })
     }
 
-    /// Returns true if a built-in module must not get this answer of a program or server, because it has a secret of
+    /// Returns true if a built-in module must not get this answer of a server, because it has a secret of
     /// the run. Another module could have its guesses printed, and see which one is withheld.
     pub(crate) fn has_known_secret(&self, answer: &[u8]) -> bool {
         self.permissions().grant.builtin && self.node().known_secrets().occur_in(answer)

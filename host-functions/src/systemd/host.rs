@@ -67,7 +67,7 @@ impl wit::Host for HostContext {
         let name = parts.first().map_or(Ok(name), |part| self.unit_name(part))?;
         let mut lines = self.last_log_lines(&name)?;
         if is_hidden
-            || lines.iter().any(|line| self.node().known_secrets().occur_in(line.as_bytes()))
+            || lines.iter().any(|line| self.node().known_secrets().note_output(line.as_bytes()))
         {
             lines = vec![format!(
                 "the log may contain sensitive values: run `journalctl -u {name}` to read it"

@@ -235,7 +235,13 @@ impl HostContext {
             };
             // Without this state, an undo takes the object for unchanged, and records it before it
             // restores it.
-            let Ok(state) = self.state_of(&object, extent, ContentCopy::Nothing) else { continue };
+            let Ok(mut state) = self.state_of(&object, extent, ContentCopy::Nothing) else {
+                continue;
+            };
+            // An undo only compares this state, so it needs no value of a variable.
+            if let ObjectState::Container(container) = &mut state {
+                container.forget_request();
+            }
             if let (ObjectName::Path(TextOrBytes(path)), true) =
                 (&object, was_absent && state != ObjectState::Absent)
             {

@@ -416,7 +416,7 @@ impl Undo {
             _ if command.has_secret
                 || [&report.stdout, &report.stderr]
                     .iter()
-                    .any(|output| node.known_secrets().occur_in(output)) =>
+                    .any(|output| node.known_secrets().note_output(output)) =>
             {
                 let program =
                     host_access::NodePath::parse(command.spec.program.clone().into_bytes())?;

@@ -28,7 +28,7 @@ pub(super) const LIBPOD: &str = "/v5.0.0/libpod";
 pub struct EngineApi<'c> {
     pub root: &'c Root,
     pub runner: &'c Runner,
-    /// They are masked in the messages of the engine.
+    /// The report masks those that a message of the engine repeats.
     pub known_secrets: &'c KnownSecrets,
     pub deadline: Instant,
     pub engine: Engine,
@@ -49,9 +49,11 @@ impl EngineApi<'_> {
 
     /// Returns an error with a text of the engine.
     pub fn failure(&self, message: &str) -> HostCallError {
-        let mut message = message.trim().to_owned();
-        self.known_secrets.mask(&mut message);
-        HostCallError::Other(truncate(escape(&message.replace('\n', " ")), MAX_MESSAGE_BYTES))
+        self.known_secrets.note_output(message.as_bytes());
+        HostCallError::Other(truncate(
+            escape(&message.trim().replace('\n', " ")),
+            MAX_MESSAGE_BYTES,
+        ))
     }
 
     /// Returns the status and the body of the answer. A null `body` is none.

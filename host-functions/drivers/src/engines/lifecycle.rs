@@ -45,6 +45,11 @@ impl ContainerState {
             == (&other.origin, other.is_started, &other.restart)
     }
 
+    /// Drops what only a new container needs. That includes the values of the variables.
+    pub fn forget_request(&mut self) {
+        self.request = CreateRequest::default();
+    }
+
     pub fn summary(&self) -> String {
         let state = if self.is_started { "running" } else { "stopped" };
         format!(

@@ -12,7 +12,7 @@ use crate::syntax::{self, Mount};
 use crate::{Inspection, LABEL, Settings};
 
 /// All that an engine needs to create a container.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateRequest {
     /// Has the values of the variables.
     pub body: Value,

@@ -69,14 +69,17 @@ impl DesiredState {
     }
 
     /// Returns the names of the attributes and options that are sensitive here, and plain in `last`.
-    pub fn newly_sensitive<'a>(&'a self, last: &'a Self) -> impl Iterator<Item = &'a str> {
+    pub fn newly_sensitive<'a>(
+        &'a self,
+        last: &'a Self,
+    ) -> impl Iterator<Item = (&'a str, &'a Json)> {
         let providers = last.provider.as_ref().zip(self.provider.as_ref());
         let options = providers.map(|(last, present)| (&last.options, &present.options));
         [(&last.desired, &self.desired)].into_iter().chain(options).flat_map(|(last, present)| {
             let members = present.as_object().into_iter().flatten();
             members
                 .filter(|(name, value)| has_become_sensitive(&last[*name], value))
-                .map(|(name, _)| name.as_str())
+                .map(|(name, _)| (name.as_str(), &last[name]))
         })
     }
 }
@@ -97,7 +100,10 @@ mod tests {
             }),
         };
         let (plain, sensitive) = (state(json!("b")), state(json!({"$secret": "s0"})));
-        assert_eq!(Vec::from_iter(sensitive.newly_sensitive(&plain)), ["password", "token"]);
+        assert_eq!(
+            Vec::from_iter(sensitive.newly_sensitive(&plain).map(|(name, _)| name)),
+            ["password", "token"]
+        );
         assert_eq!(plain.newly_sensitive(&sensitive).next(), None);
     }
 

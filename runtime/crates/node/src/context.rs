@@ -20,7 +20,7 @@ use crate::cache_files::CacheFile;
 use crate::error::NodeError;
 use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
-use crate::secrets;
+use crate::secrets::sensitive_values;
 
 /// Default places of policy, settings of the agent, secrets, facts, state and compiled code, below a root.
 const DEFAULT_RUNTIME_PATHS: [&str; 6] = [
@@ -52,6 +52,7 @@ impl RunContext {
         let marked = context.node.secret_files().add(secret_files::read(&request.state_dir)?);
         marked.expect("nothing saves marks yet");
         context.node.root().untrusted_links().load(untrusted_links::read(&request.state_dir)?);
+        sensitive_values::load(request, &context.node)?;
         Ok(context)
     }
 
@@ -63,12 +64,7 @@ impl RunContext {
 
     /// Returns the content of a file of the node for the operator. Refuses what no module may read, and files
     /// that hold a secret.
-    pub(crate) fn inspect(
-        &self,
-        request: &NodeRequest,
-        path: &[u8],
-    ) -> Result<Option<Vec<u8>>, HostCallError> {
-        self.node.known_secrets().add(secrets::texts_to_mask(&request.secrets_dir));
+    pub(crate) fn inspect(&self, path: &[u8]) -> Result<Option<Vec<u8>>, HostCallError> {
         files::inspect(&self.node, self.policy.denied_files(), path)
     }
 

@@ -20,6 +20,7 @@ use runtime_model::report::{
     Action, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
 };
 use runtime_model::saved_plan::{Premises, ReleaseIdentity};
+use runtime_model::secret::SecretValue;
 use runtime_model::selection::{Exclusion, selectors};
 use runtime_state::journal::ResourceRecord;
 use runtime_state::journal::{Journal, JournalHandle, OpenObligation};
@@ -44,6 +45,7 @@ use crate::removals::{self, GatedAccess, KeptObjects, SecretSources, stored_modu
 use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
 use crate::run::{Work, run_ending};
+use crate::secrets::sensitive_values;
 use crate::session::Session;
 use crate::time::{now, now_unix_ms};
 use crate::traces::Traces;
@@ -70,6 +72,8 @@ pub(crate) struct Convergence<'r> {
     already_unhealthy: Vec<Health>,
     /// True if a validator has rejected a file that is already written.
     has_invalid_file: AtomicBool,
+    /// See [`WalkState::exposed_digests`].
+    exposed_digests: Arc<Mutex<Vec<(ResourceId, String)>>>,
 }
 
 /// Everything that the walk over the resources needs.
@@ -260,6 +264,13 @@ impl Work for Convergence<'_> {
         // The journal is written to its end, also after an error.
         let finished = journal.finish();
         let ((mut resources, _), mut store) = (walked?, finished?);
+        // The node has computed further sensitive values during the walk.
+        sensitive_values::store(request, &context.node)?;
+        for (resource, digest) in
+            take(&mut *self.exposed_digests.lock().unwrap_or_else(PoisonError::into_inner))
+        {
+            store.erase_digest(&resource, &digest)?;
+        }
         let leftovers = removals::forget(&mut store, &self.admitted, context, &resources)?;
         units::reload(&context.node, &mut resources);
         self.admitted.notes.extend(units::failure_notes(
@@ -489,6 +500,7 @@ impl<'r> Convergence<'r> {
             has_changes: false,
             already_unhealthy: Vec::new(),
             has_invalid_file: AtomicBool::new(false),
+            exposed_digests: Arc::default(),
             admitted,
         })
     }
@@ -623,7 +635,7 @@ impl<'r> Convergence<'r> {
             secrets::generated::read_or_generate(&self.admitted.catalog, self.request)?;
         self.admitted.notes.extend(notes);
         let known = context.node.known_secrets();
-        known.add(secrets::texts_to_mask(&self.request.secrets_dir));
+        known.add(of_node.values().flat_map(SecretValue::texts));
         Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
     }
 
@@ -718,6 +730,7 @@ impl<'r> Convergence<'r> {
             old: kept.old,
         })?;
         context.persist_marks(&request.state_dir)?;
+        sensitive_values::store(request, &context.node)?;
         store.move_records(run, self.owner(), &joined.renamed)?;
         store.hand_over(&kept.shared)?;
         undeclared::forget(store, &self.admitted, &joined.gone)?;
@@ -796,6 +809,7 @@ impl<'r> Convergence<'r> {
             confirmation: Arc::clone(&self.confirmation),
             postponed_validations: Mutex::default(),
             plans_reboot: Arc::clone(&self.plans_reboot),
+            exposed_digests: Arc::clone(&self.exposed_digests),
             shared_actions: SharedActions::default(),
             traces,
             // A saved plan may come from `plan --full`.

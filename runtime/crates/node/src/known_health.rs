@@ -52,8 +52,12 @@ pub(crate) fn failures_of_others(
     own: &OwnerName,
 ) -> Result<Vec<ResourceReport>, StoreError> {
     let mut failures = Vec::new();
-    for (owner, id, mut checks) in allowed(request, context, view)? {
-        checks.retain(|check| owner != *own && check.when != Some(HealthTime::Status));
+    for (owner, id, mut checks) in stored(request, view)? {
+        checks.retain(|check| {
+            owner != *own
+                && check.when != Some(HealthTime::Status)
+                && context.policy.health_check_refusal(&id, check).is_none()
+        });
         if let Some(health) =
             check_all(&context.node, &checks).filter(|health| !health.status.is_healthy())
         {
@@ -72,23 +76,21 @@ pub(crate) fn failures_of_others(
     Ok(failures)
 }
 
-/// Returns the stored checks, without those of disowned resources, and commands that the policy no longer allows.
-pub(crate) fn allowed(
+/// Returns the stored checks, without those of disowned resources. The policy may no longer allow their commands.
+pub(crate) fn stored(
     request: &NodeRequest,
-    context: &RunContext,
     view: &StateView,
 ) -> Result<Vec<(OwnerName, ResourceId, Vec<Health>)>, StoreError> {
-    let (all, mut allowed): (ChecksByOwner, _) =
-        (read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default(), Vec::new());
+    let all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
+    let mut stored = Vec::new();
     for (owner, resources) in all {
-        for (id, mut checks) in resources {
+        for (id, checks) in resources {
             if view.recorded(&owner, &id)?.is_some() {
-                checks.retain(|check| context.policy.health_check_refusal(&id, check).is_none());
-                allowed.push((owner.clone(), id, checks));
+                stored.push((owner.clone(), id, checks));
             }
         }
     }
-    Ok(allowed)
+    Ok(stored)
 }
 
 /// Runs the checks of `catalog` that the last run already had, and returns those that fail.

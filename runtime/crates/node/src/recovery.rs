@@ -122,7 +122,11 @@ fn settle_open(
         context.runtime.block_on(apply::recover(&open, &modules, &context.node, &journal.handle()));
     let mut store = journal.finish()?;
     match recovery {
-        Ok(recovery) => Ok((store, recovery)),
+        Ok(mut recovery) => {
+            let secrets = context.node.known_secrets();
+            recovery.unresolved.values_mut().for_each(|intent| secrets.mask(&mut intent.reason));
+            Ok((store, recovery))
+        }
         Err(error) => Err(end_early(&mut store, id, error.into())),
     }
 }

@@ -42,6 +42,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     note_secrets_in_image(session, &mut report);
     note_weak_sandbox(session, &mut report);
     note_conversion(session.state.view(), &mut report);
+    mask(session, &mut report);
 
     // The run ends on disk before an undo may roll it back.
     step("record", || record_end(session, id.as_ref(), &report))?;
@@ -98,6 +99,19 @@ pub(crate) trait Work {
         _report: &mut Report,
     ) -> Result<(), NodeError> {
         Ok(())
+    }
+}
+
+fn mask(session: &Session<'_>, report: &mut Report) {
+    let secrets = session.context.node.known_secrets();
+    if secrets.is_empty() {
+        return;
+    }
+    for resource in &mut report.resources {
+        resource.edit_texts(&mut |text| secrets.mask(text));
+    }
+    for Note { message, hint, .. } in &mut report.notes {
+        std::iter::once(message).chain(hint).for_each(|text| secrets.mask(text));
     }
 }
 

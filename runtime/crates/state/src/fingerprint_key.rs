@@ -97,6 +97,11 @@ impl FingerprintKey {
         self.digest("traces", [])
     }
 
+    /// Returns a key for the digests by which later commands mask a value.
+    pub fn for_masks(&self) -> [u8; 32] {
+        self.digest("masks", [])
+    }
+
     /// Returns a key for the digests of old contents.
     pub fn for_undo(&self) -> String {
         self.fingerprint(std::iter::empty())

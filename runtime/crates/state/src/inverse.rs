@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use runtime_model::ids::RunId;
+use runtime_model::ids::{ResourceId, RunId};
 
 use super::error::StoreError;
 use super::store::Store;
@@ -149,6 +149,25 @@ impl Store {
             batch.connection().execute(statement, []).map_err(&failed)?;
         }
         batch.commit()
+    }
+
+    /// Erases a digest, in hexadecimal digits, from the history of a resource. The digest would confirm a guess of a content
+    /// that is sensitive now.
+    pub fn erase_digest(&mut self, resource: &ResourceId, digest: &str) -> Result<(), StoreError> {
+        let connection = &self.view().connection;
+        let erase = || {
+            let values = [resource.to_string(), digest.to_owned(), "0".repeat(digest.len())];
+            for sql in [
+                "UPDATE intents SET desired = replace(desired, ?2, ?3) WHERE resource = ?1",
+                "UPDATE inverse SET statement = replace(statement, ?2, ?3) WHERE resource = ?1",
+                "UPDATE reports SET report = replace(report, ?2, ?3) WHERE instr(report, ?2) AND instr(report, ?1)",
+            ] {
+                connection.execute(sql, values.clone())?;
+            }
+            // Free pages and the write-ahead log still have the old rows.
+            connection.execute_batch("VACUUM; PRAGMA wal_checkpoint(TRUNCATE);")
+        };
+        erase().map_err(self.view().failed("erase the digest of a sensitive value"))
     }
 
     /// Deletes the statements of all runs except `runs`.

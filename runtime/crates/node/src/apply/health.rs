@@ -90,7 +90,10 @@ fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
         Duration::from_millis(health.timeout_ms),
     ) {
         Ok(report) => {
-            let (status, message) = parse_result(health.format, &report);
+            node.known_secrets().note_output(&report.stdout);
+            node.known_secrets().note_output(&report.stderr);
+            let (status, mut message) = parse_result(health.format, &report);
+            message.iter_mut().for_each(|text| node.known_secrets().mask(text));
             (status, message.map(|message| escape_and_truncate(&message)))
         }
         Err(error) => {

@@ -77,6 +77,8 @@ pub struct WalkState {
     pub confirmation: Arc<crate::undo::confirm::Confirmation>,
     /// Set in a plan if a module says that a change needs a reboot.
     pub plans_reboot: Arc<std::sync::atomic::AtomicBool>,
+    /// Digests that earlier runs have stored of a content that is sensitive now.
+    pub exposed_digests: Arc<Mutex<Vec<(ResourceId, String)>>>,
     /// Checks that earlier runs made.
     pub traces: Traces,
     /// True if files are read even if they have not changed since the last run.
@@ -124,6 +126,10 @@ impl WalkState {
         if module.is_some_and(|module| module.description().outputs.is_empty()) {
             return report;
         }
+        let outputs = outputs.map(|outputs| match module {
+            Some(module) => self.without_printed_secrets(module, outputs),
+            None => outputs,
+        });
         let recorded = || self.rows[index].record.as_ref()?.outputs.clone();
         let known =
             |outputs: Option<Json>, without| outputs.map_or(without, AvailableOutputs::Known);
@@ -138,6 +144,29 @@ impl WalkState {
         };
         self.outputs.note(report.id.clone(), available);
         report
+    }
+
+    /// Removes each plain output in which a built-in type passes on a secret that its program has printed. The state and
+    /// other resources would take that secret for ordinary text.
+    pub(super) fn without_printed_secrets(
+        &self,
+        module: &runtime_engine::Module,
+        mut outputs: Json,
+    ) -> Json {
+        let secrets = self.node.known_secrets();
+        let has_secret = |value: &Json| {
+            let texts = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+            texts.iter().filter_map(Json::as_str).any(|text| secrets.were_printed_in(text))
+        };
+        let is_sensitive =
+            |name: &str| module.description().output(name).is_some_and(|output| output.sensitive);
+        // The programs of a foreign module cannot read a secret, and a missing output would confirm its guess.
+        if module.is_builtin()
+            && let Some(members) = outputs.as_object_mut()
+        {
+            members.retain(|name, value| is_sensitive(name) || !has_secret(value));
+        }
+        outputs
     }
 
     /// Asks for the reboot that a resource needs. It comes before the change, so that a crash cannot

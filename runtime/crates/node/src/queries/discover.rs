@@ -38,7 +38,7 @@ pub fn discover(node: &NodeRequest, request: &Request) -> Result<Discovery, Node
         claims.entry((claim.domain.clone(), claim.key.0.clone())).or_default().push(holding);
     }
     let search =
-        Search { context: RunContext::open(node)?, view: snapshot.view(), node, request, claims };
+        Search { context: RunContext::open(node)?, view: snapshot.view(), request, claims };
     let mut found = search.select()?;
     if request.exports {
         search.add_related(&mut found)?;
@@ -53,7 +53,6 @@ pub fn discover(node: &NodeRequest, request: &Request) -> Result<Discovery, Node
 struct Search<'r> {
     context: RunContext,
     view: &'r StateView,
-    node: &'r NodeRequest,
     request: &'r Request,
     claims: BTreeMap<(String, Vec<u8>), Vec<ClaimHolding>>,
 }
@@ -227,7 +226,7 @@ impl Search<'_> {
 
     /// Returns `None` for a file that is too large. Fails for a file with the mark of a secret, or with a private key.
     fn content(&self, path: &str) -> Result<Option<Vec<u8>>, HostCallError> {
-        self.context.inspect(self.node, path.as_bytes())
+        self.context.inspect(path.as_bytes())
     }
 
     /// Computes the fingerprint, and takes out all that must not leave the node.

@@ -1,6 +1,6 @@
 //! The last runs of a node, and what their health checks say now.
 
-use runtime_model::health::Health;
+use runtime_model::health::{Health, HealthStatus};
 use runtime_model::status::CheckStatus;
 use runtime_state::{MAX_STORED_RUNS, RunEnding, RunKind, RunRecord, StateSnapshot};
 
@@ -26,23 +26,26 @@ pub fn status(request: &NodeRequest) -> Result<(Vec<RunRecord>, Vec<CheckStatus>
                 && run.ending != Some(RunEnding::Refused)
         }));
     }
-    let stored = known_health::allowed(request, &context, view)?;
+    let stored = known_health::stored(request, view)?;
     // A slow check must not keep an apply out.
     drop(state);
-    let secrets = context.node.known_secrets();
-    secrets.add(crate::secrets::texts_to_mask(&request.secrets_dir));
     let mut results = Vec::new();
     for (_, resource, checks) in stored {
         for check in checks {
-            // Further tries wait for a service that starts, and would hide one that fails half of the time.
-            let mut found =
-                crate::apply::health::check(&context.node, &Health { tries: 1, ..check });
-            found.message.iter_mut().for_each(|text| secrets.mask(text));
-            results.push(CheckStatus {
-                resource: resource.clone(),
-                status: found.status,
-                message: found.message,
-            });
+            let (status, message) = match context.policy.health_check_refusal(&resource, &check) {
+                Some(refusal) => {
+                    let advice =
+                        refusal.rule.map_or("", |_| "; `runtime policy suggest` prints the rule");
+                    (HealthStatus::Warning, Some(format!("not run: {}{advice}", refusal.reason)))
+                }
+                None => {
+                    // Further tries wait for a service that starts, and would hide one that fails half of the time.
+                    let found =
+                        crate::apply::health::check(&context.node, &Health { tries: 1, ..check });
+                    (found.status, found.message)
+                }
+            };
+            results.push(CheckStatus { resource: resource.clone(), status, message });
         }
     }
     Ok((runs, results))

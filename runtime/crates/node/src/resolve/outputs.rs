@@ -156,7 +156,7 @@ impl UnknownOutput {
             UnknownReason::NotRecorded => failed(
                 Outcome::Failed,
                 format!("reads {name}, which no earlier run recorded"),
-                "sensitive outputs are never recorded; another version of the module may have recorded fewer outputs",
+                "sensitive outputs, and outputs with the text of a secret, are never recorded; another version of the module may have recorded fewer outputs",
             ),
             UnknownReason::OtherType => failed(
                 Outcome::Failed,

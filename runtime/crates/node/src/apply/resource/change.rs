@@ -176,8 +176,14 @@ impl ResourceTurn<'_> {
 
     pub(super) fn failed_settlement(&self) -> Settlement {
         let failure = self.report.failure.as_ref().expect("a failed resource has a failure");
-        let detail = Some(failure.message.clone());
-        Settlement { ending: failure.effect.into(), record: None, detail, closes: Vec::new() }
+        let mut detail = failure.message.clone();
+        self.run.node.known_secrets().mask(&mut detail);
+        Settlement {
+            ending: failure.effect.into(),
+            record: None,
+            detail: Some(detail),
+            closes: Vec::new(),
+        }
     }
 
     pub(super) fn new_intent(&self, operation: IntentOperation) -> NewIntent {

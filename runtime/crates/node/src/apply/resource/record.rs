@@ -1,5 +1,7 @@
 //! Reads and writes the recorded state of a resource.
 
+use std::sync::PoisonError;
+
 use host_access::PATH;
 use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::on_large_stack;
@@ -27,6 +29,7 @@ impl ResourceTurn<'_> {
             schema_version: self.resolved.module().description().schema_version,
             inputs: self.resolved.desired_with_provider.clone(),
             outputs: outputs.map(|outputs| {
+                let outputs = self.run.without_printed_secrets(self.resolved.module(), outputs);
                 without_sensitive_outputs(outputs, self.resolved.module().description())
             }),
             observed,
@@ -47,7 +50,12 @@ impl ResourceTurn<'_> {
         let has_provider = self.resolved.provider.is_some();
         let states = [last, present].map(|state| DesiredState::read(state.json(), has_provider));
         let [Ok(last), Ok(present)] = states else { return };
-        for name in present.newly_sensitive(&last) {
+        for (name, plain) in present.newly_sensitive(&last) {
+            let mut exposed =
+                self.run.exposed_digests.lock().unwrap_or_else(PoisonError::into_inner);
+            exposed.extend(
+                digests_in(&plain.to_string()).map(|digest| (self.resolved.id().clone(), digest)),
+            );
             self.report.log.push(format!("warning: `{name}` was not sensitive in the last run, so earlier reports and the state of the node may show its value; if that value had a secret, change the secret"));
         }
     }
@@ -236,6 +244,12 @@ impl ResourceTurn<'_> {
             observed: recorded.observed.clone(),
         }
     }
+}
+
+/// Returns the hexadecimal digits of each SHA-256 digest in a text.
+fn digests_in(text: &str) -> impl Iterator<Item = String> {
+    let words = text.split(|character: char| !character.is_ascii_hexdigit());
+    words.filter(|word| word.len() == 64).map(str::to_owned)
 }
 
 /// Removes the sensitive outputs, which must not be recorded.
