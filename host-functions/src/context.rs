@@ -53,6 +53,10 @@ pub struct HostContext {
     staging: Option<StagingName>,
     control_group: Option<ControlGroup>,
     deadline: Instant,
+    /// Whole duration of the attempt. The undo steps of a foreign module get as much.
+    pub time_limit: Duration,
+    /// Name of the foreign module whose share of the undo log this context uses.
+    pub(crate) foreign_module: Option<String>,
     pub(crate) table: ResourceTable,
     pub(crate) log: LogBook,
     denials: Vec<Denial>,
@@ -75,6 +79,8 @@ pub struct HostContext {
     pub shortfall: Option<String>,
     /// The asset that `copies.open-source` has made.
     pub node_source: Option<AssetName>,
+    /// Space that a foreign module must leave free, by file system.
+    pub(crate) reserves: BTreeMap<u64, crate::reserve::Reserve>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold
     /// yet.
     pub adds_secret: bool,
@@ -116,6 +122,8 @@ impl HostContext {
         table.set_max_capacity(MAX_HANDLES);
         Self {
             node,
+            time_limit: deadline.saturating_duration_since(Instant::now()),
+            foreign_module: (!permissions.grant.builtin).then(|| permissions.module.name.clone()),
             permissions,
             phase: Phase::Definition,
             span: Span::none(),
@@ -139,6 +147,7 @@ impl HostContext {
             missing_answer: None,
             shortfall: None,
             node_source: None,
+            reserves: Default::default(),
             adds_secret: false,
             has_new_secrets: true,
             secret_usage: SecretUsage::default(),
@@ -241,6 +250,7 @@ impl HostContext {
         self.gate = gate;
         self.staging = staging;
         self.deadline = self.deadline.min(deadline);
+        self.time_limit = self.time_limit.max(self.remaining());
     }
 
     /// Sets the provider that was selected for the resource.

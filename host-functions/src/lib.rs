@@ -59,8 +59,10 @@ pub mod processes;
 #[cfg(target_os = "linux")]
 pub mod providers;
 #[cfg(target_os = "linux")]
-pub mod retire;
+mod reserve;
 #[cfg(target_os = "linux")]
+pub mod retire;
+
 mod secrets;
 #[cfg(target_os = "linux")]
 mod survey;

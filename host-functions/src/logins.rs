@@ -123,6 +123,26 @@ impl Node {
         KeyPlaces(patterns)
     }
 
+    /// Returns the real paths of the files with the SSH keys of root, of this run's login, and of each user with a rule of sudo.
+    pub(crate) fn key_files_of_administrators(&self) -> BTreeSet<Vec<u8>> {
+        let included = match resolve::open_directory(self.root(), b"/etc/sudoers.d") {
+            Ok(PathTarget::Opened { fd, path }) => resolve::entries(fd, "*")
+                .iter()
+                .map(|name| host_access::join(&path, name))
+                .collect(),
+            _ => Vec::new(),
+        };
+        let (places, users) = (self.key_places(), self.local_users().unwrap_or_default());
+        users
+            .iter()
+            .filter(|(name, id, _)| {
+                self.is_own_login(*id) || !self.sudo_rules(name, &included).is_empty()
+            })
+            .flat_map(|(name, id, home)| places.of(name, *id, home))
+            .filter_map(|path| self.real_entry(path.as_bytes()))
+            .collect()
+    }
+
     /// Returns each local account that accepts one of the `keys`, which are Base64 data, with the line that has the key.
     pub fn accounts_with_keys(&self, keys: &BTreeSet<String>) -> Vec<(String, AccessLine)> {
         let (places, mut found) = (self.key_places(), Vec::new());

@@ -251,13 +251,18 @@ fn leaver_in_failing_release_stays_out() {
     };
     agent.push(&keys("leaver"));
     let _ = agent.run_agent().success();
-    agent.push(
-        &(keys("heir") + &motd("").replace("\"motd\"", "\"broken\"").replace("/etc/", "/missing/")),
-    );
-    for _ in 0..3 {
-        let output = agent.run_agent().exits_with(1);
+    let broken = motd("").replace("\"motd\"", "\"broken\"").replace("/etc/", "/missing/");
+    agent.push(&(keys("heir") + &broken));
+    for code in [1, 3, 3] {
+        let output = agent.run_agent().exits_with(code);
         assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir", "{output}");
     }
+
+    // The next failing release is still rolled back.
+    agent.push(&(keys("heir") + &motd("two").replace("\"motd\"", "\"other\"") + &broken));
+    let output = agent.run_agent().exits_with(1);
+    assert!(output.stdout.contains("; rolled back"), "{output}");
+    assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir");
 }
 
 #[test]
@@ -533,6 +538,70 @@ fn release_that_cuts_the_node_off_is_undone() {
     agent.push(&(motd("two") + &link("../nowhere")));
     assert!(agent.run_agent().exits_with(3).stderr.contains("has cut this node off"));
     agent.assert_keeps("one", 3, "was rolled back on this node");
+}
+
+#[test]
+fn silent_source_brings_no_revoked_key_back() {
+    let agent = Agent::new();
+    let release = |name: &str, target: &str| {
+        let link = format!(
+            "resource \"file\" \"source\" {{\n path = \"/stable\"\n ensure = \"symlink\"\n target = \"{target}\"\n}}\n"
+        );
+        link + &motd(&format!("ssh-ed25519 AAAA{name}"))
+            .replace("/etc/motd", "/etc/authorized_keys")
+    };
+    std::os::unix::fs::symlink("../stable", agent.path("root/stable")).unwrap();
+    agent.write("agent.hcl", format!("from = {:?}", agent.path("root/stable")));
+    agent.push(&release("leaver", "../stable"));
+    let _ = agent.run_agent().success();
+
+    agent.push(&release("heir", "../nowhere"));
+
+    for _ in 0..2 {
+        let output = agent.run_agent().exits_with(3);
+        assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir", "{output}");
+    }
+
+    // After an hour, the node tries the release again.
+    let mut state: Json = serde_json::from_str(&agent.read("state/agent/state.json")).unwrap();
+    state["manifests"][0]["held_until"] = 0.into();
+    agent.write("state/agent/state.json", state.to_string());
+    let output = agent.run_agent();
+    assert!(output.stderr.contains("has cut this node off"), "{output}");
+}
+
+#[test]
+fn signer_reaches_no_manifest_of_other_owner() {
+    let agent = Agent::new();
+    let narrow = agent.read("policy.hcl");
+    agent.write("policy.hcl", narrow.replace("[\"site\"]", "[\"*\"]"));
+    agent.push(&format!("manifest {{ name = \"base\" }}\n{}", motd("of base")));
+    let _ = agent.run_agent().success();
+    let base: Json = serde_json::from_str(
+        fs::read_to_string(agent.blob("assignment")).unwrap().lines().next().unwrap(),
+    )
+    .unwrap();
+    agent.write("policy.hcl", narrow);
+    agent.push(&motd("one").replace("/etc/motd", "/etc/other"));
+
+    agent.forge(|assignment| {
+        assignment["rolled_back"] =
+            serde_json::json!([[0, base["pushed_at"].as_i64().unwrap() + 1]])
+    });
+    let output = agent.run_agent();
+    assert_eq!(
+        agent.read("root/etc/other") + &agent.read("root/etc/motd"),
+        "oneof base",
+        "{output}"
+    );
+
+    agent.push(&motd("two").replace("/etc/motd", "/etc/other"));
+    agent.forge(|assignment| {
+        assignment["bundles"][0]["digest"] = base["bundles"][0]["digest"].clone()
+    });
+    agent.write("root/etc/motd", "by hand");
+    let output = agent.run_agent().exits_with(4);
+    assert_eq!(agent.read("root/etc/motd"), "by hand", "{output}");
 }
 
 #[test]

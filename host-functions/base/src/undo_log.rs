@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
@@ -101,7 +102,12 @@ pub fn append(mut file: &File, entry: &impl Serialize) -> io::Result<()> {
 }
 
 /// Returns the keyed digest of the rest of `file`. Also copies the file to the directory of `log`, if there is room.
-pub fn digest(file: &File, key: &str, log: Option<&OpenLog>) -> io::Result<String> {
+pub fn digest(
+    file: &File,
+    key: &str,
+    log: Option<&OpenLog>,
+    deadline: Option<Instant>,
+) -> io::Result<String> {
     // A file that keeps growing has an end too.
     let size = file.metadata()?.len();
     let take_room = |log: &OpenLog| {
@@ -116,7 +122,8 @@ pub fn digest(file: &File, key: &str, log: Option<&OpenLog>) -> io::Result<Strin
             copy = Some(Err(error));
         }
     };
-    let digest = hex::encode(hash(file.take(size), Sha256::new_with_prefix(key), write)?);
+    let digest =
+        hex::encode(hash(Timed(file.take(size), deadline), Sha256::new_with_prefix(key), write)?);
     match copy.map(|copy| copy?.keep_as(&digest)) {
         // A full disk must not stop the change that would free it.
         Some(Err(error))
@@ -130,6 +137,18 @@ pub fn digest(file: &File, key: &str, log: Option<&OpenLog>) -> io::Result<Strin
             Err(error)
         }
         _ => Ok(digest),
+    }
+}
+
+/// A reader that fails after a deadline. A sparse file can take hours to read.
+struct Timed<R>(R, Option<Instant>);
+
+impl<R: Read> Read for Timed<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.1.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        self.0.read(buffer)
     }
 }
 

@@ -58,6 +58,8 @@ impl HostContext {
         self.record_path(path.as_bytes(), Extent::Attributes)
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let (directory, is_new) = open_or_create(&resolved, archive)?;
+        let _reserve = (!self.permissions().grant.builtin)
+            .then(|| crate::reserve::Reserve::hold(directory.fd()));
         let staged = self
             .staging_name()
             .map(ToOwned::to_owned)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use host_access::text::escape_bytes;
-use host_access::{AccessRequest, DenialRule, NodePath, join, paths};
+use host_access::{AccessRequest, DenialRule, NodePath, Operation, join, paths};
 use host_base::error::HostCallError;
 use host_base::files::resolved_path::{CheckedDirectory, ResolvedPath};
 use host_base::tree::identity::{DirectoryIdentity, FileIdentity};
@@ -53,6 +53,23 @@ impl HostContext {
     /// Resolves `path` for an authorized `request`, and authorizes the request again for the
     /// resolved path.
     pub(crate) fn locate(
+        &mut self,
+        request: &AccessRequest,
+        path: &NodePath,
+    ) -> Result<PathLookup, HostCallError> {
+        let found = self.look_up(request, path)?;
+        let may_add =
+            request.operation == Operation::Change && !request.function.ends_with("remove");
+        if may_add
+            && !self.permissions().grant.builtin
+            && let PathLookup::Resolved(resolved, _) = &found
+        {
+            self.keep_reserve(&resolved.parent)?;
+        }
+        Ok(found)
+    }
+
+    fn look_up(
         &mut self,
         request: &AccessRequest,
         path: &NodePath,

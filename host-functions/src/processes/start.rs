@@ -178,6 +178,9 @@ impl HostContext {
             spec.control_group = Some(group.directory());
         }
         self.record_program(command)?;
+        let foreign_writes =
+            if self.permissions().grant.builtin { None } else { command.writes.as_deref() };
+        let _reserves = self.hold_reserves(foreign_writes.unwrap_or_default())?;
         let before = self.may_have_changed();
         self.mark_change();
         let result = self.run_spec(&spec, command);

@@ -150,7 +150,8 @@ impl wit::Host for HostContext {
             });
         }
         // An undo takes the newest action first.
-        actions.into_iter().rev().try_for_each(|action| self.record_action(action)).map(|()| true)
+        actions.reverse();
+        self.record_actions(actions).map(|()| true)
     }
 }
 

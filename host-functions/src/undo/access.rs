@@ -1,5 +1,6 @@
 //! Finds the access that a run has revoked, and that its undo would give back.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use super::log::{ChangedObject, Log};
@@ -25,6 +26,59 @@ const CREDENTIAL_MARKS: [&str; 10] = [
     ":$2y$",
     ":$apr1$",
 ];
+
+/// The kind of access that a run has revoked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Revocation {
+    /// A file has lost a line that looks like a credential. Any user or module can put such a line into a file of their own.
+    Line,
+    /// An account or an administrator has lost a login or rights. The run may have given other access in its place.
+    Login,
+}
+
+/// Returns the strongest kind of access that the run of `log` has revoked.
+pub(super) fn strongest(context: &HostContext, log: &Log) -> Option<Revocation> {
+    if has_ended_login(context, log) {
+        return Some(Revocation::Login);
+    }
+    log.objects.iter().any(|object| is_revoked(context, log, object)).then_some(Revocation::Line)
+}
+
+/// Returns true if the run has revoked access through an object that only administrators can change.
+pub(super) fn has_ended_login(context: &HostContext, log: &Log) -> bool {
+    let key_files = LazyCell::new(|| context.node().key_files_of_administrators());
+    let is_of_administrators = |object: &&ChangedObject| match &object.name {
+        ObjectName::Path(TextOrBytes(path)) => {
+            path.starts_with(b"/etc/sudoers")
+                || path.starts_with(b"/etc/ssh/")
+                || key_files.contains(path)
+        }
+        name => matches!(name, ObjectName::User(_) | ObjectName::Memberships(_)),
+    };
+    !log.leavers.is_empty()
+        || log
+            .objects
+            .iter()
+            .filter(is_of_administrators)
+            .any(|object| is_revoked(context, log, object))
+}
+
+/// Returns true if somebody may need the object to log in.
+pub(super) fn serves_login(object: &ObjectName) -> bool {
+    match object {
+        ObjectName::Path(TextOrBytes(path)) => {
+            lists_keys_or_rules(path) || path.starts_with(b"/etc/ssh/")
+        }
+        // A package may have sudo, or the shell of a new account.
+        name => matches!(
+            name,
+            ObjectName::User(_)
+                | ObjectName::Group(_)
+                | ObjectName::Memberships(_)
+                | ObjectName::Package(..)
+        ),
+    }
+}
 
 /// Returns true if somebody would get in again, or get more rights, once `object` has its earlier state.
 pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObject) -> bool {

@@ -69,9 +69,9 @@ impl HostContext {
             credentials,
         };
         // Without this entry, an undo keeps the change.
-        let _ = self
-            .node()
-            .recorder()
-            .append(&UndoEntry::Declared { resource: self.permissions().resource.clone(), state });
+        let _ = self.append_to_undo_log(&UndoEntry::Declared {
+            resource: self.permissions().resource.clone(),
+            state,
+        });
     }
 }

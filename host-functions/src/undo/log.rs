@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::DeclaredState;
+use super::share::ForeignResource;
 use super::state::{Extent, ObjectName, ObjectState};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -55,6 +56,10 @@ pub(super) enum UndoEntry {
     Leaver(String),
     /// The files of this resource make sense only together, such as a certificate and its key.
     Indivisible(String),
+    /// A login needs the objects of this resource, such as the firewall or a key.
+    Login(String),
+    /// A foreign module changes objects or names steps for this resource.
+    Foreign(String, ForeignResource),
     /// An undo has made the action with this index.
     Done(usize),
 }
@@ -81,6 +86,15 @@ impl UndoAction {
 
     pub(crate) fn has_sent(request: impl std::fmt::Display) -> Self {
         Self::Irreversible(format!("{} `{request}`", Self::HAS_SENT))
+    }
+
+    /// Returns the module that has named the program or the request.
+    pub(super) fn module(&self) -> Option<&RecordedModule> {
+        match self {
+            Self::Repeat(command) | Self::Undo(command) => Some(&command.module),
+            Self::Send(request) => Some(&request.module),
+            Self::Refresh { .. } | Self::Irreversible(_) => None,
+        }
     }
 
     /// Returns true if a module has named the action to roll its change back.
@@ -152,6 +166,10 @@ pub struct Log {
     pub(super) leavers: BTreeSet<String>,
     /// Resources whose files return together, or not at all.
     pub(super) indivisible: BTreeSet<String>,
+    /// Resources whose objects a login needs.
+    pub(super) logins: BTreeSet<String>,
+    /// By resource.
+    pub(super) foreign: BTreeMap<String, ForeignResource>,
     /// By resource.
     pub(super) declared: BTreeMap<String, DeclaredState>,
     /// Resources that have run a program or sent a request, and have named no step that rolls it back.
@@ -179,6 +197,7 @@ impl Log {
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         let (mut indivisible, mut declared) = (BTreeSet::new(), BTreeMap::new());
         let (mut subscribers, mut leavers) = (BTreeSet::new(), BTreeSet::new());
+        let (mut logins, mut foreign) = (BTreeSet::new(), BTreeMap::new());
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
                 Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
@@ -217,6 +236,8 @@ impl Log {
                 }
                 Ok(UndoEntry::Leaver(resource)) => drop(leavers.insert(resource)),
                 Ok(UndoEntry::Indivisible(resource)) => drop(indivisible.insert(resource)),
+                Ok(UndoEntry::Login(resource)) => drop(logins.insert(resource)),
+                Ok(UndoEntry::Foreign(resource, module)) => drop(foreign.insert(resource, module)),
                 Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
             }
@@ -242,6 +263,8 @@ impl Log {
             subscribers,
             leavers,
             indivisible,
+            logins,
+            foreign,
             declared,
             irreversible,
         })

@@ -12,12 +12,15 @@ mod policy;
 mod record;
 pub(crate) mod recorder;
 mod restore;
+mod share;
 mod state;
+mod time;
 
+pub use access::Revocation;
 pub use declared_state::DeclaredState;
 pub use log::{Log, RecordedModule};
 pub(crate) use log::{RecordedCommand, UndoAction};
-pub use plan::{StepEffect, Undo, UndoStep};
+pub use plan::{StepEffect, Undo, UndoCause, UndoStep};
 pub use policy::UndoPolicy;
 pub use recorder::Recorder;
 pub(crate) use state::{

@@ -2,23 +2,36 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use host_access::objects::pattern::words;
 use host_access::{Grant, ObjectGrant, SecretLimit, join};
 
-use super::access;
+use super::access::{self, Revocation};
 use super::log::{ChangedObject, Log, RecordedCommand, UndoAction};
 use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
+use super::time::{STEP_TIMEOUT, UsedTime};
 use crate::context::HostContext;
 use crate::node::Node;
 
-/// Time limit of each step.
-pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-
 const NOT_COMPARED: &str = "the undo cannot find out whether somebody has changed it since; apply the earlier manifest instead";
 const CHANGED_SINCE: &str = "somebody has changed it since";
+
+/// The reason for an undo. It decides which access returns, and what returns first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UndoCause {
+    /// A person has asked for it. All access returns.
+    #[default]
+    Operator,
+    /// The program withdraws a whole run. The accounts of leavers stay disabled.
+    Release,
+    /// The same, because the run has cut the node off. What a login needs returns first.
+    LockOut,
+    /// The run has failed. No revoked access returns.
+    Failure,
+}
 
 /// One thing that an undo does, or cannot do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,6 +91,8 @@ pub struct Undo {
     pub(super) grants: BTreeMap<usize, Grant>,
     /// Paths that a killed attempt at this undo was changing.
     pub(super) interrupted_paths: Vec<Vec<u8>>,
+    pub(super) cause: UndoCause,
+    pub(super) used_time: UsedTime,
     /// Steps for the objects, newest first, and then those for actions.
     pub steps: Vec<UndoStep>,
 }
@@ -92,6 +107,7 @@ impl Undo {
         log: Log,
         policy: &dyn UndoPolicy,
         packages: bool,
+        cause: UndoCause,
         interrupted: Option<&Log>,
     ) -> Self {
         let (denied_files, denied) = policy.denied();
@@ -100,17 +116,42 @@ impl Undo {
             interrupted.iter().flat_map(|log| &log.objects).filter(|object| object.after.is_none());
         let half_restored: BTreeSet<&ObjectName> =
             half_restored.map(|object| &object.name).collect();
-        let mut steps = Vec::new();
+        let (mut steps, mut used_time) = (Vec::new(), UsedTime::default());
         for (index, object) in log.objects.iter().enumerate().rev() {
-            context.set_deadline(Instant::now() + STEP_TIMEOUT);
+            let (source, began) = (LogPosition::Object(index), Instant::now());
+            match used_time.left(&log, source, None) {
+                Ok(time) => context.set_deadline(began + time),
+                Err(reason) => {
+                    steps.push(UndoStep::new(
+                        &object.resource,
+                        object.name.to_string(),
+                        StepEffect::Keep(reason),
+                        source,
+                    ));
+                    continue;
+                }
+            }
+            context.foreign_module =
+                log.foreign.get(&object.resource).map(|foreign| foreign.module.clone());
             let mut planner = Planner {
                 context: &mut context,
                 log: &log,
                 policy,
                 packages,
+                cause,
                 is_resumed: interrupted.is_some(),
             };
             steps.extend(planner.step(index, object, half_restored.contains(&object.name)));
+            used_time.add(&log, source, began.elapsed());
+        }
+        context.foreign_module = None;
+        context.set_deadline(Instant::now() + STEP_TIMEOUT);
+
+        let kept = kept_resources(&context, &log, cause);
+        for step in steps.iter_mut().filter(|step| step.is_change()) {
+            if let Some(reason) = kept.get(&step.resource) {
+                (step.effect, step.warning) = (StepEffect::Keep((*reason).to_owned()), None);
+            }
         }
         keep_indivisible_files(&log, &mut steps);
         keep_occupied_directories(&context, &log, &mut steps);
@@ -146,6 +187,11 @@ impl Undo {
                 ),
                 UndoAction::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
             };
+            // A service must still read the files that return.
+            let effect = match kept.get(resource) {
+                Some(reason) if action.module().is_some() => StepEffect::Keep((*reason).to_owned()),
+                _ => effect,
+            };
             let step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
             let is_same = |other: &UndoStep| {
                 (&other.resource, &other.subject, &other.effect)
@@ -161,7 +207,16 @@ impl Undo {
             _ => None,
         };
         let interrupted_paths = half_restored.into_iter().filter_map(path).collect();
-        Self { context, log, denied, grants, interrupted_paths, steps }
+        Self {
+            context,
+            log,
+            denied,
+            grants,
+            interrupted_paths,
+            cause,
+            used_time: UsedTime::default(),
+            steps,
+        }
     }
 
     /// Keeps each object that only its module can read, unless `has_drifted` answers `Some(false)` for its resource.
@@ -193,20 +248,9 @@ impl Undo {
         }
     }
 
-    /// Keeps the accounts of leavers disabled. A leaver could otherwise block the new login that must confirm the run.
-    pub fn keep_leavers_out(&mut self) {
-        for step in self.steps.iter_mut().filter(|step| self.log.leavers.contains(&step.resource)) {
-            step.effect =
-                StepEffect::Keep("no automatic rollback enables a disabled account".to_owned());
-            step.warning = None;
-        }
-    }
-
-    /// Returns the objects through which the run of `log` has revoked somebody's access, such as `user bob`.
-    pub fn revoked_access(node: &Arc<Node>, log: &Log) -> Vec<String> {
-        let context = HostContext::of_host(node, &[], Instant::now() + STEP_TIMEOUT);
-        let revoked = log.objects.iter().filter(|object| access::is_revoked(&context, log, object));
-        revoked.map(|object| object.name.to_string()).collect()
+    /// Returns the strongest kind of access that the run of `log` has revoked.
+    pub fn revoked_access(node: &Arc<Node>, log: &Log) -> Option<Revocation> {
+        access::strongest(&HostContext::of_host(node, &[], Instant::now() + STEP_TIMEOUT), log)
     }
 
     /// Returns true if only refreshes have failed, or nothing. Another undo of the run could do no more.
@@ -241,6 +285,30 @@ impl UndoStep {
     pub fn is_change(&self) -> bool {
         !matches!(self.effect, StepEffect::Keep(_) | StepEffect::Failed(_))
     }
+}
+
+/// Returns the resources that an undo with this cause leaves as they are, each with the reason.
+fn kept_resources(
+    context: &HostContext,
+    log: &Log,
+    cause: UndoCause,
+) -> BTreeMap<String, &'static str> {
+    let mut kept = BTreeMap::new();
+    // The old administrator stays out. Without the new one, nobody could log in.
+    if cause == UndoCause::Failure && access::has_ended_login(context, log) {
+        let with_objects = log.objects.iter().filter(|object| access::serves_login(&object.name));
+        let resources = with_objects.map(|object| &object.resource).chain(&log.logins);
+        kept.extend(resources.map(|resource| {
+            (resource.clone(), "the run has revoked access, and a login may need this instead")
+        }));
+    }
+    // A leaver could otherwise block the new login that must confirm the run.
+    if cause != UndoCause::Operator {
+        kept.extend(log.leavers.iter().map(|resource| {
+            (resource.clone(), "no automatic rollback enables a disabled account")
+        }));
+    }
+    kept
 }
 
 /// Returns true if the program or a word of an argument is a file that the undo deletes.
@@ -292,6 +360,7 @@ struct Planner<'p> {
     log: &'p Log,
     policy: &'p dyn UndoPolicy,
     packages: bool,
+    cause: UndoCause,
     /// True if a killed undo may have unmounted what the run had mounted.
     is_resumed: bool,
 }
@@ -367,6 +436,13 @@ impl Planner<'_> {
             Ok(limit) => limit,
             Err(reason) => return Some(step(StepEffect::Keep(reason))),
         };
+        let is_revoked = access::is_revoked(self.context, self.log, object);
+        if is_revoked && self.cause == UndoCause::Failure {
+            return Some(step(StepEffect::Keep(
+                "a rollback would give revoked access back".to_owned(),
+            )));
+        }
+
         let effect = match (&earlier, &present) {
             (ObjectState::Absent, _) => StepEffect::Delete,
             (_, ObjectState::Absent) => StepEffect::Create,
@@ -374,10 +450,8 @@ impl Planner<'_> {
         };
         let (diff, warning) =
             (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
-        let warning = warning.or_else(|| {
-            access::is_revoked(self.context, self.log, object)
-                .then_some("the access that the run has revoked returns")
-        });
+        let warning =
+            warning.or(is_revoked.then_some("the access that the run has revoked returns"));
         Some(UndoStep {
             claim: name.claim(),
             present: present.summary(),

@@ -9,6 +9,7 @@ use host_drivers::systemd::is_read_at_reload;
 
 use super::log::{UndoAction, UndoEntry};
 use super::recorder::recording_error;
+use super::share::ForeignResource;
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, TextOrBytes};
 use crate::context::HostContext;
 use crate::log::Level;
@@ -17,6 +18,26 @@ use crate::log::Level;
 pub(super) fn is_enabling_link(path: &[u8]) -> bool {
     path.split(|byte| *byte == b'/')
         .any(|name| name.ends_with(b".wants") || name.ends_with(b".requires"))
+}
+
+/// Returns the number of bytes that a value takes in the log, without a copy of its secrets in memory.
+fn size_in_log(value: &impl serde::Serialize) -> u64 {
+    struct Counter(u64);
+
+    impl std::io::Write for Counter {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            self.0 += bytes.len() as u64;
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+
+    let mut counter = Counter(0);
+    let _ = serde_json::to_writer(&mut counter, value);
+    counter.0
 }
 
 impl HostContext {
@@ -88,7 +109,7 @@ impl HostContext {
         if !can_restore {
             let _ = self.log.add(
                 Level::Warning,
-                &format!("an undo cannot restore `{object}`: it is too large, or no regular file"),
+                &format!("an undo cannot restore `{object}`: it is too large for the room that is left, or no regular file"),
             );
         }
         self.record_state(object, state).map(|()| can_restore)
@@ -118,7 +139,11 @@ impl HostContext {
             let reason = "it holds data; only `ensure = \"absent\"` deletes it";
             self.record_action(UndoAction::Irreversible(reason.to_owned()))?;
         } else {
-            recorder.append(&UndoEntry::Before { resource, object: object.clone(), state })?;
+            self.append_to_undo_log(&UndoEntry::Before {
+                resource,
+                object: object.clone(),
+                state,
+            })?;
         }
         recorder
             .lock()
@@ -165,15 +190,62 @@ impl HostContext {
         })
     }
 
+    /// Appends an entry that the module has caused. A foreign module pays for it from its share.
+    pub(super) fn append_to_undo_log(&self, entry: &UndoEntry) -> Result<(), HostCallError> {
+        let (recorder, resource) = (self.node().recorder(), &self.permissions().resource);
+        if let Some(module) = self.share()? {
+            if recorder.lock().shares.add_resource(resource) {
+                let foreign =
+                    ForeignResource { module: module.to_owned(), time_limit: self.time_limit };
+                recorder.append(&UndoEntry::Foreign(resource.clone(), foreign))?;
+            }
+            // An undo records no more objects than its run has.
+            if !self.is_of_host {
+                recorder.lock().shares.take_entry(module, size_in_log(entry))?;
+            }
+        }
+        recorder.append(entry)
+    }
+
+    /// Returns the foreign module whose share of the log this context uses. `None` for a built-in module, and without a log.
+    fn share(&self) -> Result<Option<&str>, HostCallError> {
+        let Some(module) = &self.foreign_module else { return Ok(None) };
+        Ok(self.node().recorder().log().map_err(recording_error)?.map(|_| module.as_str()))
+    }
+
     pub(crate) fn record_action(&self, action: UndoAction) -> Result<(), HostCallError> {
-        self.node()
-            .recorder()
-            .append(&UndoEntry::Action { resource: self.permissions().resource.clone(), action })
+        self.record_actions(vec![action])
+    }
+
+    /// Records all actions, or none if they are too many for a foreign module.
+    pub(crate) fn record_actions(&self, mut actions: Vec<UndoAction>) -> Result<(), HostCallError> {
+        let resource = &self.permissions().resource;
+        if self.share()?.is_some() && !self.is_of_host {
+            let (steps, bytes) = actions
+                .iter()
+                .filter(|action| action.module().is_some())
+                .fold((0, 0), |(steps, bytes), step| (steps + 1, bytes + size_in_log(step)));
+            let shares = &mut self.node().recorder().lock().shares;
+            shares.take_steps(resource, steps, bytes)?;
+            actions.retain(|action| {
+                !matches!(action, UndoAction::Irreversible(_)) || shares.take_remark(resource)
+            });
+        }
+        actions.into_iter().try_for_each(|action| {
+            self.append_to_undo_log(&UndoEntry::Action { resource: resource.clone(), action })
+        })
+    }
+
+    /// Records that a login needs the objects of this resource. Call it before the change.
+    pub fn record_login_resource(&self) {
+        // If the log takes no entry, the change fails at its own entry.
+        let _ =
+            self.node().recorder().append(&UndoEntry::Login(self.permissions().resource.clone()));
     }
 
     /// Records that an undo must restore all files of this resource, or none.
     pub(crate) fn record_indivisible(&self) -> Result<(), HostCallError> {
-        self.node().recorder().append(&UndoEntry::Indivisible(self.permissions().resource.clone()))
+        self.append_to_undo_log(&UndoEntry::Indivisible(self.permissions().resource.clone()))
     }
 
     /// Records that this resource ends the access of a person.
@@ -226,8 +298,12 @@ impl HostContext {
         if changing.keys().any(is_of_systemd) {
             node.systemd().mark_awaiting_reload(&self.permissions().resource);
         }
+        let ended = std::time::Instant::now();
         for (object, was_absent) in changing {
-            self.set_deadline(deadline.max(std::time::Instant::now() + STATE_QUERY_TIMEOUT));
+            // The objects of a foreign module share this time, since the module chooses their number.
+            let start =
+                if self.foreign_module.is_some() { ended } else { std::time::Instant::now() };
+            self.set_deadline(deadline.max(start + STATE_QUERY_TIMEOUT));
             let extent = if has_log {
                 node.recorder().lock().recorded.get(&object).copied().unwrap_or(Extent::Attributes)
             } else {

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use host_base::error::HostCallError;
 use host_base::undo_log::{self, LogSettings, OpenLog};
 
 use super::log::UndoEntry;
+use super::share::Shares;
 use super::state::{Extent, ObjectName, ObjectState, PathKind};
 use crate::node::Node;
 
@@ -24,6 +26,7 @@ pub(super) struct Recording {
     pub(super) log: Option<Arc<OpenLog>>,
     /// Key for the digests of contents: that of the log, or the one set for a plan of an undo.
     key: String,
+    pub(super) shares: Shares,
     /// Objects whose earlier state is in the log.
     pub(super) recorded: BTreeMap<ObjectName, Extent>,
     /// Objects whose change has not ended, by resource. True for one that did not exist.
@@ -72,15 +75,27 @@ impl Recorder {
             let settings = create_log()?;
             recording.log = Some(Arc::new(OpenLog::open(&settings)?));
             recording.key = settings.key;
+            recording.shares = Shares::new(settings.max_content_bytes);
         }
         Ok(recording.log.clone())
     }
 
     /// Returns the keyed digest of the rest of `file`. With `keeps_copy`, also copies it to the
-    /// log's directory, if there is room.
-    pub(crate) fn digest(&self, file: &File, keeps_copy: bool) -> io::Result<String> {
-        let log = if keeps_copy { self.log()? } else { None };
-        undo_log::digest(file, &self.key(), log.as_deref())
+    /// log's directory, if there is room. For the file of a `foreign` module, its share and its deadline count.
+    pub(crate) fn digest(
+        &self,
+        file: &File,
+        keeps_copy: bool,
+        foreign: Option<(&str, Instant)>,
+    ) -> io::Result<String> {
+        let mut log = if keeps_copy { self.log()? } else { None };
+        if let Some((module, _)) = foreign
+            && log.is_some()
+            && !self.lock().shares.take_copy(module, file.metadata()?.len())
+        {
+            log = None;
+        }
+        undo_log::digest(file, &self.key(), log.as_deref(), foreign.map(|(_, deadline)| deadline))
     }
 
     /// Returns true if the log of this run has all that restoring `state` needs.
@@ -98,7 +113,10 @@ impl Recorder {
         // An entry is on disk before its change, so an undo also finds what a power failure has left.
         // Without the later state, an undo takes the object for unchanged since.
         match entry {
-            UndoEntry::After { .. } | UndoEntry::Subscriber { .. } => Ok(()),
+            UndoEntry::After { .. }
+            | UndoEntry::Subscriber { .. }
+            | UndoEntry::Login(_)
+            | UndoEntry::Foreign(..) => Ok(()),
             _ => log.sync().map_err(recording_error),
         }
     }

@@ -1,10 +1,10 @@
 //! Makes the steps of an undo.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use host_access::Domain;
 use host_access::text::with_output;
+use host_access::{Domain, is_for_data};
 use host_base::error::HostCallError;
 use host_base::native::own::own_spec;
 use host_base::native::{ProcessIsolation, ProcessSpec, ProcessStatus};
@@ -12,8 +12,9 @@ use host_drivers::accounts::AccountKind;
 use host_drivers::packages::{PackageChange, PackageManager, PackageVerb};
 
 use super::log::{ChangedObject, RecordedCommand, UndoAction};
-use super::plan::{LogPosition, STEP_TIMEOUT, StepEffect, Undo};
+use super::plan::{LogPosition, StepEffect, Undo, UndoCause, UndoStep};
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
+use super::time::STEP_TIMEOUT;
 
 /// Part of an undo. Each has its steps in the order of the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,19 +44,69 @@ impl Undo {
             self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
             self.context.discard_staged_by_undo(path);
         }
-        self.run_stage(UndoStage::UndoCommands);
-        self.stop_units_that_lose_their_file();
-        self.run_stage(UndoStage::StopServices);
-        self.run_stage(UndoStage::Directories);
-        self.run_stage(UndoStage::Objects);
-        self.run_stage(UndoStage::Memberships);
-        self.restore_packages();
-        self.reload_units();
-        self.run_stage(UndoStage::StartServices);
-        self.run_stage(UndoStage::Refreshes);
+        let mut open: BTreeSet<usize> = (0..self.steps.len()).collect();
+        if self.cause == UndoCause::LockOut {
+            open = &open - &self.restore_login();
+        }
+        self.run_stages(&open);
     }
 
-    fn step_indices(&self, stage: UndoStage) -> Vec<usize> {
+    /// Makes the steps that a login needs, so that no slow step keeps the operator out. Returns the steps that are over.
+    fn restore_login(&mut self) -> BTreeSet<usize> {
+        let mut selected: BTreeSet<usize> = (0..self.steps.len())
+            .filter(|position| self.serves_login(&self.steps[*position]))
+            .collect();
+        if selected.is_empty() {
+            return selected;
+        }
+        let planned = self.steps.clone();
+        self.run_stages(&selected);
+
+        // An object may need a directory or an account that returns later.
+        selected.retain(|position| {
+            let step = &mut self.steps[*position];
+            let is_retried = matches!(
+                (&step.effect, step.source),
+                (StepEffect::Failed(_), LogPosition::Object(_))
+            );
+            if is_retried {
+                step.clone_from(&planned[*position]);
+            }
+            !is_retried
+        });
+        selected
+    }
+
+    /// Any module can claim that a login needs it. So the steps of a contained module never count.
+    fn serves_login(&self, step: &UndoStep) -> bool {
+        let is_trusted = match step.source {
+            LogPosition::Action(index) => {
+                self.log.actions[index].2.module().is_none_or(|module| module.is_builtin)
+            }
+            LogPosition::Object(index) => match &self.log.objects[index].name {
+                ObjectName::Path(TextOrBytes(path)) => {
+                    !is_for_data(path) || !self.log.foreign.contains_key(&step.resource)
+                }
+                name => !matches!(name, ObjectName::Package(..) | ObjectName::Hold(..)),
+            },
+        };
+        is_trusted && self.log.logins.contains(&step.resource)
+    }
+
+    fn run_stages(&mut self, selected: &BTreeSet<usize>) {
+        self.run_stage(UndoStage::UndoCommands, selected);
+        self.stop_units_that_lose_their_file(selected);
+        self.run_stage(UndoStage::StopServices, selected);
+        self.run_stage(UndoStage::Directories, selected);
+        self.run_stage(UndoStage::Objects, selected);
+        self.run_stage(UndoStage::Memberships, selected);
+        self.restore_packages(selected);
+        self.reload_units();
+        self.run_stage(UndoStage::StartServices, selected);
+        self.run_stage(UndoStage::Refreshes, selected);
+    }
+
+    fn step_indices(&self, stage: UndoStage, selected: &BTreeSet<usize>) -> Vec<usize> {
         let is_in_stage = |position: &usize| match self.steps[*position].source {
             LogPosition::Action(index) => match self.log.actions[index].2 {
                 UndoAction::Undo(_) | UndoAction::Send(_) => stage == UndoStage::UndoCommands,
@@ -93,7 +144,9 @@ impl Undo {
                 _ => stage == UndoStage::Objects,
             },
         };
-        let mut positions: Vec<usize> = (0..self.steps.len())
+        let mut positions: Vec<usize> = selected
+            .iter()
+            .copied()
             .filter(|position| self.steps[*position].is_change())
             .filter(is_in_stage)
             .collect();
@@ -107,15 +160,9 @@ impl Undo {
         positions
     }
 
-    fn run_stage(&mut self, stage: UndoStage) {
-        for position in self.step_indices(stage) {
-            self.begin_step(position);
-            let result = match self.steps[position].source {
-                LogPosition::Object(index) => self.restore(index, stage),
-                LogPosition::Action(index) => self.run_action(index),
-            };
-            self.context.end_change();
-            match result {
+    fn run_stage(&mut self, stage: UndoStage, selected: &BTreeSet<usize>) {
+        for position in self.step_indices(stage, selected) {
+            match self.run_step(position, stage) {
                 Err(_) if self.has_lost_its_cause(position) => {
                     self.steps[position].warning =
                         Some("the command has failed, since the undo has removed what it needs");
@@ -127,6 +174,33 @@ impl Undo {
                 Ok(()) => {}
             }
         }
+    }
+
+    fn run_step(&mut self, position: usize, stage: UndoStage) -> Result<(), HostCallError> {
+        let (source, began) = (self.steps[position].source, Instant::now());
+        let granted = match source {
+            LogPosition::Action(index) => {
+                self.grants.get(&index).and_then(|grant| grant.limits.deadline)
+            }
+            LogPosition::Object(_) => None,
+        };
+        let time = self.used_time.left(&self.log, source, granted).map_err(HostCallError::Other)?;
+        self.begin_step(position);
+        self.context.set_deadline(began + time);
+
+        let result = match source {
+            LogPosition::Object(index) => self.restore(index, stage),
+            LogPosition::Action(index) => self.run_action(index),
+        };
+        self.context.end_change();
+
+        self.used_time.add(&self.log, source, began.elapsed());
+        result.map_err(|error| {
+            self.used_time
+                .left(&self.log, source, granted)
+                .err()
+                .map_or(error, HostCallError::Other)
+        })
     }
 
     fn restores_parameter(&self, position: usize) -> bool {
@@ -147,12 +221,13 @@ impl Undo {
     }
 
     /// Such a unit may have been started by its socket, or by hand.
-    fn stop_units_that_lose_their_file(&mut self) {
+    fn stop_units_that_lose_their_file(&mut self, selected: &BTreeSet<usize>) {
         let mut units = Vec::new();
         for (position, step) in
             self.steps.iter().enumerate().filter(|(_, step)| step.effect == StepEffect::Delete)
         {
-            if let LogPosition::Object(index) = step.source
+            if selected.contains(&position)
+                && let LogPosition::Object(index) = step.source
                 && let ObjectName::Path(TextOrBytes(path)) = &self.log.objects[index].name
             {
                 units.extend(
@@ -178,6 +253,8 @@ impl Undo {
     fn begin_step(&mut self, position: usize) {
         let step = &self.steps[position];
         self.context.set_undo_resource(&step.resource, step.secret_limit.clone());
+        self.context.foreign_module =
+            self.log.foreign.get(&step.resource).map(|foreign| foreign.module.clone());
         self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
     }
 
@@ -192,7 +269,20 @@ impl Undo {
             }
             before => before.extent(),
         };
-        if !context.record_object(object.name.clone(), extent)? {
+        // The content is the one that the run has written. A foreign module must not keep it by making it large, or by filling the disk.
+        let is_urgent =
+            matches!(self.cause, UndoCause::Failure | UndoCause::LockOut) && object.after.is_some();
+        let lacks_room = is_urgent && !crate::reserve::has_room(&self.log.directory);
+        let extent = if lacks_room
+            && extent == Extent::Whole
+            && matches!(object.name, ObjectName::Path(_))
+        {
+            Extent::Digest
+        } else {
+            extent
+        };
+        let may_lack_copy = context.foreign_module.is_some() && object.after.is_some();
+        if !context.record_object(object.name.clone(), extent)? && !may_lack_copy {
             return Err(HostCallError::TooLarge(
                 "there is no room for a copy of its present content".to_owned(),
             ));
@@ -287,9 +377,9 @@ impl Undo {
     }
 
     /// Restores all packages of a manager in one transaction, since they may need each other.
-    fn restore_packages(&mut self) {
+    fn restore_packages(&mut self, selected: &BTreeSet<usize>) {
         let mut transactions = BTreeMap::<(u8, PackageManager), Vec<(usize, PackageChange)>>::new();
-        for position in self.step_indices(UndoStage::Packages) {
+        for position in self.step_indices(UndoStage::Packages, selected) {
             let LogPosition::Object(index) = self.steps[position].source else { continue };
             let ChangedObject { name, before, .. } = &self.log.objects[index];
             let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name
@@ -395,12 +485,21 @@ impl Undo {
             }
             None => ProcessIsolation::Free,
         };
+        let writes = command.confined.as_ref().and_then(|confined| confined.writes.as_deref());
+        let _reserves = self.context.hold_reserves(writes.unwrap_or_default())?;
         let node = self.context.node();
+        let own_limit = command.spec.timeout;
+        let timeout = if command.module.is_builtin {
+            own_limit
+        } else {
+            own_limit.min(self.context.remaining())
+        };
         let ran =
             own_spec(node.root(), &[], STEP_TIMEOUT, ProcessIsolation::Free).and_then(|own| {
                 node.runner().run(&ProcessSpec {
                     root: own.root,
                     isolation,
+                    timeout,
                     ..*command.spec.clone()
                 })
             });

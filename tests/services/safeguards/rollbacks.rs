@@ -43,7 +43,7 @@ fn leaver_stays_out_if_the_run_fails() {
         &hosts,
         "apply --on web1 --undo-on-failure --allow-removals",
         1,
-        "would give back the access",
+        "would give revoked access back",
     );
     assert!(!logs_in(&hosts, "bob"));
     assert_prints(&hosts, "undo --on web1", 3, "its earlier keys log in again");
@@ -57,6 +57,25 @@ fn leaver_stays_out_if_the_run_fails() {
         "the login works again",
     );
     assert!(!logs_in(&hosts, "bob"));
+}
+
+#[test]
+fn successor_of_leaver_stays_in_if_the_run_fails() {
+    let hosts = Hosts::with(&["web1"], Setup::boot);
+    let person =
+        |name| format!(r#"people = {{ {name} = {{ keys = [file("key.pub")], sudo = true }} }}"#);
+    hosts.write("site.hcl", format!("role \"users\" {{ {} }}", person("bob")));
+    assert_prints(&hosts, "apply --on web1", 0, "created");
+
+    let users = format!("role \"users\" {{\n{}\nleavers = [\"bob\"]\n}}\n", person("ann"));
+    let other = resource("file", "other", r#"path = "/srv/other"; content = """#);
+    let failing = resource("exec", "a", r#"shell = "false"; always = true"#);
+    hosts.write("site.hcl", users + &other + &failing);
+    assert_prints(&hosts, "apply --on web1 --undo-on-failure --allow-removals", 1, "rolled back");
+
+    assert!(logs_in(&hosts, "ann") && !logs_in(&hosts, "bob"));
+    hosts.machines[0].1.shell("runuser -u ann -- sudo -n true");
+    assert!(!hosts.machines[0].1.has("/srv/other"));
 }
 
 #[test]

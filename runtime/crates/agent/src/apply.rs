@@ -16,7 +16,7 @@ use runtime_model::confirm::ConfirmMode;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
 use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
-use runtime_node::{NodeError, NodeRequest, UndoRequest};
+use runtime_node::{NodeError, NodeRequest, Revocation, UndoCause, UndoRequest};
 use runtime_state::journal::random_run_id;
 
 use crate::run::{AgentRun, AgentRunRequest, LOCK_RETRY_INTERVAL, LOCK_TIMEOUT};
@@ -26,6 +26,9 @@ use crate::state::{ManifestState, Revision, RunRecord, UnsettledRun};
 /// Number of requests to the source before a node counts as cut off.
 const SOURCE_TRIES: u64 = 3;
 
+/// A source can fake that a release has cut the node off. So that it can only delay, the node tries again after this time.
+const CUT_OFF_HOLD_SECONDS: i64 = 3_600;
+
 impl AgentRun<'_> {
     pub(crate) fn apply_manifest(&mut self, index: usize) {
         // A killed run of a new revision may have revoked access, which a repair towards the older revision would restore.
@@ -33,10 +36,18 @@ impl AgentRun<'_> {
             self.state.manifests[index].current = None;
         }
 
+        let is_retry =
+            self.state.manifests[index].held_until.take_if(|end| *end <= unix_time()).is_some();
+        if is_retry {
+            self.state.manifests.iter_mut().for_each(|manifest| manifest.is_held = false);
+            self.is_retry = true;
+        }
         let manifest = &mut self.state.manifests[index];
         if self.args.again {
             (manifest.is_held, manifest.is_current_undone) = (false, false);
         }
+        // A release with the earlier content gives the access back on purpose.
+        manifest.is_repair_paused &= !manifest.keeps_to_wanted();
         let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
         // A failure from before a release says nothing about it.
         let had_failed = manifest.last_run.as_ref().is_some_and(|run| run.has_failed);
@@ -53,9 +64,7 @@ impl AgentRun<'_> {
             true
         } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
             for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
-                if !self.has_revoked_access(run) {
-                    self.undo(run.as_str());
-                }
+                self.undo(run.as_str());
             }
             // A repair would hide that the release does not last.
             let is_on_trial = !had_failed && self.state.is_soaking();
@@ -103,9 +112,10 @@ impl AgentRun<'_> {
         }
         // An object may move between the manifests of a release, so their runs are kept together.
         let of_other_manifests = self.state.unsettled.iter().flat_map(|unsettled| &unsettled.run);
+        // This run may give the login that replaces the one which another run has ended.
         let has_revoked = of_other_manifests
             .chain(&self.state.manifests[index].unfinished)
-            .any(|run| self.has_revoked_access(run));
+            .any(|run| self.revoked_access(run) == Some(Revocation::Login));
         let may_undo = !has_revoked && !self.settings.no_undo && self.policy.undo_limits().runs > 0;
         let is_first = self.state.manifests[index].current.is_none();
         let undo_on_failure =
@@ -114,6 +124,7 @@ impl AgentRun<'_> {
             Revision::Bundle { allow_older, allow_removals, .. } => (*allow_older, *allow_removals),
             Revision::Commit { .. } => (false, false),
         };
+        let is_retry = self.is_retry;
         // If this run is killed, a later one can roll its run back.
         let run = random_run_id();
         self.state.manifests[index].unfinished.push(run.clone());
@@ -124,6 +135,7 @@ impl AgentRun<'_> {
             (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
             request.allow_older |= allow_older;
             request.allow_removals |= allow_removals;
+            request.again |= is_retry;
         });
         if report.is_none() && self.has_revoked_access(&run) {
             self.state.manifests[index].current = None;
@@ -151,8 +163,14 @@ impl AgentRun<'_> {
                 is_undone |= self.undo(run.as_str());
             }
         }
+        // A repair towards the earlier revision would restore the access that the rollback has left revoked.
+        let stays_revoked =
+            is_abandoned && unfinished.iter().chain([&run]).any(|run| self.has_revoked_access(run));
         let manifest = &mut self.state.manifests[index];
+        let was_repair_paused = manifest.is_repair_paused;
+        manifest.is_repair_paused = is_abandoned && (stays_revoked || was_repair_paused);
         manifest.is_held = is_undone;
+        manifest.held_until = is_cut_off.then(|| unix_time() + CUT_OFF_HOLD_SECONDS);
         if !is_abandoned {
             let earlier = manifest.current.replace(wanted.clone());
             (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
@@ -166,8 +184,13 @@ impl AgentRun<'_> {
                 manifest,
                 earlier,
                 run,
+                was_repair_paused,
             }));
         } else {
+            // The other manifests of the release may have given the login that replaces the one which this run has ended.
+            if self.revoked_access(&run) == Some(Revocation::Login) {
+                self.state.unsettled.clear();
+            }
             self.abandon_release(is_undone);
         }
         is_abandoned
@@ -177,12 +200,15 @@ impl AgentRun<'_> {
     /// those that have it. A release that has changed something is not tried again.
     fn abandon_release(&mut self, mut has_changed: bool) {
         self.is_wanted_confirmed = false;
-        while let Some(UnsettledRun { manifest, earlier, run }) = self.state.unsettled.pop() {
+        while let Some(UnsettledRun { manifest, earlier, run, was_repair_paused }) =
+            self.state.unsettled.pop()
+        {
             let Some(index) = self.state.manifests.iter().position(|known| known.name == manifest)
             else {
                 continue;
             };
-            if run.as_ref().is_some_and(|run| self.has_revoked_access(run)) {
+            let revoked = run.as_ref().and_then(|run| self.revoked_access(run));
+            if revoked == Some(Revocation::Login) {
                 self.log.not_converged(format!("`{manifest}` keeps the new release, because a rollback would give back revoked access"));
                 continue;
             }
@@ -193,6 +219,7 @@ impl AgentRun<'_> {
                 ));
             }
             let manifest = &mut self.state.manifests[index];
+            manifest.is_repair_paused = revoked.is_some() || was_repair_paused;
             (manifest.current, manifest.has_tried_other) = (earlier.clone(), true);
             earlier.iter().for_each(|revision| self.repair(index, revision));
         }
@@ -254,6 +281,9 @@ impl AgentRun<'_> {
     fn is_worth_keeping(&mut self, index: usize) -> bool {
         let manifest = &self.state.manifests[index];
         let Some(current) = manifest.current.clone() else { return false };
+        if manifest.is_repair_paused {
+            return true;
+        }
         // Applying another revision lifts the hold of an undo by hand, so it is noted first.
         let plan = self.request_for(&current).and_then(|request| {
             self.apply(&NodeRequest { mode: RunMode::Noop, allow_older: true, ..request })
@@ -282,15 +312,21 @@ impl AgentRun<'_> {
         !has_failed(self)
     }
 
-    /// Also returns true if the log of the run cannot be read.
+    /// Assumes the worst if the log of the run cannot be read.
+    fn revoked_access(&self, run: &RunId) -> Option<Revocation> {
+        runtime_node::revoked_access(&self.request, run).unwrap_or(Some(Revocation::Login))
+    }
+
     fn has_revoked_access(&self, run: &RunId) -> bool {
-        !runtime_node::revoked_access(&self.request, run).is_ok_and(|objects| objects.is_empty())
+        self.revoked_access(run).is_some()
     }
 
     /// Rolls a run back. Returns false if it has changed nothing.
+    ///
+    /// Revoked access stays revoked even if the node seems cut off, because its source can fake that by not answering.
     fn undo(&mut self, run: &str) -> bool {
         self.state.runs.retain(|recorded| recorded.run.as_str() != run);
-        match self.undo_with_report(run) {
+        match self.undo_with_report(run, UndoCause::Failure) {
             Err(NodeError::NoLog { .. }) => return false,
             Err(error) => self.log.error(&error.into()),
             Ok(report) => {
@@ -302,10 +338,14 @@ impl AgentRun<'_> {
         true
     }
 
-    pub(crate) fn undo_with_report(&self, run: &str) -> Result<Report, NodeError> {
+    pub(crate) fn undo_with_report(
+        &self,
+        run: &str,
+        cause: UndoCause,
+    ) -> Result<Report, NodeError> {
         let (_, report) = runtime_node::undo_run(
             &self.request,
-            &UndoRequest { run: Some(run.to_owned()), packages: false, is_automatic: true },
+            &UndoRequest { run: Some(run.to_owned()), packages: false, cause },
         )?;
         self.show(&report);
         Ok(report)
@@ -325,6 +365,9 @@ impl AgentRun<'_> {
     fn repair(&mut self, index: usize, current: &Revision) {
         // The run of another revision lifts the hold of an undo, and may have had a higher `serial`.
         let manifest = &mut self.state.manifests[index];
+        if manifest.is_repair_paused {
+            return;
+        }
         let has_tried_other = manifest.has_tried_other;
         manifest.is_current_undone &= has_tried_other;
         if manifest.is_current_undone {

@@ -59,6 +59,8 @@ pub(crate) struct AgentRun<'a> {
     pub(crate) log: AgentRunLog<'a>,
     /// True if the source has named the wanted revisions in this run.
     pub(crate) is_wanted_confirmed: bool,
+    /// True if the hold of a release has ended in this run.
+    pub(crate) is_retry: bool,
     /// True if the source has answered before the next change.
     pub(crate) had_source: bool,
     /// The gate of the node's fleet, if it lets the node pass.
@@ -157,6 +159,7 @@ pub fn run(
                 request,
                 log,
                 is_wanted_confirmed: false,
+                is_retry: false,
                 had_source: false,
                 gate: None,
                 had_revision,

@@ -66,6 +66,9 @@ pub(crate) struct UnsettledRun {
     pub(crate) earlier: Option<Revision>,
     /// `None` if it has changed nothing.
     pub(crate) run: Option<RunId>,
+    /// True if no repair towards `earlier` was allowed before the release.
+    #[serde(default)]
+    pub(crate) was_repair_paused: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -110,6 +113,9 @@ pub(crate) struct ManifestState {
     pub(crate) wanted: Revision,
     /// True if `wanted` has failed here and was rolled back, so that no run tries it again.
     pub(crate) is_held: bool,
+    /// End of the hold, in seconds since 1970. Only the hold of a release that seemed to cut the node off has one.
+    #[serde(default)]
+    pub(crate) held_until: Option<i64>,
     /// The revision towards which the node repairs drift.
     pub(crate) current: Option<Revision>,
     /// True if somebody has rolled `current` back, so that no run applies it again.
@@ -122,6 +128,9 @@ pub(crate) struct ManifestState {
     /// True if another revision has run since the last run of `current`.
     #[serde(default)]
     pub(crate) has_tried_other: bool,
+    /// True if a failed revision has revoked access, which a repair towards `current` would give back.
+    #[serde(default)]
+    pub(crate) is_repair_paused: bool,
     /// Runs of a new revision whose agents were killed, the newest last.
     pub(crate) unfinished: Vec<RunId>,
     pub(crate) last_run: Option<RunRecord>,
@@ -135,11 +144,13 @@ impl ManifestState {
             name,
             wanted,
             is_held: false,
+            held_until: None,
             current: None,
             is_current_undone: false,
             is_assigned: true,
             is_leaving: false,
             has_tried_other: false,
+            is_repair_paused: false,
             unfinished: Vec::new(),
             last_run: None,
             failure: None,

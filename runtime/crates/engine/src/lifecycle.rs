@@ -75,10 +75,11 @@ impl Attempt {
     /// instance was dropped after a shared action.
     pub async fn resume(
         module: &Module,
-        host: HostContext,
+        mut host: HostContext,
         limits: AttemptLimits,
         started: Instant,
     ) -> Result<Self, GuestCallError> {
+        host.time_limit = limits.deadline;
         let mut store = new_store(module.wasmtime(), host, limits.memory_bytes);
         clock::set_deadline(&mut store, started + limits.deadline);
         match limit_waiting(started + limits.deadline, module.instantiate(&mut store)).await {
@@ -482,6 +483,7 @@ impl Attempt {
         function: &'static str,
         answer: wasmtime::Result<Result<R, wit::LifecycleError>>,
     ) -> Result<R, AttemptError> {
+        self.host().release_reserves();
         match answer {
             Ok(Ok(answer)) if let Err(message) = answer.check_keys() => {
                 Err(self.contract_violation(function, message).into())

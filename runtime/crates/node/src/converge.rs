@@ -24,7 +24,7 @@ use runtime_model::secret::SecretValue;
 use runtime_model::selection::{Exclusion, selectors};
 use runtime_state::journal::ResourceRecord;
 use runtime_state::journal::{Journal, JournalHandle, OpenObligation};
-use runtime_state::undo_logs::{LogHeader, UndoLogs};
+use runtime_state::undo_logs::{LogHeader, UndoCause, UndoLogs};
 use runtime_state::{
     Admission, FingerprintKey, Receipt, RunEnding, RunKind, StateOrigin, StateView, Store,
 };
@@ -384,16 +384,7 @@ impl<'r> Convergence<'r> {
         id: &RunId,
         report: &mut Report,
     ) -> Result<Option<RunEnding>, NodeError> {
-        let revoked = undo::revoked_access(self.request, id)?;
-        let (reason, hint) = if !revoked.is_empty() {
-            (
-                format!(
-                    "that would give back the access that it has revoked: {}",
-                    revoked.join(", ")
-                ),
-                "correct the failure, and apply again. `runtime undo` rolls the run back, and restores that access",
-            )
-        } else if known_health::explains_all_failures(
+        let (reason, hint) = if known_health::explains_all_failures(
             &self.already_unhealthy,
             &session.context,
             &self.admitted.catalog,
@@ -409,7 +400,7 @@ impl<'r> Convergence<'r> {
             let own = undo::UndoRequest {
                 run: Some(id.to_string()),
                 packages: false,
-                is_automatic: true,
+                cause: UndoCause::Failure,
             };
             let (_, undo) = undo::undo_in_session(session, &own, true)?;
             let Some(resource) = self.refresh_broken_by(&undo, report) else {
@@ -420,7 +411,7 @@ impl<'r> Convergence<'r> {
             let redo = undo::UndoRequest {
                 run: undo.run.map(|run| run.to_string()),
                 packages: true,
-                is_automatic: true,
+                cause: UndoCause::Release,
             };
             let (_, redo) = undo::undo_in_session(session, &redo, true)?;
             report.notes.push(undo_note("the rollback is itself rolled back", &redo));
@@ -476,6 +467,10 @@ impl<'r> Convergence<'r> {
             of_undo.is_some_and(|reported| reported.outcome == Outcome::Failed)
                 && of_run.is_some_and(has_worked)
         };
+        // A foreign module could let its own undo fail on purpose, or that of a service.
+        if undo.resources.iter().any(|reported| self.admitted.is_foreign(&reported.id.type_name)) {
+            return None;
+        }
         self.admitted.catalog.resources.iter().find(is_broken).map(|resource| &resource.id)
     }
 

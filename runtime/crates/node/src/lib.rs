@@ -41,6 +41,7 @@ use std::sync::Arc;
 
 pub use error::NodeError;
 use host_drivers::facts::Facts;
+pub use host_functions::undo::{Revocation, UndoCause};
 pub use queries::discover::discover;
 pub use queries::on_record::{
     DisownRequest, DisownSummary, RunHistory, RunOnRecord, StateRequest, disown, history, show,

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use host_functions::undo::Log;
+pub use host_functions::undo::UndoCause;
 use private_directory::DirectoryError;
 use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::undo_limits::UndoLimits;
@@ -61,6 +62,14 @@ pub struct UndoHeader {
     pub packages: bool,
     /// True if the release is held back afterwards. The undo of an undo lifts the hold.
     pub holds: bool,
+    /// A later run completes a killed undo for the same cause.
+    #[serde(default, skip_serializing_if = "is_by_operator")]
+    pub cause: UndoCause,
+}
+
+/// Version 0.3.0 cannot read a header with a cause.
+fn is_by_operator(cause: &UndoCause) -> bool {
+    *cause == UndoCause::Operator
 }
 
 /// A log in the state.
@@ -69,7 +78,7 @@ pub struct StoredLog {
     pub directory: PathBuf,
     pub header: LogHeader,
     /// `None` for an apply, and for an undo that was interrupted. False if a step of the undo
-    /// failed.
+    /// failed, or if it has left access revoked.
     pub has_succeeded: Option<bool>,
 }
 

@@ -51,8 +51,11 @@ pub(super) fn run(
             .map(|report| CommandResult { exit: Exit::Done, ..answer(&report) });
         return Ok(undone.unwrap_or_else(|| CommandResult::data(String::new(), json!({}))));
     }
-    let mut undo =
-        UndoRequest { run: args.run.clone(), packages: args.packages, is_automatic: false };
+    let mut undo = UndoRequest {
+        run: args.run.clone(),
+        packages: args.packages,
+        cause: runtime_node::UndoCause::Operator,
+    };
     if !args.noop && !args.yes && question::can_ask(environment, output) {
         let (run, plan) =
             runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &undo)?;

@@ -67,6 +67,15 @@ impl AdmittedBundle {
 /// Providers by resource type and name.
 pub type AdmittedProviders = BTreeMap<TypeName, BTreeMap<ProviderName, AdmittedProvider>>;
 
+impl AdmittedBundle {
+    /// Returns true if the module of this type, or one of its providers, is not built in.
+    pub(crate) fn is_foreign(&self, type_name: &TypeName) -> bool {
+        let mut providers = self.providers.get(type_name).into_iter().flat_map(BTreeMap::values);
+        self.modules.get(type_name).is_some_and(|module| !module.grant.builtin)
+            || providers.any(|provider| !provider.grant.builtin)
+    }
+}
+
 /// A provider that may run on this node.
 #[derive(Clone)]
 pub struct AdmittedProvider {

@@ -18,7 +18,8 @@ use runtime_model::ids::RunId;
 use runtime_model::report::{Note, Report, Severity};
 use runtime_state::StoreError;
 use runtime_state::undo_logs::{
-    EXPIRED_FILE, PENDING_FILE, PendingConfirmation, UndoLogs, failed, read_json, write_json,
+    EXPIRED_FILE, PENDING_FILE, PendingConfirmation, UndoCause, UndoLogs, failed, read_json,
+    write_json,
 };
 use rustix::fs::{AtFlags, CWD};
 
@@ -295,7 +296,7 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     let report = loop {
         match undo_run(
             request,
-            &UndoRequest { run: Some(run.to_string()), packages: false, is_automatic: true },
+            &UndoRequest { run: Some(run.to_string()), packages: false, cause: UndoCause::LockOut },
         ) {
             Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL_INTERVAL),
             // The run was killed before its first change.

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 
 use host_access::objects::Domain;
 use host_base::undo_log::LogSettings;
-use host_functions::undo::{Log, StepEffect, Undo, UndoStep};
+use host_functions::undo::{Log, Revocation, StepEffect, Undo, UndoCause, UndoStep};
 use runtime_model::author::RunAuthor;
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::BundleDigest;
@@ -46,8 +46,7 @@ pub struct UndoRequest {
     pub run: Option<String>,
     /// True to install the earlier version of upgraded and removed packages.
     pub packages: bool,
-    /// True if no person has asked for this undo.
-    pub is_automatic: bool,
+    pub cause: UndoCause,
 }
 
 /// Rolls a run back. With [`RunMode::Noop`], only plans that. Also returns the id of that run.
@@ -129,7 +128,11 @@ impl Work for Undoing<'_> {
         session.context.node.recorder().set_key(key.clone());
         let mut undo = self.selection.plan(session.state.view(), &session.context)?;
         // A killed undo has itself changed the objects. And nobody has had the time to edit what a run rolls back at once.
-        if self.selection.interrupted.is_none() && self.selection.newer.is_some() {
+        // After a lock-out, a module that hangs in this comparison would keep the operator out.
+        if self.selection.interrupted.is_none()
+            && self.selection.newer.is_some()
+            && self.selection.cause != UndoCause::LockOut
+        {
             undo.keep_drifted_objects(|resource, declared| {
                 drift::has_drifted(session, &resource.parse().ok()?, declared)
             });
@@ -156,8 +159,12 @@ impl Work for Undoing<'_> {
         let (log_directory, header) = match selection.interrupted {
             Some(log) => (log.directory.clone(), log.header.clone()),
             None => {
-                let undo =
-                    Some(UndoHeader { of: target.clone(), packages: selection.packages, holds });
+                let undo = Some(UndoHeader {
+                    of: target.clone(),
+                    packages: selection.packages,
+                    holds,
+                    cause: selection.cause,
+                });
                 let created = directory
                     .create()
                     .map_err(failed("create a log in", &session.request.state_dir))?;
@@ -211,10 +218,18 @@ impl Work for Undoing<'_> {
             !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource))
         };
         let left = undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect();
+        // The operator may want the access back that this rollback has left revoked, so the run does not count as undone.
+        let keeps_access = selection.cause == UndoCause::Failure
+            && selection
+                .target
+                .read()
+                .is_ok_and(|log| Undo::revoked_access(&session.context.node, &log).is_some());
         store
             .record_inverse(&logged_run)
             .and_then(|()| store.apply_inverse(target, &left))
-            .and_then(|()| UndoLogs::end_undo(&log_directory, undo.has_restored_all()))
+            .and_then(|()| {
+                UndoLogs::end_undo(&log_directory, undo.has_restored_all() && !keeps_access)
+            })
             .map_err(unfinished)?;
         let report = selection.report(Some(id.clone()), &undo.steps, started.clone(), author);
         if !keeps_logs {
@@ -389,14 +404,14 @@ fn may_have_changed(resource: &ResourceReport) -> bool {
     resource.failure.as_ref().is_some_and(|failure| failure.effect != EffectClass::BeforeChange)
 }
 
-/// Returns the objects through which a run has revoked somebody's access, such as `user bob`. Empty without a log.
+/// Returns the strongest kind of access that a run has revoked, and that no undo has given back. `None` without a log.
 ///
 /// # Errors
 /// If the node or the log cannot be read.
-pub fn revoked_access(request: &NodeRequest, run: &RunId) -> Result<Vec<String>, NodeError> {
+pub fn revoked_access(request: &NodeRequest, run: &RunId) -> Result<Option<Revocation>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?.list();
     let Some(log) = logs.iter().find(|log| log.header.run == *run && !is_undone(&logs, log)) else {
-        return Ok(Vec::new());
+        return Ok(None);
     };
     Ok(Undo::revoked_access(&host_functions::Node::open(&request.root, &[])?.into(), &log.read()?))
 }
@@ -433,7 +448,7 @@ pub(crate) fn remaining_key_notes(
 struct Selection<'l> {
     target: &'l StoredLog,
     packages: bool,
-    is_automatic: bool,
+    cause: UndoCause,
     /// Log of a killed undo of that run.
     interrupted: Option<&'l StoredLog>,
     /// A later apply that has changed something, and is not undone.
@@ -485,7 +500,7 @@ impl<'l> Selection<'l> {
             later,
             newer: Some(newer),
             packages: what.packages || unfinished.is_some_and(|undo| undo.packages),
-            is_automatic: what.is_automatic,
+            cause: unfinished.map_or(what.cause, |undo| undo.cause),
             interrupted,
         })
     }
@@ -506,11 +521,9 @@ impl<'l> Selection<'l> {
             log,
             &TodaysPolicy(&context.policy),
             self.packages,
+            self.cause,
             interrupted.as_ref(),
         );
-        if self.is_automatic {
-            undo.keep_leavers_out();
-        }
         let holdings = view.holdings(None, None)?;
         // A part of a file belongs to another manifest only if that has changed the file, which the
         // undo sees by itself.

@@ -587,11 +587,12 @@ impl<'a> ResourceTurn<'a> {
         reason: &LifecycleContext,
     ) -> Result<bool, JournalError> {
         // The rollback must be armed before the change that may cut the connection.
-        if self.run.may_end_login(self.resolved)
-            && let Err(error) = self.run.confirmation.guard_login()
-        {
-            self.fail(self.check_refusal(error.to_string(), error.hint()));
-            return Ok(false);
+        if self.run.may_end_login(self.resolved) {
+            if let Err(error) = self.run.confirmation.guard_login() {
+                self.fail(self.check_refusal(error.to_string(), error.hint()));
+                return Ok(false);
+            }
+            attempt.host().record_login_resource();
         }
         let found = self.run.inspect_again(attempt, self.resolved, reason).await;
         self.started = attempt.started();
