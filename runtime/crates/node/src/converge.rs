@@ -652,7 +652,7 @@ impl<'r> Convergence<'r> {
         let mut interrupted = view.interrupted_creations(owner)?;
         removals::rename(&mut interrupted, &renamed);
 
-        let mut join = RowJoin::new(catalog);
+        let mut join = RowJoin::new(&self.admitted);
         // A deletion can add a module, which has not seen its records yet.
         join.add(migration::migrate_all(&mut recorded, &self.admitted), |row, why| {
             row.incompatibility = Some(why)

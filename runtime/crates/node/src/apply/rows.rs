@@ -3,12 +3,14 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use runtime_model::catalog::{Catalog, CatalogState};
+use runtime_model::catalog::{CatalogState, Edge};
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Outcome, ResourceReport};
 use runtime_state::journal::IntendedState;
 use runtime_state::journal::ResourceRecord;
+
+use crate::admission::AdmittedBundle;
 
 /// A row has the position of its resource in the catalog. A plan and an apply make the same rows.
 #[derive(Default)]
@@ -27,6 +29,8 @@ pub struct Row {
     pub recovery_time: Duration,
     /// Positions of the resources that must end first.
     pub prerequisites: Vec<usize>,
+    /// Those of `prerequisites` that need not succeed.
+    pub optional_prerequisites: BTreeSet<usize>,
     /// Units of the services that subscribe to the resource.
     pub subscribed_units: BTreeSet<String>,
     /// Paths that runs have created for earlier objects of the resource.
@@ -63,7 +67,8 @@ pub struct RowJoin<'c> {
 
 impl<'c> RowJoin<'c> {
     /// Makes the rows with their edges. Admission guarantees that edges name resources of the catalog.
-    pub fn new(catalog: &'c Catalog) -> Self {
+    pub fn new(admitted: &'c AdmittedBundle) -> Self {
+        let catalog = &admitted.catalog;
         let positions: HashMap<_, _> =
             catalog.resources.iter().map(|resource| &resource.id).zip(0..).collect();
         let mut rows = Vec::from_iter(catalog.resources.iter().map(|_| Row::default()));
@@ -77,6 +82,24 @@ impl<'c> RowJoin<'c> {
                     .extend(crate::units::refreshed_unit(subscriber).map(Key::to_string));
             }
         }
+        // A foreign module may put its resource before any other. If its failure blocked those, it could stop a revocation.
+        let is_imposed = |edge: &&Edge| {
+            edge.reason.is_derived()
+                && admitted.is_foreign(&edge.prerequisite.type_name)
+                && edge.prerequisite.type_name != edge.dependent.type_name
+        };
+        let (imposed, declared): (Vec<_>, Vec<_>) = catalog.edges.iter().partition(is_imposed);
+        for edge in imposed {
+            rows[positions[&edge.dependent]]
+                .optional_prerequisites
+                .insert(positions[&edge.prerequisite]);
+        }
+        for edge in declared {
+            rows[positions[&edge.dependent]]
+                .optional_prerequisites
+                .remove(&positions[&edge.prerequisite]);
+        }
+
         Self { positions, rows }
     }
 

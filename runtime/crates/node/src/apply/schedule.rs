@@ -11,6 +11,8 @@ pub(super) struct Schedule {
     /// ended without starting.
     pending_prerequisites: Vec<Option<usize>>,
     dependents: Vec<Vec<usize>>,
+    /// For each resource, the prerequisites that need not succeed.
+    optional_prerequisites: Vec<BTreeSet<usize>>,
     ready: BTreeSet<usize>,
     ended_count: usize,
 }
@@ -35,6 +37,10 @@ impl Schedule {
         Self {
             pending_prerequisites: rows.iter().map(|row| Some(row.prerequisites.len())).collect(),
             dependents,
+            optional_prerequisites: rows
+                .iter()
+                .map(|row| row.optional_prerequisites.clone())
+                .collect(),
             ready: (0..rows.len()).filter(|index| rows[*index].prerequisites.is_empty()).collect(),
             ended_count: 0,
         }
@@ -79,12 +85,7 @@ impl Schedule {
         self.ended_count += 1;
         if outcome.meets_requirement() {
             for dependent in self.dependents[index].clone() {
-                if let Some(count) = &mut self.pending_prerequisites[dependent] {
-                    *count -= 1;
-                    if *count == 0 {
-                        self.ready.insert(dependent);
-                    }
-                }
+                self.count_prerequisite(dependent);
             }
             return Vec::new();
         }
@@ -101,11 +102,25 @@ impl Schedule {
         rest.into_iter().collect()
     }
 
+    /// Notes that one more prerequisite of `dependent` is out of its way.
+    fn count_prerequisite(&mut self, dependent: usize) {
+        if let Some(count) = &mut self.pending_prerequisites[dependent] {
+            *count -= 1;
+            if *count == 0 {
+                self.ready.insert(dependent);
+            }
+        }
+    }
+
     fn fail_dependents(&mut self, index: usize, outcome: Outcome) -> Vec<UnmetResource> {
         let mut unmet = Vec::new();
         let mut causes = vec![(index, outcome)];
         while let Some((cause, outcome)) = causes.pop() {
             for dependent in self.dependents[cause].clone() {
+                if self.optional_prerequisites[dependent].contains(&cause) {
+                    self.count_prerequisite(dependent);
+                    continue;
+                }
                 if self.pending_prerequisites[dependent].take().is_none() {
                     continue;
                 }
@@ -123,6 +138,17 @@ impl Schedule {
 mod tests {
     use super::*;
     use crate::apply::Row;
+
+    #[test]
+    fn failed_optional_prerequisite_only_orders() {
+        let mut rows = rows(&["a", "b"], &[("a", "b")]);
+        rows[1].optional_prerequisites.insert(0);
+        let mut schedule = Schedule::new(&rows);
+
+        assert_eq!([schedule.next(|_| true), schedule.next(|_| true)], [Some(0), None]);
+        assert_eq!(schedule.end(0, Outcome::Failed), []);
+        assert_eq!(schedule.next(|_| true), Some(1));
+    }
 
     fn rows(names: &[&str], edges: &[(&str, &str)]) -> Vec<Row> {
         let position = |name| names.iter().position(|other| other == name).unwrap();
