@@ -3,6 +3,7 @@
 use host_functions::Node;
 use runtime_model::cache::CacheKey;
 use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::Claim;
 use runtime_model::description::Attribute;
 use runtime_model::ids::{ResourceId, SecretSlot};
 use runtime_model::report::Outcome;
@@ -74,7 +75,7 @@ impl RunClaims {
                             .extend((taken.claims == resource.claims).then_some(address));
                         Some(stored.attributes)
                     }
-                    _ => declared_attributes(resolved, fingerprints),
+                    _ => declared_attributes(resolved, &taken.claims, fingerprints),
                 };
             }
             all.taken.push(taken);
@@ -87,12 +88,19 @@ impl RunClaims {
 /// `PROVIDER.OPTION`. Replaces each sensitive value with a fingerprint.
 fn declared_attributes(
     resolved: &ResolvedResource,
+    claims: &[Claim],
     fingerprints: &SecretFingerprints,
 ) -> Option<CanonicalJson> {
-    let mut attributes = non_default_attributes(
-        resolved.desired.json(),
-        &resolved.module().description().attributes,
-    )?;
+    // Of an object that only its module knows, such as a container, a default may be as binding as any other value.
+    let is_of_host = |claim: &Claim| {
+        claim.domain == host_access::PATH || host_access::Domain::parse(&claim.domain).is_some()
+    };
+    let described = if claims.iter().any(is_of_host) {
+        &resolved.module().description().attributes[..]
+    } else {
+        &[]
+    };
+    let mut attributes = non_default_attributes(resolved.desired.json(), described)?;
     if let Some(provider) = &resolved.provider {
         let options =
             non_default_attributes(provider.to_recorded().options, provider.described_options())?;
