@@ -43,7 +43,16 @@ impl AgentRun<'_> {
     /// If another run has the lock. The next run goes on.
     pub(crate) fn roll_back(&mut self) -> Result<(), NodeError> {
         while let Some(position) = self.state.accepted.as_ref().and_then(|(_, release)| {
-            self.state.runs.iter().rposition(|run| release.has_rolled_back(run.release))
+            // A key that may assign only some manifests must not undo the runs of others.
+            let is_of_signer = |run: &ReleaseRun| {
+                run.manifest.parse().is_ok_and(|owner| {
+                    self.policy.assigning_signer(&release.signer, Some(&owner)).is_ok()
+                })
+            };
+            self.state
+                .runs
+                .iter()
+                .rposition(|run| release.has_rolled_back(run.release) && is_of_signer(run))
         }) {
             let ReleaseRun { manifest, release, content, run, .. } =
                 self.state.runs[position].clone();

@@ -148,6 +148,16 @@ impl AgentRun<'_> {
                         self.request.builtins,
                         &earlier,
                     )?;
+                } else if Bundle::open(&path)
+                    .and_then(|stored| stored.catalog())
+                    .is_ok_and(|catalog| catalog.owner != bundle.owner)
+                {
+                    // The node has this bundle from another release, whose key may assign other manifests.
+                    let message = format!(
+                        "the bundle of `{}` is not the one that its release describes",
+                        bundle.owner
+                    );
+                    return Err(DistributionError::refused(message).into());
                 }
             }
         }

@@ -220,7 +220,11 @@ impl Registry {
         next.history.push((next.release(), description));
         if let Some((blob, last)) = &last {
             next.history.extend(last.history.iter().take(MAX_HISTORY).cloned());
-            (next.rolled_back, next.keys) = (last.rolled_back.clone(), last.keys.clone());
+            // Another key may assign fewer manifests. Its rollback must not get the power of ours.
+            if options.is_for_fleet || last.signer == options.key.public_key() {
+                next.rolled_back.clone_from(&last.rolled_back);
+            }
+            next.keys.clone_from(&last.keys);
             next.trusted.clone_from(&last.trusted);
             next.previous = if last.rollout.is_none() { Some(*blob) } else { last.previous };
         }
@@ -250,7 +254,11 @@ impl Registry {
         options: &PushOptions<'_>,
     ) -> Result<Assignment, DistributionError> {
         self.require_writable()?;
-        self.publish(self.last_release(options)?, options)
+        let mut last = self.last_release(options)?;
+        if !options.is_for_fleet && last.signer != options.key.public_key() {
+            last.rolled_back.clear();
+        }
+        self.publish(last, options)
     }
 
     /// Returns the newest assignment, if it still has this release.
