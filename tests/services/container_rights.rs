@@ -35,8 +35,18 @@ fn suggested_policy_binds_the_manifest(node: &ServiceTestMachine, engine: &str) 
         &format!("engine = \"{engine}\"{}", block.split("zero_downtime").next().unwrap()),
     )
     .replace(":ro", "");
+    for volume in ["/srv/shop:/pages:ro", "pages:/pages"] {
+        suggest_policy(node, &site.replace("/srv/shop:/pages", volume));
+        assert_contains(
+            &node.run(&["policy", "check", POLICY]),
+            "reach: contained; its containers can send data to any server",
+        );
+    }
     let policy = suggest_policy(node, &site);
-    assert_contains(&node.run(&["policy", "check", POLICY]), "reach: contained");
+    assert_contains(
+        &node.run(&["policy", "check", POLICY]),
+        "reach: root, because a container can leave a set-user-ID program",
+    );
     let _ = node.converges(&site);
     let upgrade = site.replace("shop:1", "shop:2");
     node.machine.shell(&format!(

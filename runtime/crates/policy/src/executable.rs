@@ -109,6 +109,16 @@ pub(super) fn write_run_conflict(
     first_conflict(&writes, &programs, &deny).map(|conflict| conflict.describe())
 }
 
+/// Returns a file that a module with `grant` may write, and that a health check or a program of any rule may run.
+pub(super) fn file_run_by_others(policy: &Policy, grant: &Grant) -> Option<NamePattern> {
+    let of_checks = policy.health.iter().flatten().flat_map(|command| command.files());
+    let programs: Vec<NamePattern> =
+        policy.modules.iter().flat_map(program_patterns).chain(of_checks).collect();
+    let writes: Vec<&PathPattern> = grant.files.write.iter().collect();
+    let deny: Vec<&PathPattern> = grant.files.deny.iter().collect();
+    first_conflict(&writes, &programs, &deny).map(|conflict| conflict.program.clone())
+}
+
 fn write_patterns(rule: &ModuleRule) -> impl Iterator<Item = &PathPattern> {
     rule.files.write.iter().flatten()
 }

@@ -85,7 +85,7 @@ impl Policy {
         }
         let grant = self.grant(&identity).ok().map(|(grant, _)| grant);
         sentences.extend(grant.as_ref().and_then(|grant| crate::old_rules::advice(name, grant)));
-        let reach = grant.as_ref().map(Reach::of);
+        let reach = grant.as_ref().map(|grant| Reach::in_policy(self, grant));
         if signer.is_some() && reach.as_ref().is_some_and(|reach| !reach.is_contained()) {
             sentences.push("warning: each later version from this signer has the same reach; `digest` allows only one version".to_owned());
         }
