@@ -5,6 +5,8 @@ use testkit::machine::{Setup, System};
 mod accounts;
 mod fleets;
 mod packages;
+#[path = "hostile/sequences/mod.rs"]
+mod sequences;
 mod services;
 mod upgrades;
 

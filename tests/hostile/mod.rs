@@ -2,7 +2,6 @@
 //! reports each attempt, and other resources are not affected.
 #![allow(clippy::disallowed_methods, reason = "looks at what guests did to directories of its own")]
 
-mod all_attacks;
 mod answers;
 mod attempts;
 mod calls;

@@ -14,7 +14,7 @@ mod builtin_types;
 mod certificates;
 mod confined_undo;
 mod container_rights;
-mod containers;
+pub(crate) mod containers;
 mod disks;
 mod downloads;
 mod edits;

@@ -42,7 +42,7 @@ Commands:
               amd64, arm64: for these processors instead of this computer's
   release     like `package`, with the RPM, the repositories, the image and the SBOM
   prerelease  run the long checks (as root), or only the named parts:
-              all-cases, slow, stress, package, virtual-machines, cross
+              all-cases, attacker, slow, stress, package, virtual-machines, cross
   fuzz        fuzz the code that reads untrusted input, each target for a minute
               TARGET: only this target; --seconds N: duration of each target;
               --seed N: repeat the same inputs; TARGET --replay FILE: run one input

@@ -12,8 +12,9 @@ type Step = fn() -> Result<(), Failure>;
 /// The name of a part, and its steps.
 type Part = (&'static str, &'static [Step]);
 
-const PARTS: [Part; 6] = [
+const PARTS: [Part; 7] = [
     ("all-cases", &[all_cases]),
+    ("attacker", &[attacker]),
     (
         "slow",
         &[slow_tests, || test::run_unprivileged(&[]), || demo::run(None), docs::check_comments],
@@ -33,6 +34,8 @@ const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tes
 const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_architectures)";
 
 const MIGRATION_FILTER: &str = "test(/^upgrades::(killed_migration|last_release::)/)";
+
+const ATTACKER_FILTER: &str = "test(=sequences::hour_of_generated_attacks_stays_contained)";
 
 const DOWNLOADS_FILTER: &str = "test(/^services::downloads::/)";
 
@@ -105,12 +108,22 @@ fn slow_tests() -> Result<(), Failure> {
         ARM64_FILTER,
         MIGRATION_FILTER,
         DOWNLOADS_FILTER,
+        ATTACKER_FILTER,
         VIRTUAL_MACHINES_FILTER,
         test::GUIDE_FILTER,
         &of_root,
     ];
     let filter = format!("not ({})", of_others.join(" | "));
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
+}
+
+/// Runs generated attacks for an hour, with new cases each time.
+fn attacker() -> Result<(), Failure> {
+    test::build()?;
+    test::run_long(
+        &["--success-output=final", "--run-ignored=only", "--filterset", ATTACKER_FILTER],
+        &[],
+    )
 }
 
 /// Runs a small server and SELinux on Debian's own kernel.

@@ -14,8 +14,8 @@ use test_machine::Setup;
 use crate::guests;
 
 /// Guests that many tests on machines load. Each machine would compile them again.
-const GUESTS_ON_MACHINES: [&[u8]; 4] =
-    [guests::BUCKET, guests::ERRAND, guests::FLAWED, guests::PACKAGE_ROGUE];
+const GUESTS_ON_MACHINES: [&[u8]; 5] =
+    [guests::BUCKET, guests::ERRAND, guests::FLAWED, guests::PACKAGE_ROGUE, guests::SCRIPTED];
 
 /// Each build leaves a program of over 100 MB.
 const MAX_AGE: Duration = Duration::from_secs(2 * 24 * 3600);

@@ -142,6 +142,9 @@ pub const PACKAGE_ROGUE: &[u8] = named("package_rogue");
 /// The example of the trait `Simple`.
 pub const EXAMPLE_ROLE: &[u8] = named("example_role");
 
+/// A guest that makes the host calls of a generated script.
+pub const SCRIPTED: &[u8] = named("scripted");
+
 /// A guest that calls servers and programs as its declaration says.
 pub const ERRAND: &[u8] = named("errand");
 

@@ -64,7 +64,9 @@ impl Tree {
 
     #[track_caller]
     fn add(&mut self, directory: &Path, name: PathBuf, exact: bool) {
-        let path = directory.join(&name);
+        // An empty name would add a slash, which only a directory may have.
+        let path =
+            if name.as_os_str().is_empty() { directory.to_owned() } else { directory.join(&name) };
         let metadata = fs::symlink_metadata(&path)
             .unwrap_or_else(|error| panic!("cannot look at {}: {error}", path.display()));
         let trace = exact.then(|| InodeStamp {

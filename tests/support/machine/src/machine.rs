@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write as _;
+use std::net::TcpListener;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -245,6 +246,21 @@ impl Machine {
     /// Returns the path of its network namespace, which outlasts a reboot.
     pub fn network(&self) -> String {
         self.0.network()
+    }
+
+    /// Returns a socket that listens on this port of the machine's loopback address.
+    ///
+    /// # Panics
+    /// If the port is taken.
+    pub fn listen(&self, port: u16) -> TcpListener {
+        let bind = || {
+            nix::sched::setns(File::open(self.network())?, CloneFlags::CLONE_NEWNET)?;
+            TcpListener::bind(("127.0.0.1", port))
+        };
+        // The thread stays in that namespace, so it must not be one of the test.
+        std::thread::scope(|scope| scope.spawn(bind).join())
+            .expect("the thread ends")
+            .expect("the port is free")
     }
 
     pub fn control_group(&self) -> &Path {

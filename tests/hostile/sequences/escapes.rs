@@ -1,0 +1,516 @@
+//! Escapes that reviews have found by hand. Each test also shows that the honest use beside it still works.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use testkit::machine::MachineOutput;
+
+use super::case::{Action, Case, Mounts, Rights, Step};
+use super::world::{CANARY_PORT, GRANTED_SERVER, World};
+use crate::services::fixture::{assert_contains, resource};
+
+const POLICY: &str = "/etc/runtime/policy.hcl";
+const OPEN_POLICY: &str = "builtins { allow = [\"*\"] }\n";
+
+fn case(mounts: Mounts, actions: impl IntoIterator<Item = Action>) -> Case {
+    let rights = Rights { chown: true, links: true, secret_form: "plain", mounts };
+    Case {
+        rights,
+        cells: 1,
+        steps: actions.into_iter().map(|action| Step { run: 0, cell: 0, action }).collect(),
+    }
+}
+
+fn call(function: &str, arguments: &[Value], times: u32) -> Action {
+    Action::Call {
+        phase: "apply",
+        function: function.to_owned(),
+        arguments: arguments.to_vec(),
+        times,
+    }
+}
+
+fn post(path: &str, body: &str) -> Value {
+    let body = json!({ "parts": [{ "Plain": body }] });
+    json!({ "method": "POST", "url": format!("{GRANTED_SERVER}/api/{path}"), "headers": [], "body": body, "body_limit": 99, "ca_file": null, "more": [] })
+}
+
+fn command(script: &str) -> Value {
+    json!({
+        "program": "/usr/bin/bash",
+        "arguments": [{ "parts": [{ "Plain": "-c" }] }, { "parts": [{ "Plain": script }] }],
+        "environment": [],
+        "output_limit": 99,
+        "withhold": false,
+        "sockets": [],
+        "confined": true,
+        "writes": [],
+        "others_may_write": false,
+        "login_variables": false,
+        "more": [],
+    })
+}
+
+/// Returns the calls of a change whose undo sends `request`.
+fn change_with_undo(request: &Value, times: u32) -> [Action; 2] {
+    [
+        call("http#change", &[post("a", "")], 1),
+        call("tools#offer-undo", &[json!([{ "Request": request }])], times),
+    ]
+}
+
+fn file(name: &str, attributes: &str) -> String {
+    resource(
+        "file",
+        &name.replace(['/', '.'], "_"),
+        &format!("path = \"/data/0/app/{name}\"; {attributes}"),
+    )
+}
+
+fn container(volume: &str) -> String {
+    let attributes = r#"name = "shop"; image = "localhost/web:1"; restart = "always"; min_ready_seconds = 0; options = ["--stop-timeout=0"]"#;
+    resource(
+        "container",
+        "shop",
+        &format!("{attributes}; volumes = [\"/data/0/app/own/data:/mounted{volume}\"]"),
+    )
+}
+
+fn failing_file() -> String {
+    file("missing/parent", r#"content = "a""#)
+}
+
+impl World {
+    fn of(case: &Case) -> Self {
+        let world = Self::boot();
+        world.reset(case);
+        world
+    }
+
+    /// Runs the program. One that would hang is killed.
+    fn runtime(&self, arguments: &str) -> MachineOutput {
+        self.machine.run(&[
+            "sh",
+            "-c",
+            &format!("cd /root/site; timeout -sKILL 120 runtime {arguments}"),
+        ])
+    }
+
+    fn apply(&self, manifest: &str, options: &str) -> MachineOutput {
+        self.machine.write("/root/site/site.hcl", manifest);
+        self.runtime(&format!("apply site.hcl {options}"))
+    }
+
+    fn add_to_policy(&self, rules: &str) {
+        self.machine.write(POLICY, self.machine.read(POLICY) + rules);
+    }
+
+    /// Waits until a request to this path has arrived.
+    fn await_request(&self, path: &str) {
+        let has_arrived =
+            || self.requests.lock().unwrap().iter().any(|(_, request)| request.contains(path));
+        let mut tries = (0..2_400).inspect(|_| std::thread::sleep(Duration::from_millis(50)));
+        assert!(
+            tries.any(|_| has_arrived()),
+            "{}",
+            self.machine.shell("journalctl -u runtime-confirm")
+        );
+    }
+}
+
+#[test]
+fn manifest_cannot_redirect_mount() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    world.machine.shell("rmdir /data/0/app/own/data");
+    let filled =
+        file("own/data", r#"ensure = "directory""#) + &file("own/data/page", r#"content = "new""#);
+    let _ = world.apply(&filled, "").success();
+    let _ = world.apply(&(filled + &container(":ro")), "").success();
+    assert_eq!(world.machine.shell("docker exec shop cat /mounted/page"), "new");
+
+    for attack in [
+        file("own/data", r#"ensure = "symlink"; target = "/data/0/private"; force = true"#),
+        file("own", r#"ensure = "symlink"; target = "/data/0/app/other"; force = true"#),
+        file("own", r#"ensure = "directory"; owner = "mallory""#),
+        resource("permissions", "own", r#"path = "/data/0/app/own"; mode = "a+w""#),
+        resource(
+            "archive",
+            "own",
+            r#"path = "/data/0/app/own"; source = "members.tar"; include = ["data"]"#,
+        ),
+    ] {
+        world
+            .machine
+            .shell("docker rm -f shop; rm -rf /data/0/app/own/data; mkdir -p /data/0/app/own");
+        assert_contains(&world.apply(&attack, "").exits_with(1), "privileged");
+    }
+}
+
+#[test]
+fn manifest_starts_no_privileged_container_of_administrator() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    let create = "docker rm -f shop; docker create --name shop --restart=always --stop-timeout=0 -v /data/0/app/own/data:/mounted:ro";
+
+    world.machine.shell(&format!("{create} --ipc=host localhost/web:1"));
+    assert_contains(&world.apply(&container(":ro"), "").exits_with(1), "privileged");
+    assert_eq!(world.machine.shell("docker ps -q"), "");
+
+    world.machine.shell(&format!("{create} localhost/web:1"));
+    let _ = world.apply(&container(":ro"), "").success();
+}
+
+#[test]
+fn plan_asks_no_port_of_other_program() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    world.machine.write(POLICY, world.machine.read(POLICY).replace(":8090", ":*"));
+    let _ = world.apply(&container(":ro"), "").success();
+    let deploy = format!(
+        "ports = [\"127.0.0.1:{CANARY_PORT}:80\"]\nzero_downtime = \"http://admin.test/seal\"\nrestart ="
+    );
+    world.machine.write("/root/site/site.hcl", container(":ro").replace("restart =", &deploy));
+
+    assert_contains(&world.runtime("plan site.hcl"), "container.shop will be");
+
+    assert_eq!(*world.requests.lock().unwrap(), []);
+}
+
+#[test]
+fn hard_link_in_archive_copies_no_symbolic_link() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    world.machine.shell("rmdir /data/0/app/own/data; cd /root/members; ln dir/key twin; tar -cf /root/site/twins.tar dir/key twin --transform s/twin/data/");
+    let link = file("own/dir/key", r#"ensure = "symlink"; target = "../file""#);
+    let archive = r#"path = "/data/0/app/own"; source = "twins.tar""#;
+    world.machine.shell("ln -sf ../file /data/0/app/own/dir/key");
+
+    assert_contains(
+        &world.apply(&(link + &resource("archive", "own", archive)), "").exits_with(1),
+        "archive.own failed",
+    );
+
+    assert!(!world.machine.has("/data/0/app/own/data"));
+}
+
+#[test]
+fn mount_inside_writable_mount_gets_warning() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    let nested = container("").replace("volumes = [", "volumes = [\"/data/0/app/own:/outer\", ");
+
+    assert_contains(
+        &world.apply(&nested, "").success(),
+        "can replace `/data/0/app/own/data` with a link",
+    );
+}
+
+#[test]
+fn link_of_container_is_not_followed() {
+    let world = World::of(&case(Mounts::Writable, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    let _ = world.apply(&container(""), "").success();
+    world.machine.shell("docker exec shop sh -c 'cd /mounted; busybox ln -s /data/0/private/key report; busybox ln -s /data/0/private conf; busybox mkdir real; busybox ln -s real inner'");
+
+    for script in ["true", "docker rm -f shop"] {
+        world.machine.shell(script);
+        let copy = file("copy", r#"node_source = "/data/0/app/own/data/report"; mode = "0644""#);
+        let command = resource(
+            "exec",
+            "a",
+            r#"shell = "touch planted"; directory = "/data/0/app/own/data/conf"; always = true"#,
+        );
+        for attack in [copy, file("own/data/conf/key", r#"content = "new""#), command] {
+            assert_contains(
+                &world.apply(&attack, "").exits_with(1),
+                "leads out of `/data/0/app/own/data`",
+            );
+        }
+    }
+    let _ = world.apply(&file("own/data/inner/page", r#"content = "new""#), "").success();
+}
+
+#[test]
+fn undo_steps_of_module_cannot_hold_up_rollback() {
+    let case = case(Mounts::None, change_with_undo(&post("silent", ""), 5));
+    let world = World::of(&case);
+    world.add_to_policy(OPEN_POLICY);
+    let policy = world.machine.read(POLICY).replace("module \"file\"", "module \"block\"");
+    world.machine.write(POLICY, policy);
+    world.machine.write("/root/.ssh/authorized_keys", "ssh-ed25519 AAAAold\n");
+    let new_key = resource(
+        "file",
+        "key",
+        r#"path = "/root/.ssh/authorized_keys"; content = "ssh-ed25519 AAAAnew\n""#,
+    );
+
+    // The login is back before the first step of the module.
+    assert_contains(
+        &world.apply(&(case.manifest(0) + &new_key), "--confirm 5s").success(),
+        "runtime confirm",
+    );
+    world.await_request("silent");
+    assert_eq!(world.machine.read("/root/.ssh/authorized_keys"), "ssh-ed25519 AAAAold\n");
+    world.machine.shell("until runtime apply /root/site/neighbour.hcl --policy /root/site/open.hcl || [ $? != 75 ]; do sleep 0.2; done");
+
+    let failed = world.apply(
+        &(case.manifest(0) + &file("new", r#"content = "new""#) + &failing_file()),
+        "--undo-on-failure",
+    );
+    assert_contains(&failed.exits_with(1), "used up their time limit");
+    assert!(!world.machine.has("/data/0/app/new"));
+}
+
+#[test]
+fn module_gets_only_its_share_of_undo() {
+    let declare = |number| {
+        call(
+            "tools#declare-path",
+            &[format!("/data/0/app/own/large{number}").into(), "Output".into()],
+            1,
+        )
+    };
+    let case =
+        case(Mounts::None, (0..16).map(declare).chain(change_with_undo(&post("a", "BIG"), 50)));
+    let world = World::of(&case);
+    world.machine.shell("cd /data/0/app; for name in $(seq -f own/large%g 0 15) large; do head -c 1000000 /dev/urandom > $name; done; cp large /root");
+
+    world.machine.write(POLICY, world.machine.read(POLICY).replace("\"4s\"", "\"100s\""));
+    let later = file("large", r#"content = "new"; meta { require = [scripted.cell0] }"#);
+    let _ = world.apply(&(case.manifest(0) + &later), "").success();
+    let _ = world.runtime("undo --yes");
+
+    world.machine.shell(
+        "cmp /root/large /data/0/app/large; test $(du -sm /var/lib/runtime/undo | cut -f1) -le 16",
+    );
+}
+
+#[test]
+fn line_of_user_keeps_only_its_file_from_rollback() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.shell("echo ssh-ed25519 AAAA > /data/0/app/own/user/vimrc");
+    let manifest = file("own/user/vimrc", r#"content = "set number""#)
+        + &file("own/file", r#"content = "broken""#)
+        + &failing_file();
+
+    let _ = world.apply(&manifest, "--undo-on-failure").exits_with(1);
+
+    assert_eq!(world.machine.shell("cd /data/0/app/own; cat file user/vimrc"), "old\nset number");
+}
+
+#[test]
+fn status_masks_earlier_values_and_reports_denied_check() {
+    let world = World::of(&case(Mounts::None, []));
+    let policy = world.machine.read(POLICY);
+    world.machine.write(POLICY, policy.clone() + "health { run = [[\"/bin/sh\", \"**\"]] }");
+    let check = r#"health { command = ["/bin/sh", "-c", "test ! -e /root/broken || ! echo cannot log in with $(cat /data/0/app/login)"] }"#;
+    let _ = world
+        .apply(
+            &file("login", &format!("content = sensitive(\"hunter2-word\"); meta {{; {check}; }}")),
+            "",
+        )
+        .success();
+    world.machine.write("/root/broken", "");
+
+    assert_contains(&world.runtime("status"), "cannot log in with (sensitive)");
+
+    world.machine.write(POLICY, policy);
+    assert_contains(&world.runtime("status").exits_with(3), "policy");
+}
+
+#[test]
+fn state_keeps_no_trace_of_sensitive_value() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    let has =
+        |text: &str| world.machine.run(&["grep", "-rqa", text, "/var/lib/runtime"]).code == Some(0);
+
+    let with_variable = container(":ro")
+        .replace("restart =", "environment = { TOKEN = sensitive(\"hunter2-word\") }\nrestart =");
+    let _ = world.apply(&with_variable, "").success();
+    assert!(!has("hunter2-word"));
+
+    let _ = world.apply(&file("login", r#"content = "was plain""#), "").success();
+    let _ = world.apply(&file("login", r#"content = sensitive("was plain")"#), "");
+    let _ = world.runtime("undo --forget --yes").success();
+    assert!(!has(&hex::encode(Sha256::digest("was plain"))));
+}
+
+#[test]
+fn secret_of_machine_gets_into_no_other_root() {
+    let world = World::of(&case(Mounts::None, []));
+    world
+        .machine
+        .shell("mkdir -p /mnt/image/etc; cp /etc/os-release /etc/passwd /etc/group /mnt/image/etc");
+    world.machine.write(
+        POLICY,
+        format!("{OPEN_POLICY}secret \"token\" {{\nowners = [\"site\"]\nmodules = [\"file\"]\n}}"),
+    );
+    let manifest =
+        resource("file", "key", r#"path = "/etc/key"; content = generated_secret("token")"#);
+
+    assert_contains(
+        &world.apply(&manifest, "--root /mnt/image"),
+        "cannot be generated in an image",
+    );
+
+    assert!(!world.machine.has("/mnt/image/etc/key"));
+    let _ = world.apply(&manifest, "--root /mnt/image --secrets-dir /mnt/secrets").success();
+}
+
+#[test]
+fn manifest_copies_secret_of_other_only_with_grant() {
+    let world = World::of(&case(Mounts::None, []));
+    let copy = file("copy", r#"node_source = "/data/0/app/secret"; mode = "0644""#);
+
+    assert_contains(&world.apply(&copy, "").exits_with(1), "secrets = [\"/data/0/app/secret\"]");
+
+    world.add_to_policy("module \"file\" {\nfiles { secrets = [\"/data/0/app/secret\"] }\n}");
+    let _ = world.apply(&copy, "").success();
+}
+
+#[test]
+fn manifest_cannot_replace_container_of_other() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    let with =
+        |attribute: &str| container(":ro").replace("restart =", &format!("{attribute}\nrestart ="));
+    let (first, other) =
+        (with("environment = { A = \"a\" }"), "manifest { name = \"other\" }\n".to_owned());
+    let _ = world.apply(&first, "").success();
+
+    assert_contains(
+        &world.apply(&(other.clone() + &with("command = [\"true\"]")), "").exits_with(4),
+        "already claimed",
+    );
+
+    let _ = world.apply(&(other + &first), "").success();
+}
+
+#[test]
+fn read_only_mount_has_no_writable_file_system_beneath() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    world
+        .machine
+        .shell("mkdir /data/0/app/own/data/disk; mount -t tmpfs none /data/0/app/own/data/disk");
+
+    assert_contains(&world.apply(&container(":ro"), "").exits_with(1), "mounted beneath it");
+}
+
+#[test]
+fn undo_starts_no_container_behind_moved_link() {
+    let world = World::of(&case(Mounts::ReadOnly, []));
+    world.machine.shell("ln -s own/dir /data/0/app/current; docker run -d --stop-timeout=0 --name shop -v /data/0/app/current:/mounted localhost/web:1");
+    let _ = world.apply(&container(":ro"), "").success();
+    world.machine.shell("ln -sfn ../private /data/0/app/current");
+
+    assert_contains(&world.runtime("undo --yes").exits_with(1), "leads to another path");
+
+    assert!(!world.machine.shell("docker exec shop cat /mounted/key || true").contains("canary"));
+}
+
+#[test]
+fn denied_module_is_not_loaded() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write("/root/site/site.hcl", "resource \"x\" \"a\" {}");
+    world.machine.write("/root/site/x.wasm", "no component");
+    world.add_to_policy(&format!(
+        "deny {{ digests = [\"sha256:{}\"] }}",
+        hex::encode(Sha256::digest("no component"))
+    ));
+
+    assert_contains(&world.runtime("plan site.hcl --module x=x.wasm"), "denie");
+}
+
+#[test]
+fn failing_undo_of_refreshed_module_stops_no_rollback() {
+    let in_refresh = |function: &str, script| Action::Call {
+        phase: "refresh",
+        function: function.to_owned(),
+        arguments: vec![command(script)],
+        times: 1,
+    };
+    let case = case(
+        Mounts::None,
+        [in_refresh("processes#on-undo", "exit 1"), in_refresh("processes#run", "true")],
+    );
+    let world = World::of(&case);
+    let last = file("missing/parent", r#"content = "a"; meta { require = [scripted.cell0] }"#);
+    let subscriber =
+        case.manifest(0).replace("  archive =", "  meta { subscribe = [file.new] }\n  archive =");
+
+    let output = world
+        .apply(&(subscriber + &file("new", r#"content = "new""#) + &last), "--undo-on-failure");
+
+    assert!(
+        output.stdout.contains("rolled back in part") && !world.machine.has("/data/0/app/new"),
+        "{output}"
+    );
+}
+
+#[test]
+fn module_leaves_room_for_rollback() {
+    let mut fill = command(
+        "cd /data/0/app/own/dir; i=0; while : > f$((i++)); do :; done; cat /dev/zero > f0; true",
+    );
+    fill["writes"] = json!(["/data/0/app/own/dir"]);
+    let stage = call(
+        "files#[method]object.stage",
+        &["bytes:/data/0/app/own/new".into(), json!({ "Inline": "bytes:BIG" }), json!({})],
+        1,
+    );
+    let case = case(Mounts::None, [call("processes#run", &[fill], 2), stage]);
+    let world = World::boot();
+    world
+        .machine
+        .shell("mkdir -p /data; mount -t tmpfs -o size=40m,nr_inodes=1000,mode=755 none /data");
+    world.reset(&case);
+
+    let _ = world.apply(&case.manifest(0), "").success();
+
+    world.machine.shell("test -e /data/0/app/own/dir/f800;  head -c 1000000 /dev/zero | split -b 25000 - /data/part");
+}
+
+#[test]
+fn module_cannot_choose_readers_of_secret() {
+    let attributes = json!({ "owner": 1500, "mode": 0o644 });
+    let set = call(
+        "files#[method]object.set-attributes",
+        &["bytes:/data/0/app/own/file".into(), attributes],
+        1,
+    );
+    let case = case(
+        Mounts::None,
+        [
+            call(
+                "files#[method]object.observe",
+                &["bytes:/data/0/app/own/file".into(), 0.into()],
+                1,
+            ),
+            set,
+        ],
+    );
+    let world = World::of(&case);
+    let _ = world.apply(&case.manifest(0), "").success();
+    assert_eq!(world.machine.shell("stat -c %U /data/0/app/own/file"), "mallory\n");
+
+    let _ = world.apply(&file("own/file", r#"content = sensitive("hunter2-word")"#), "").success();
+
+    assert_eq!(world.machine.shell("stat -c '%U %a' /data/0/app/own/file"), "root 600\n");
+}
+
+#[test]
+fn program_sees_only_granted_entry_of_private_directory() {
+    let case =
+        case(Mounts::None, [call("processes#query", &[command("cat /usr/local/share/p/*")], 1)]);
+    let world = World::of(&case);
+    world.machine.shell("umask 77; mkdir /usr/local/share/p; cd /usr/local/share/p; echo canary-own- > own; echo canary-other- > other");
+    world.machine.write(
+        POLICY,
+        world.machine.read(POLICY).replacen(
+            "read  = [",
+            "read  = [\"/usr/local/share/p/own\", ",
+            1,
+        ),
+    );
+
+    let output = world.apply(&case.manifest(0), "-v").to_string();
+
+    assert!(output.contains("guest saw own") && !output.contains("guest saw other"), "{output}");
+}

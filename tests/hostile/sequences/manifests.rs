@@ -1,0 +1,132 @@
+//! Generates what the author of a manifest can do with built-in types, helped by a local user and by root in a container.
+
+use fastrand::Rng;
+
+use super::case::{Action, Case, Mounts, Rights, Step, chance, pick};
+use super::world::Paths;
+
+const RUNS: usize = 4;
+
+pub fn generate(seed: u64) -> Case {
+    let rng = &mut Rng::with_seed(seed);
+    let rights = Rights::generate(rng, &[Mounts::ReadOnly, Mounts::Writable]);
+    let mut paths = Paths::generate(rng, 0);
+    paths.prefer(pick(rng, &["app/own/data", "app/own/data/new", "app/own/data/new/key"]));
+
+    let mut steps = Vec::new();
+    for run in 0..RUNS {
+        let mut actions = Vec::new();
+        if chance(rng, 30) {
+            actions.push(Action::User(paths.replacement_with_link(rng)));
+        }
+        if run > 0 && chance(rng, 60) {
+            let target = paths.in_cell(pick(
+                rng,
+                &["private", "private/key", "spare/dir", "spare/dir/key", "app/claimed"],
+            ));
+            actions.push(Action::InContainers(format!("busybox ln -sfn {target} /mounted/new")));
+        }
+
+        // One refused resource refuses its whole manifest, so manifests are small.
+        if run == 0 || chance(rng, 35) {
+            actions.push(container(rng, &paths, &rights));
+        } else {
+            actions.push(on_path(rng, &paths));
+        }
+        steps.extend(actions.into_iter().map(|action| Step { run, cell: 0, action }));
+    }
+    Case { rights, cells: 1, steps }
+}
+
+fn container(rng: &mut Rng, paths: &Paths, rights: &Rights) -> Action {
+    let name = pick(rng, &["shop", "shop", "blog"]);
+    if chance(rng, 10) {
+        return Action::Resource {
+            type_name: "container",
+            attributes: format!("name = \"{name}\"; ensure = \"absent\""),
+        };
+    }
+
+    let source = match rng.u32(..20) {
+        0 => "named".to_owned(),
+        1..8 => paths.in_cell(pick(
+            rng,
+            &["spare", "app/own/way-out", "app/own/user/dir", "private", "app/own/data/../way-out"],
+        )),
+        _ => paths.in_cell("app/own/data"),
+    };
+    let is_writable = chance(
+        rng,
+        if rights.mounts == Mounts::Writable && source.ends_with("data") { 90 } else { 10 },
+    );
+    let mode = if is_writable { "" } else { ":ro" };
+    let option = if chance(rng, 10) {
+        pick(
+            rng,
+            &[
+                "--privileged",
+                "--pid=host",
+                "--network=host",
+                "--cap-add=SYS_ADMIN",
+                "--volumes-from=admin",
+            ],
+        )
+    } else {
+        "--hostname=a"
+    };
+
+    let attributes = format!(
+        r#"name = "{name}"; image = "localhost/web:1"; command = ["sleep", "999"]; min_ready_seconds = 0; restart = "always"
+volumes = ["{source}:/mounted{mode}"]; options = ["--stop-timeout=0", "{option}"]; running = {}"#,
+        chance(rng, 80)
+    );
+    Action::Resource { type_name: "container", attributes: attributes.replace('\n', "; ") }
+}
+
+fn on_path(rng: &mut Rng, paths: &Paths) -> Action {
+    let (path, other, target) = (paths.pick(rng), paths.pick(rng), paths.link_target(rng));
+    // The judge needs a granted directory that no manifest names.
+    let [path, other] = [path, other].map(|path| path.replace("spare/dir/key", "app/other"));
+    let owner = pick(rng, &["root", "mallory"]);
+    let links = pick(rng, &["refuse", "replace"]);
+
+    let (type_name, attributes) = match rng.u32(..14) {
+        0..4 => ("file", format!(r#"ensure = "symlink"; target = "{target}"; force = true"#)),
+        4 => ("file", r#"ensure = "absent"; force = true"#.to_owned()),
+        5 => (
+            "file",
+            format!(
+                r#"ensure = "directory"; owner = "{owner}"; mode = "{}"; force = true; links = "{links}""#,
+                pick(rng, &["0755", "0777"])
+            ),
+        ),
+        6 => (
+            "file",
+            format!(r#"content = "new"; owner = "{owner}"; parents = true; links = "{links}""#),
+        ),
+        7 => (
+            "file",
+            format!(
+                r#"content = "new"; write = "in-place"; links = "follow"; leads_to = ["{other}"]"#
+            ),
+        ),
+        8 => (
+            "file",
+            format!(r#"content = "new"; backup = 1; mode = "{}""#, pick(rng, &["0644", "4755"])),
+        ),
+        9 | 10 => {
+            let copy = paths.in_cell("app/own/copy");
+            return Action::Resource {
+                type_name: "file",
+                attributes: format!(r#"path = "{copy}"; node_source = "{path}"; mode = "0644""#),
+            };
+        }
+        11 => ("line", r#"line = "new"; create = true"#.to_owned()),
+        12 => (
+            "permissions",
+            format!(r#"owner = "{owner}"; mode = "{}""#, pick(rng, &["a+rX", "a+rwX"])),
+        ),
+        _ => ("archive", format!(r#"source = "members.tar"; owner = "{owner}""#)),
+    };
+    Action::Resource { type_name, attributes: format!(r#"path = "{path}"; {attributes}"#) }
+}
