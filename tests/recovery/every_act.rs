@@ -293,11 +293,13 @@ impl RecoveryFixture {
 }
 
 /// Files in a state directory while no run is active.
-const KNOWN: [&str; 8] = [
+const KNOWN: [&str; 10] = [
     "undo",
     "lock",
     "secret-files",
     "secret-files.new",
+    "sensitive-values",
+    "sensitive-values.new",
     "state.db",
     "fingerprint-key",
     "traces-site",

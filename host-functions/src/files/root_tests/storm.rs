@@ -365,6 +365,7 @@ fn storm(owner: u32, min_calls: usize) {
         real.restore();
     }
     drop(swapper);
+    attempt.context.release_reserves();
 
     assert_eq!(
         outside.map(|path| exact(&attempt.host(path))),
