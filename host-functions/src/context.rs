@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use host_access::{
-    AccessRequest, AccessVerdict, AssetName, AuthorizationContext, ClosedGate, Denial, DenialRule,
-    IntentGate, Operation, Permissions, PermittedEffect, Phase, SecretLimit, Sensitivity,
-    authorize,
+    Access, AccessRequest, AccessVerdict, AssetName, AuthorizationContext, ClosedGate, Denial,
+    DenialRule, IntentGate, Operation, Permissions, PermittedEffect, Phase, SecretLimit,
+    Sensitivity, authorize,
 };
 use host_base::assets::AssetSource;
 use host_base::error::{HostCallError, check_deadline};
@@ -475,7 +475,20 @@ impl HostContext {
         resolved: &[u8],
     ) -> Result<(), HostCallError> {
         authorize(&self.authorization(), request, Some(resolved))
-            .map_err(|denial| self.refuse(denial))
+            .map_err(|denial| self.refuse(denial))?;
+
+        if let Some((declared, operation)) = request.path()
+            && operation.access() == Access::Write
+            && declared.as_bytes() != resolved
+            && let Some(claims) = self.node.claims_of_others()
+            && let Some((manifest, holder)) =
+                claims.holder(&self.permissions.resource, declared.as_bytes(), resolved)
+        {
+            let path = host_access::text::escape_bytes(&holder.path);
+            let rule = DenialRule::OfOtherManifest { manifest, by: holder.resource, path };
+            return Err(self.deny(request, rule));
+        }
+        Ok(())
     }
 
     /// Authorises a change that the resource only plans, as if it made that change at the path `resolved`.

@@ -12,7 +12,7 @@ use host_base::interrupt::Interrupt;
 use host_base::known_secrets::KnownSecrets;
 use host_base::native::Runner;
 use host_base::tree::protected::ProtectedObjects;
-use host_base::tree::registry::{HolderRegistry, PathClaims};
+use host_base::tree::registry::{ClaimsOfOthers, HolderRegistry, PathClaims};
 use host_base::tree::resolve::{self, PathTarget};
 use host_base::tree::root::{Root, RootError};
 use host_base::tree::secret_files::SecretFiles;
@@ -31,6 +31,7 @@ pub struct Node {
     protected: ProtectedObjects,
     registry: HolderRegistry,
     path_claims: OnceLock<Arc<dyn PathClaims>>,
+    claims_of_others: OnceLock<Box<dyn ClaimsOfOthers>>,
     known_secrets: Arc<KnownSecrets>,
     revealed: Option<Arc<RevealedOutput>>,
     secret_files: SecretFiles,
@@ -134,6 +135,7 @@ impl Node {
             protected: protected_objects,
             registry: HolderRegistry::default(),
             path_claims: OnceLock::new(),
+            claims_of_others: OnceLock::new(),
             known_secrets: Arc::default(),
             revealed: None,
             secret_files: SecretFiles::default(),
@@ -196,6 +198,15 @@ impl Node {
 
     pub(crate) fn path_claims(&self) -> Option<&dyn PathClaims> {
         self.path_claims.get().map(AsRef::as_ref)
+    }
+
+    /// Sets the paths that other manifests claim. Only the first call has an effect.
+    pub fn set_claims_of_others(&self, claims: Box<dyn ClaimsOfOthers>) {
+        let _ = self.claims_of_others.set(claims);
+    }
+
+    pub(crate) fn claims_of_others(&self) -> Option<&dyn ClaimsOfOthers> {
+        self.claims_of_others.get().map(AsRef::as_ref)
     }
 
     /// See [`Root::real_directory`].

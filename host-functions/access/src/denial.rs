@@ -173,6 +173,15 @@ pub enum DenialRule {
         /// Path under which that resource declared the object.
         path: String,
     },
+    /// A symbolic link leads the change to an object that another manifest claims.
+    OfOtherManifest {
+        /// Name of that manifest.
+        manifest: String,
+        /// Resource with the claim.
+        by: String,
+        /// Claimed path.
+        path: String,
+    },
 }
 
 /// Denied host call.
@@ -404,6 +413,7 @@ impl fmt::Display for DenialRule {
             DenialRule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),
             DenialRule::NoProvider => f.write_str("no provider was selected for the resource"),
             DenialRule::Held { by, path } => write!(f, "`{by}` already claims the same object under the path `{path}`"),
+            DenialRule::OfOtherManifest { manifest, by, path } => write!(f, "a symbolic link leads to `{path}`, which is already claimed by `{by}` of `{manifest}`"),
         }
     }
 }

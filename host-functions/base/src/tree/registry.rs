@@ -36,6 +36,17 @@ pub trait PathClaims: std::fmt::Debug + Send + Sync {
     }
 }
 
+/// Finds the objects of other manifests behind symbolic links.
+pub trait ClaimsOfOthers: std::fmt::Debug + Send + Sync {
+    /// Returns the manifest and the resource whose object `resource` would change at `declared`, which leads to `real`.
+    fn holder(
+        &self,
+        resource: &str,
+        declared: &[u8],
+        real: &[u8],
+    ) -> Option<(String, ObjectHolder)>;
+}
+
 /// Resource that holds an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectHolder {

@@ -40,6 +40,7 @@ use crate::claims::RunClaims;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::error::quoted_list;
+use crate::linked_claims::LinkedClaims;
 use crate::migration;
 use crate::removals::{self, GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
 use crate::request::NodeRequest;
@@ -210,6 +211,10 @@ impl Work for Convergence<'_> {
         let fingerprints =
             SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
         let claims = RunClaims::of(&self.admitted, &resolved, &fingerprints, &context.node, stored);
+        let others = view.holdings_of_others(self.owner())?;
+        if let Some(linked) = LinkedClaims::new(&claims.taken, &others) {
+            context.node.set_claims_of_others(Box::new(linked));
+        }
         kept.outdated = removals::history::outdated_claims(
             view,
             &self.admitted.catalog,
@@ -227,7 +232,7 @@ impl Work for Convergence<'_> {
                 return Err(NodeError::Claims(conflicts));
             }
         }
-        let claims_of_others = self.claims_of_others(session.state.view())?;
+        let claims_of_others = others.into_iter().map(|other| other.held.claim).collect();
         Ok(PreparedWalk { resolved, joined, claims_of_others, fingerprints })
     }
 
@@ -609,20 +614,6 @@ impl<'r> Convergence<'r> {
         }
         self.admitted.notes.extend(last_run::check(view, self.request)?);
         Ok(())
-    }
-
-    fn claims_of_others(&self, view: &StateView) -> Result<Vec<Claim>, NodeError> {
-        let replaces = self
-            .admitted
-            .modules
-            .values()
-            .any(|admitted| admitted.module.description().selectors.can_replace());
-        let holdings = if replaces { view.holdings(None, None)? } else { Vec::new() };
-        Ok(holdings
-            .into_iter()
-            .filter(|holding| holding.owner != *self.owner())
-            .map(|holding| holding.held.claim)
-            .collect())
     }
 
     fn read_secrets(&mut self, context: &RunContext) -> Result<RunSecrets, NodeError> {

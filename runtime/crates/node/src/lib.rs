@@ -20,6 +20,7 @@ mod error;
 mod foreign_modules;
 mod known_health;
 mod last_run;
+mod linked_claims;
 mod migration;
 mod queries;
 mod recovery;

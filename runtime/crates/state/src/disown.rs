@@ -88,6 +88,12 @@ impl StateView {
         )
     }
 
+    /// Returns the claims of all owners but `owner`.
+    pub fn holdings_of_others(&self, owner: &OwnerName) -> Result<Vec<ClaimHolding>, StoreError> {
+        let sql = "SELECT owner, resource, domain, key, qualifier FROM claims WHERE owner < ?1 OR owner > ?1";
+        self.query_all("read claims", sql, [owner.as_str()], holding)
+    }
+
     /// Returns true if `owner` has disowned `object` manually, in a run that is still recorded.
     pub fn has_disowned(
         &self,
