@@ -147,8 +147,8 @@ impl HostContext {
     }
 
     /// Fails if the file has other hard links that must not change with it. In a directory that
-    /// others can write, a link may lead to a foreign file. A module that is not built in could
-    /// reach files outside its paths.
+    /// others can write, a link may lead to a foreign file. Any other module than a built-in one
+    /// with `code` could reach files outside its paths.
     pub(super) fn refuse_hard_links(
         &self,
         resolved: &ResolvedPath,
@@ -158,11 +158,15 @@ impl HostContext {
         if kind != FileKind::File || stat.st_nlink < 2 {
             return Ok(());
         }
-        if self.permissions().grant.builtin && self.is_in_trusted_directory(resolved)? {
+        let grant = &self.permissions().grant;
+        let is_grantable = grant.builtin && self.is_in_trusted_directory(resolved)?;
+        if is_grantable && grant.files.code {
             return Ok(());
         }
+        let advice =
+            if is_grantable { "; the policy allows that with `files { code = true }`" } else { "" };
         Err(HostCallError::UnsafePath(format!(
-            "`{}` has other hard links, so it may be any file",
+            "`{}` has other hard links, so it may be any file{advice}",
             resolved.display_path
         )))
     }
