@@ -82,6 +82,14 @@ impl HostContext {
                     .iter()
                     .filter(|(name, member)| is_placed(name, member, &selected));
                 for (name, member) in placed.clone() {
+                    // The new name would not be behind the directories that protect the secret.
+                    if let ListedMember::HardLink { file } = member
+                        && !prepared.files.contains_key(file)
+                        && let Some(mark) =
+                            self.secret_mark_at(&host_access::join(&real, file.as_bytes()))
+                    {
+                        return Err(self.deny(request, DenialRule::SecretFile { path: mark.path }));
+                    }
                     self.check_member(
                         request,
                         &host_access::join(&real, name.as_bytes()),
@@ -122,8 +130,14 @@ impl HostContext {
             ListedMember::Symlink { .. } => {
                 self.refuse_redirection(request, path, Redirection::Link)
             }
-            ListedMember::Directory { .. } => {
+            ListedMember::Directory { mode } => {
                 let owner = archive.owner.unwrap_or_default();
+                let group = archive.group.unwrap_or_default();
+                self.refuse_opened_directory(
+                    request,
+                    path,
+                    Writers { owner, group, mode: *mode, ..Writers::ROOT },
+                )?;
                 self.refuse_new_writer(request, path, None, Writers { owner, ..Writers::ROOT })
             }
             ListedMember::File { .. } | ListedMember::HardLink { .. } => Ok(()),

@@ -79,6 +79,7 @@ impl HostContext {
             let (real, present) =
                 (self.require_real_path(&object.path, &resolved)?, Writers::of(&handle)?);
             self.refuse_new_writer(request, &real, Some(present), present.with(desired))?;
+            self.refuse_opened_directory(request, &real, present.with(desired))?;
         }
         // The host has compared the inode, which is more exact.
         if !self.is_of_host {

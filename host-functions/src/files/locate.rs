@@ -195,6 +195,9 @@ impl HostContext {
     ) -> Result<PathLookup, HostCallError> {
         let stat = self.guarded_stat(request, &resolved)?;
         self.hold(request, &resolved, real_path)?;
+        if stat.is_some() && request.operation != Operation::Metadata {
+            self.refuse_secret_of_other(request, &resolved)?;
+        }
         if request.operation.changes() {
             self.mark_change();
         }

@@ -179,12 +179,9 @@ impl HostContext {
             .map(|current| change.mode(current, is_directory));
         if is_directory {
             let present = Writers::of(&fd)?;
-            self.refuse_new_writer(
-                request,
-                real_path,
-                Some(present),
-                present.with(Attributes { mode, ..ownership }),
-            )?;
+            let future = present.with(Attributes { mode, ..ownership });
+            self.refuse_new_writer(request, real_path, Some(present), future)?;
+            self.refuse_opened_directory(request, real_path, future)?;
         } else {
             if stat.st_nlink > 1 {
                 let message = format!(

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use host_access::{
-    Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, split,
+    Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, is_beneath,
+    split,
 };
 use host_base::error::HostCallError;
 use host_base::files::labels::Label;
@@ -21,6 +22,8 @@ use rustix::fs::{Dir, FileType, Mode, Stat};
 
 use super::attributes::ownership;
 use crate::context::HostContext;
+use crate::processes::Writers;
+use crate::undo::{Extent, ObjectState, PathState};
 
 /// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or
 /// in a JSON string.
@@ -56,8 +59,78 @@ impl HostContext {
 
     /// Returns true if the resource may read the secret that was written to `path`.
     pub(crate) fn may_read_secret(&self, path: &[u8]) -> bool {
-        self.permissions().reads_secret_files
-            || self.permissions().grant.files.secrets.iter().any(|pattern| pattern.matches(path))
+        self.has_grant_for_secret(path)
+            || (self.permissions().reads_secret_files && !self.is_secret_of_other(path))
+    }
+
+    fn has_grant_for_secret(&self, path: &[u8]) -> bool {
+        self.permissions().grant.files.secrets.iter().any(|pattern| pattern.matches(path))
+    }
+
+    /// Returns true if the secret at `path` is that of another manifest, and this one has no grant for it. With `code`,
+    /// this manifest is root anyway.
+    fn is_secret_of_other(&self, path: &[u8]) -> bool {
+        !self.permissions().grant.files.code
+            && !self.has_grant_for_secret(path)
+            && self.node().secret_files().is_of_other_manifest(path)
+    }
+
+    /// Fails if the file holds the secret of another manifest. Such a file is not shared: a pattern, a mode or a backup
+    /// would each give the secret away.
+    pub(super) fn refuse_secret_of_other(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &ResolvedPath,
+    ) -> Result<(), HostCallError> {
+        if self.permissions().grant.files.code {
+            return Ok(());
+        }
+        let paths = self.node().secret_files().marked_paths(self.node().root(), resolved);
+        match paths.into_iter().find(|path| self.is_secret_of_other(path)) {
+            Some(path) => Err(self.deny(request, DenialRule::SecretFile { path })),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the directory at the real `path` would let more users reach a secret that is not this module's to show.
+    pub(crate) fn refuse_opened_directory(
+        &mut self,
+        request: &AccessRequest,
+        path: &[u8],
+        future: Writers,
+    ) -> Result<(), HostCallError> {
+        let grant = &self.permissions().grant;
+        if grant.builtin && grant.files.code {
+            return Ok(());
+        }
+        let state_of = |path: &[u8]| match self.path_state(path, Extent::Attributes, false) {
+            Ok(ObjectState::Path(state)) => Some(state),
+            _ => None,
+        };
+        let is_opened = |present: Box<PathState>| {
+            future.mode & !present.mode & 0o011 != 0
+                || (future.owner, future.group) != (present.owner, present.group)
+        };
+        // The mode of its own file protects any other secret.
+        let depends_on_directory = |secret: &Vec<u8>| {
+            let is_guarded = if grant.builtin {
+                self.is_secret_of_other(secret)
+            } else {
+                !self.has_grant_for_secret(secret)
+            };
+            let real = is_guarded.then(|| self.node().real_entry(secret)).flatten();
+            real.is_some_and(|real| {
+                is_beneath(&real, path)
+                    && state_of(&real).is_some_and(|file| file.mode & 0o044 != 0)
+            })
+        };
+
+        match self.node().secret_files().paths().into_iter().find(depends_on_directory) {
+            Some(secret) if state_of(path).is_some_and(is_opened) => {
+                Err(self.deny(request, DenialRule::SecretFile { path: secret }))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Fails if the file holds a secret that the module may not read.
@@ -98,9 +171,12 @@ impl HostContext {
         else {
             return Ok(());
         };
+        self.refuse_secret_of_other(request, resolved)?;
+        // Any module can get a sensitive value. That lets it take readers away from a file, but add none.
         let permissions = self.permissions();
+        let adds_readers = gained != 0 || ownership(stat, desired).is_some();
         if !permissions.grant.builtin
-            && !permissions.conceals_content()
+            && (adds_readers || !permissions.conceals_content())
             && !self.may_read_secret(&path)
         {
             return Err(self.deny(request, DenialRule::SecretFile { path }));

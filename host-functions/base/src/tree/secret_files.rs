@@ -44,6 +44,9 @@ pub struct SecretFile {
     /// Names of the secrets of the node that the file holds. An undo asks the policy about them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
+    /// The manifest that has marked the file first. `None` in a mark of version 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manifest: Option<String>,
 }
 
 /// Function that stores all marks durably.
@@ -59,6 +62,7 @@ pub struct SecretFiles {
     marks: RwLock<BTreeMap<Vec<u8>, Vec<Mark>>>,
     save: OnceLock<SaveSecretFiles>,
     policy: OnceLock<LimitOfSecretFile>,
+    manifest: OnceLock<String>,
 }
 
 struct Mark {
@@ -85,6 +89,21 @@ impl SecretFiles {
         self.policy.get()?(secret, path)
     }
 
+    /// Sets the manifest of this run, which new marks then belong to.
+    pub fn set_manifest(&self, name: &str) {
+        let _ = self.manifest.set(name.to_owned());
+    }
+
+    /// Returns true if another manifest than that of this run has written a secret to `path`.
+    pub fn is_of_other_manifest(&self, path: &[u8]) -> bool {
+        let (Some(own), Some((_, name))) = (self.manifest.get(), split(path)) else { return false };
+        self.marks().get(name).into_iter().flatten().any(|mark| {
+            mark.state == MarkState::Secret
+                && mark.file.path == path
+                && mark.file.manifest.as_ref().is_some_and(|manifest| manifest != own)
+        })
+    }
+
     /// Marks files.
     pub fn add(&self, files: impl IntoIterator<Item = SecretFile>) -> io::Result<()> {
         self.update(|marks| {
@@ -95,8 +114,12 @@ impl SecretFiles {
                 let old = named
                     .iter()
                     .find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
+                let manifest = old
+                    .and_then(|old| old.file.manifest.clone())
+                    .or_else(|| self.manifest.get().cloned())
+                    .or_else(|| file.manifest.clone());
                 let old = if file.widest_mode.is_none() { old } else { None };
-                let file = old.map_or(file, |old| old.file.clone());
+                let file = SecretFile { manifest, ..old.map_or(file, |old| old.file.clone()) };
                 named.retain(|mark| mark.file.path != file.path);
                 named.push(Mark { file, state: MarkState::Secret });
             }
@@ -189,6 +212,13 @@ impl SecretFiles {
         named.chain(linked.into_iter().flatten()).find(is_current).map(|mark| mark.file.clone())
     }
 
+    /// Returns the paths under which secrets were written to the entry at `resolved`. Each link to its directory can give it one.
+    pub fn marked_paths(&self, root: &Root, resolved: &ResolvedPath) -> Vec<Vec<u8>> {
+        let marks = self.marks();
+        let named = marks.get(&resolved.name).into_iter().flatten();
+        named.filter(|mark| mark.is_at(root, resolved)).map(|mark| mark.file.path.clone()).collect()
+    }
+
     /// Returns the lasting mark of the entry at `resolved` itself.
     pub fn at(&self, root: &Root, resolved: &ResolvedPath) -> Option<SecretFile> {
         let marks = self.marks();
@@ -250,7 +280,7 @@ impl SecretFile {
     /// Returns the mark of a file that a resource with this limit writes.
     pub fn limited(path: Vec<u8>, limit: Option<&SecretLimit>) -> Self {
         let secrets = limit.iter().flat_map(|limit| limit.paths.keys().cloned()).collect();
-        Self { path, widest_mode: limit.map(|limit| limit.mode), secrets }
+        Self { path, widest_mode: limit.map(|limit| limit.mode), secrets, manifest: None }
     }
 
     /// Returns the value of the file's label.

@@ -141,6 +141,7 @@ impl Work for Convergence<'_> {
         if let Some(store) = state.store() {
             store.set_origin(&request.root, request.policy.is_some() && request.is_for_system())?;
         }
+        context.node.secret_files().set_manifest(self.owner().as_str());
         context.node.audit().name_run(self.owner().as_str(), id.map(RunId::as_str));
         self.secrets = Some(self.read_secrets(context)?);
         let policy = context.policy.clone();

@@ -107,6 +107,7 @@ impl Work for Undoing<'_> {
         Session { request, context, .. }: &mut Session<'_>,
         id: Option<&RunId>,
     ) -> Result<(), NodeError> {
+        context.node.secret_files().set_manifest(self.owner().as_str());
         if id.is_some() {
             context.node.protect(&request.state_dir)?;
             context.persist_marks(&request.state_dir)?;
