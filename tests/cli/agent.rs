@@ -571,6 +571,34 @@ fn silent_source_brings_no_revoked_key_back() {
 }
 
 #[test]
+fn silent_source_only_delays_repair() {
+    let agent = Agent::new();
+    let source = agent.path("root/stable");
+    let point_source_to = |target: &str| {
+        let _ = fs::remove_file(&source);
+        std::os::unix::fs::symlink(target, &source).unwrap();
+    };
+    point_source_to("../stable");
+    agent.write("agent.hcl", format!("from = {source:?}"));
+    agent.push("resource \"file\" \"source\" {\n path = \"/stable\"\n ensure = \"symlink\"\n target = \"../alias\"\n}\n");
+    std::os::unix::fs::symlink("stable", agent.path("alias")).unwrap();
+    let _ = agent.run_agent().success();
+
+    // The source stops answering just when the node corrects this drift.
+    point_source_to("../stable");
+    fs::rename(agent.path("alias"), agent.path("away")).unwrap();
+    let _ = agent.run_agent().exits_with(3);
+    fs::rename(agent.path("away"), agent.path("alias")).unwrap();
+
+    let mut state: Json = serde_json::from_str(&agent.read("state/agent/state.json")).unwrap();
+    assert!(state["manifests"][0]["held_until"].is_i64(), "{state}");
+    state["manifests"][0]["held_until"] = 0.into();
+    agent.write("state/agent/state.json", state.to_string());
+    let _ = agent.run_agent().success();
+    assert_eq!(fs::read_link(&source).unwrap().to_str(), Some("../alias"));
+}
+
+#[test]
 fn signer_reaches_no_manifest_of_other_owner() {
     let agent = Agent::new();
     let narrow = agent.read("policy.hcl");

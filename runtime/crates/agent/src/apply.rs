@@ -373,10 +373,17 @@ impl AgentRun<'_> {
         if manifest.is_current_undone {
             return self.report_undone(index, current);
         }
-        let (report, _) = self.converge_keeping_source(index, current, |request| {
-            request.allow_older |= has_tried_other
+        let is_retry = self.is_retry;
+        let (report, is_cut_off) = self.converge_keeping_source(index, current, |request| {
+            request.allow_older |= has_tried_other;
+            request.again |= is_retry;
         });
-        self.state.manifests[index].has_tried_other &= report.is_none();
+
+        let manifest = &mut self.state.manifests[index];
+        manifest.has_tried_other &= report.is_none();
+        if is_cut_off {
+            manifest.held_until = Some(unix_time() + CUT_OFF_HOLD_SECONDS);
+        }
     }
 
     fn confirm(&mut self, report: &Report) {
