@@ -3,6 +3,8 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
+use host_base::tree::resolve::is_trusted_owner;
+
 use super::log::{ChangedObject, Log};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::context::HostContext;
@@ -12,9 +14,9 @@ use crate::node::Node;
 /// A larger file is no list of keys or rules.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
-/// Parts of a line that lets somebody in: an SSH key, a peer of WireGuard, or a password of a web server. sshd can be
+/// Parts of a line that lets somebody in: an SSH key, a peer of WireGuard, or the hash of a password. sshd can be
 /// told to read its keys from any path.
-const CREDENTIAL_MARKS: [&str; 10] = [
+const CREDENTIAL_MARKS: [&str; 13] = [
     "ssh-ed25519 AAAA",
     "ssh-rsa AAAA",
     " AAAAE2VjZHNh",
@@ -24,7 +26,10 @@ const CREDENTIAL_MARKS: [&str; 10] = [
     ":$2a$",
     ":$2b$",
     ":$2y$",
+    ":$5$",
+    ":$6$",
     ":$apr1$",
+    ":$y$",
 ];
 
 /// The kind of access that a run has revoked.
@@ -41,7 +46,10 @@ pub(super) fn strongest(context: &HostContext, log: &Log) -> Option<Revocation> 
     if has_ended_login(context, log) {
         return Some(Revocation::Login);
     }
-    log.objects.iter().any(|object| is_revoked(context, log, object)).then_some(Revocation::Line)
+    // A module chooses the number and the size of its files. What cannot be read in time counts as revoked.
+    let may_be_revoked =
+        |object| context.check_deadline().is_err() || is_revoked(context, log, object);
+    log.objects.iter().any(may_be_revoked).then_some(Revocation::Line)
 }
 
 /// Returns true if the run has revoked access through an object that only administrators can change.
@@ -98,7 +106,8 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
     };
     match (name, before) {
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Absent) => {
-            is_of_sshd(path) && narrows_logins("", &present(path))
+            (is_of_sshd(path) && narrows_logins("", &present(path)))
+                || (lists_revoked_keys(path) && has_lost_line(path, &present(path), ""))
         }
         (_, ObjectState::Absent) => false,
         (ObjectName::User(_) | ObjectName::Memberships(_), _) => context
@@ -106,6 +115,13 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
             .map_or(true, |present| is_wider_account(before, &present)),
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) => match &earlier.kind {
             PathKind::Symlink(_) => lists_access(path),
+            // Its owner can put any line into a file, and could so keep a failed run in place.
+            _ if !lists_access(path)
+                && !path.starts_with(b"/etc/")
+                && !is_trusted_owner(context.node().root(), earlier.owner) =>
+            {
+                false
+            }
             PathKind::File(Some(_))
                 if after.as_ref().and_then(ObjectState::path_kind) != Some(&earlier.kind) =>
             {
@@ -113,6 +129,9 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
                     return lists_access(path);
                 };
                 let (earlier, present) = (String::from_utf8_lossy(&earlier), present(path));
+                if lists_revoked_keys(path) {
+                    return has_lost_line(path, &present, &earlier);
+                }
                 has_lost_line(path, &earlier, &present)
                     || (is_of_sshd(path) && narrows_logins(&earlier, &present))
             }
@@ -136,7 +155,8 @@ impl Log {
         for object in &self.objects {
             if let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) =
                 (&object.name, &object.before)
-                && (lists_access(path) || key_files.contains(path))
+                && (key_files.contains(path)
+                    || (lists_access(path) && !self.foreign.contains_key(&object.resource)))
                 && let Some(earlier) = self.old_content(earlier, MAX_FILE_BYTES)
             {
                 // A key that has left `authorized_keys2` may still be declared for the file beside it.
@@ -158,7 +178,16 @@ impl Log {
 }
 
 fn lists_access(path: &[u8]) -> bool {
-    lists_keys_or_rules(path) || path.ends_with(b"htpasswd")
+    lists_keys_or_rules(path) || path.ends_with(b"htpasswd") || is_of_ssh_with(path, b"principals")
+}
+
+/// Such a file revokes access by gaining a line.
+fn lists_revoked_keys(path: &[u8]) -> bool {
+    is_of_ssh_with(path, b"revoked")
+}
+
+fn is_of_ssh_with(path: &[u8], word: &[u8]) -> bool {
+    path.strip_prefix(b"/etc/ssh/").is_some_and(|name| memchr::memmem::find(name, word).is_some())
 }
 
 fn is_of_sshd(path: &[u8]) -> bool {
@@ -190,6 +219,9 @@ fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
     let present = BTreeSet::from_iter(present.lines().map(normal));
     // A rule of sudo may have got further commands.
     let is_kept = |line: String| {
+        if !path.starts_with(b"/etc/sudoers") {
+            return present.contains(&line);
+        }
         let mut rests = present.range(line.clone()..).map_while(|other| other.strip_prefix(&line));
         rests.any(|rest| rest.is_empty() || (rest.starts_with(',') && !rest.contains('!')))
     };
@@ -252,6 +284,8 @@ mod tests {
             ("/etc/sudoers", "bob ALL= /bin/ls", "bob  ALL= /bin/ls, /bin/df # more", false),
             ("/etc/sudoers", "bob ALL= ALL", "bob ALL= ALL, !/bin/sh", true),
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
+            ("/etc/ssh/principals/root", "ada\nbob", "ada", true),
+            ("/etc/dovecot/users", "bob:$6$salt$hash", "", true),
             ("/etc/motd", "bob ALL=(ALL) ALL", "", false),
         ] {
             assert_eq!(

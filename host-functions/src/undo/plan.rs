@@ -250,7 +250,8 @@ impl Undo {
 
     /// Returns the strongest kind of access that the run of `log` has revoked.
     pub fn revoked_access(node: &Arc<Node>, log: &Log) -> Option<Revocation> {
-        access::strongest(&HostContext::of_host(node, &[], Instant::now() + STEP_TIMEOUT), log)
+        let deadline = Instant::now() + std::time::Duration::from_secs(30);
+        access::strongest(&HostContext::of_host(node, &[], deadline), log)
     }
 
     /// Returns true if only refreshes have failed, or nothing. Another undo of the run could do no more.

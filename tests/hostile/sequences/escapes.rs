@@ -284,16 +284,39 @@ fn module_gets_only_its_share_of_undo() {
 }
 
 #[test]
-fn line_of_user_keeps_only_its_file_from_rollback() {
+fn credential_keeps_only_its_file_from_rollback() {
     let world = World::of(&case(Mounts::None, []));
-    world.machine.shell("echo ssh-ed25519 AAAA > /data/0/app/own/user/vimrc");
+    world.machine.shell(
+        "cd /data/0/app/own; echo ssh-ed25519 AAAA | tee user/vimrc keys; chown mallory user/vimrc",
+    );
     let manifest = file("own/user/vimrc", r#"content = "set number""#)
+        + &file("own/keys", r#"content = "none""#)
         + &file("own/file", r#"content = "broken""#)
         + &failing_file();
 
     let _ = world.apply(&manifest, "--undo-on-failure").exits_with(1);
 
-    assert_eq!(world.machine.shell("cd /data/0/app/own; cat file user/vimrc"), "old\nset number");
+    let contents = world.machine.shell("cd /data/0/app/own; cat file user/vimrc keys");
+    assert_eq!(contents, "old\nssh-ed25519 AAAA\nnone");
+}
+
+#[test]
+fn huge_file_of_user_holds_up_no_rollback() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    world.machine.write("/root/.ssh/authorized_keys", "ssh-ed25519 AAAAold\n");
+    let key = r#"path = "/root/.ssh/authorized_keys"; content = "ssh-ed25519 AAAAnew\n""#;
+    let manifest = resource("file", "key", key)
+        + &file("own/user/vimrc", r#"content = "set number"; owner = "mallory""#)
+        + &file("own/file", r#"content = "new""#);
+
+    assert_contains(&world.apply(&manifest, "--confirm 5s").success(), "runtime confirm");
+    world.machine.shell("truncate -s 15T /data/0/app/own/user/vimrc");
+
+    world
+        .machine
+        .shell("timeout 200 sh -c 'until grep -qx old /data/0/app/own/file; do sleep 0.2; done'");
+    assert_eq!(world.machine.read("/root/.ssh/authorized_keys"), "ssh-ed25519 AAAAold\n");
 }
 
 #[test]
