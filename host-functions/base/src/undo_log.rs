@@ -3,7 +3,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -101,15 +101,26 @@ pub fn append(mut file: &File, entry: &impl Serialize) -> io::Result<()> {
     file.write_all(&line)
 }
 
+/// Most bytes that a file may have in its holes, and still be read.
+const MAX_HOLE_BYTES: u64 = 1 << 30;
+
 /// Returns the keyed digest of the rest of `file`. Also copies the file to the directory of `log`, if there is room.
+///
+/// Anybody can make a file of terabytes in no time, by leaving holes. Such a file is not read: its size and time stand for it.
 pub fn digest(
     file: &File,
     key: &str,
     log: Option<&OpenLog>,
-    deadline: Option<Instant>,
+    deadline: Instant,
 ) -> io::Result<String> {
     // A file that keeps growing has an end too.
-    let size = file.metadata()?.len();
+    let metadata = file.metadata()?;
+    let size = metadata.len();
+    if size.saturating_sub(metadata.blocks().saturating_mul(512)) > MAX_HOLE_BYTES {
+        let stamp = format!("sparse {key} {size} {} {}", metadata.mtime(), metadata.mtime_nsec());
+        return Ok(hex::encode(Sha256::digest(stamp)));
+    }
+
     let take_room = |log: &OpenLog| {
         log.remaining_bytes
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
@@ -140,12 +151,12 @@ pub fn digest(
     }
 }
 
-/// A reader that fails after a deadline. A sparse file can take hours to read.
-struct Timed<R>(R, Option<Instant>);
+/// A reader that fails after a deadline.
+struct Timed<R>(R, Instant);
 
 impl<R: Read> Read for Timed<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.1.is_some_and(|deadline| Instant::now() >= deadline) {
+        if Instant::now() >= self.1 {
             return Err(io::ErrorKind::TimedOut.into());
         }
         self.0.read(buffer)

@@ -96,12 +96,11 @@ impl HostContext {
             FileType::RegularFile if !is_compared => PathKind::File(None),
             FileType::RegularFile => {
                 let keeps_copy = has_capabilities || (stores && extent == Extent::Whole);
-                let foreign =
-                    self.foreign_module.as_deref().map(|module| (module, self.deadline()));
                 let digest = self.node().recorder().digest(
                     &open_existing_file(resolved, stat)?,
                     keeps_copy,
-                    foreign,
+                    self.foreign_module.as_deref(),
+                    self.deadline(),
                 );
                 PathKind::File(Some(digest.map_err(|error| failed(resolved, "reading", &error))?))
             }

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::DeclaredState;
+use super::login::UndoPass;
 use super::share::ForeignResource;
 use super::state::{Extent, ObjectName, ObjectState};
 
@@ -156,6 +157,7 @@ pub(super) struct ChangedObject {
 #[derive(Debug)]
 pub struct Log {
     pub(super) directory: PathBuf,
+    pub(super) pass: UndoPass,
     /// In the order of their first change.
     pub(super) objects: Vec<ChangedObject>,
     /// Actions that no undo has made yet, each with its index and resource.
@@ -258,6 +260,7 @@ impl Log {
         actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
         Ok(Self {
             directory: directory.to_owned(),
+            pass: UndoPass::Whole,
             objects,
             actions,
             subscribers,

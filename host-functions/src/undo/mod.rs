@@ -7,6 +7,7 @@
 mod access;
 mod declared_state;
 mod log;
+mod login;
 mod plan;
 mod policy;
 mod record;
@@ -20,6 +21,7 @@ pub use access::Revocation;
 pub use declared_state::DeclaredState;
 pub use log::{Log, RecordedModule};
 pub(crate) use log::{RecordedCommand, UndoAction};
+pub use login::UndoPass;
 pub use plan::{StepEffect, Undo, UndoCause, UndoStep};
 pub use policy::UndoPolicy;
 pub use recorder::Recorder;

@@ -300,9 +300,9 @@ impl HostContext {
         }
         let ended = std::time::Instant::now();
         for (object, was_absent) in changing {
-            // The objects of a foreign module share this time, since the module chooses their number.
-            let start =
-                if self.foreign_module.is_some() { ended } else { std::time::Instant::now() };
+            // A foreign module or provider chooses the number of its files, so they share this time.
+            let is_path = matches!(object, ObjectName::Path(_));
+            let start = if is_path { ended } else { std::time::Instant::now() };
             self.set_deadline(deadline.max(start + STATE_QUERY_TIMEOUT));
             let extent = if has_log {
                 node.recorder().lock().recorded.get(&object).copied().unwrap_or(Extent::Attributes)

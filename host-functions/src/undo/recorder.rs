@@ -81,21 +81,22 @@ impl Recorder {
     }
 
     /// Returns the keyed digest of the rest of `file`. With `keeps_copy`, also copies it to the
-    /// log's directory, if there is room. For the file of a `foreign` module, its share and its deadline count.
+    /// log's directory, if there is room. The copy for a `foreign` module counts towards its share.
     pub(crate) fn digest(
         &self,
         file: &File,
         keeps_copy: bool,
-        foreign: Option<(&str, Instant)>,
+        foreign: Option<&str>,
+        deadline: Instant,
     ) -> io::Result<String> {
         let mut log = if keeps_copy { self.log()? } else { None };
-        if let Some((module, _)) = foreign
+        if let Some(module) = foreign
             && log.is_some()
             && !self.lock().shares.take_copy(module, file.metadata()?.len())
         {
             log = None;
         }
-        undo_log::digest(file, &self.key(), log.as_deref(), foreign.map(|(_, deadline)| deadline))
+        undo_log::digest(file, &self.key(), log.as_deref(), deadline)
     }
 
     /// Returns true if the log of this run has all that restoring `state` needs.

@@ -1,10 +1,10 @@
 //! Makes the steps of an undo.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
+use host_access::Domain;
 use host_access::text::with_output;
-use host_access::{Domain, is_for_data};
 use host_base::error::HostCallError;
 use host_base::native::own::own_spec;
 use host_base::native::{ProcessIsolation, ProcessSpec, ProcessStatus};
@@ -12,7 +12,7 @@ use host_drivers::accounts::AccountKind;
 use host_drivers::packages::{PackageChange, PackageManager, PackageVerb};
 
 use super::log::{ChangedObject, RecordedCommand, UndoAction};
-use super::plan::{LogPosition, StepEffect, Undo, UndoCause, UndoStep};
+use super::plan::{LogPosition, StepEffect, Undo, UndoCause};
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
 use super::time::STEP_TIMEOUT;
 
@@ -44,69 +44,19 @@ impl Undo {
             self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
             self.context.discard_staged_by_undo(path);
         }
-        let mut open: BTreeSet<usize> = (0..self.steps.len()).collect();
-        if self.cause == UndoCause::LockOut {
-            open = &open - &self.restore_login();
-        }
-        self.run_stages(&open);
-    }
-
-    /// Makes the steps that a login needs, so that no slow step keeps the operator out. Returns the steps that are over.
-    fn restore_login(&mut self) -> BTreeSet<usize> {
-        let mut selected: BTreeSet<usize> = (0..self.steps.len())
-            .filter(|position| self.serves_login(&self.steps[*position]))
-            .collect();
-        if selected.is_empty() {
-            return selected;
-        }
-        let planned = self.steps.clone();
-        self.run_stages(&selected);
-
-        // An object may need a directory or an account that returns later.
-        selected.retain(|position| {
-            let step = &mut self.steps[*position];
-            let is_retried = matches!(
-                (&step.effect, step.source),
-                (StepEffect::Failed(_), LogPosition::Object(_))
-            );
-            if is_retried {
-                step.clone_from(&planned[*position]);
-            }
-            !is_retried
-        });
-        selected
-    }
-
-    /// Any module can claim that a login needs it. So the steps of a contained module never count.
-    fn serves_login(&self, step: &UndoStep) -> bool {
-        let is_trusted = match step.source {
-            LogPosition::Action(index) => {
-                self.log.actions[index].2.module().is_none_or(|module| module.is_builtin)
-            }
-            LogPosition::Object(index) => match &self.log.objects[index].name {
-                ObjectName::Path(TextOrBytes(path)) => {
-                    !is_for_data(path) || !self.log.foreign.contains_key(&step.resource)
-                }
-                name => !matches!(name, ObjectName::Package(..) | ObjectName::Hold(..)),
-            },
-        };
-        is_trusted && self.log.logins.contains(&step.resource)
-    }
-
-    fn run_stages(&mut self, selected: &BTreeSet<usize>) {
-        self.run_stage(UndoStage::UndoCommands, selected);
-        self.stop_units_that_lose_their_file(selected);
-        self.run_stage(UndoStage::StopServices, selected);
-        self.run_stage(UndoStage::Directories, selected);
-        self.run_stage(UndoStage::Objects, selected);
-        self.run_stage(UndoStage::Memberships, selected);
-        self.restore_packages(selected);
+        self.run_stage(UndoStage::UndoCommands);
+        self.stop_units_that_lose_their_file();
+        self.run_stage(UndoStage::StopServices);
+        self.run_stage(UndoStage::Directories);
+        self.run_stage(UndoStage::Objects);
+        self.run_stage(UndoStage::Memberships);
+        self.restore_packages();
         self.reload_units();
-        self.run_stage(UndoStage::StartServices, selected);
-        self.run_stage(UndoStage::Refreshes, selected);
+        self.run_stage(UndoStage::StartServices);
+        self.run_stage(UndoStage::Refreshes);
     }
 
-    fn step_indices(&self, stage: UndoStage, selected: &BTreeSet<usize>) -> Vec<usize> {
+    fn step_indices(&self, stage: UndoStage) -> Vec<usize> {
         let is_in_stage = |position: &usize| match self.steps[*position].source {
             LogPosition::Action(index) => match self.log.actions[index].2 {
                 UndoAction::Undo(_) | UndoAction::Send(_) => stage == UndoStage::UndoCommands,
@@ -144,9 +94,7 @@ impl Undo {
                 _ => stage == UndoStage::Objects,
             },
         };
-        let mut positions: Vec<usize> = selected
-            .iter()
-            .copied()
+        let mut positions: Vec<usize> = (0..self.steps.len())
             .filter(|position| self.steps[*position].is_change())
             .filter(is_in_stage)
             .collect();
@@ -160,8 +108,8 @@ impl Undo {
         positions
     }
 
-    fn run_stage(&mut self, stage: UndoStage, selected: &BTreeSet<usize>) {
-        for position in self.step_indices(stage, selected) {
+    fn run_stage(&mut self, stage: UndoStage) {
+        for position in self.step_indices(stage) {
             match self.run_step(position, stage) {
                 Err(_) if self.has_lost_its_cause(position) => {
                     self.steps[position].warning =
@@ -221,13 +169,12 @@ impl Undo {
     }
 
     /// Such a unit may have been started by its socket, or by hand.
-    fn stop_units_that_lose_their_file(&mut self, selected: &BTreeSet<usize>) {
+    fn stop_units_that_lose_their_file(&mut self) {
         let mut units = Vec::new();
         for (position, step) in
             self.steps.iter().enumerate().filter(|(_, step)| step.effect == StepEffect::Delete)
         {
-            if selected.contains(&position)
-                && let LogPosition::Object(index) = step.source
+            if let LogPosition::Object(index) = step.source
                 && let ObjectName::Path(TextOrBytes(path)) = &self.log.objects[index].name
             {
                 units.extend(
@@ -377,9 +324,9 @@ impl Undo {
     }
 
     /// Restores all packages of a manager in one transaction, since they may need each other.
-    fn restore_packages(&mut self, selected: &BTreeSet<usize>) {
+    fn restore_packages(&mut self) {
         let mut transactions = BTreeMap::<(u8, PackageManager), Vec<(usize, PackageChange)>>::new();
-        for position in self.step_indices(UndoStage::Packages, selected) {
+        for position in self.step_indices(UndoStage::Packages) {
             let LogPosition::Object(index) = self.steps[position].source else { continue };
             let ChangedObject { name, before, .. } = &self.log.objects[index];
             let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name

@@ -4,13 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::log::Log;
+use super::login::UndoPass;
 use super::plan::LogPosition;
+use super::state::ObjectName;
 
 /// Time limit of each step of a built-in type.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Least time for the objects of a foreign module's resource. The host restores them, and also copies them first.
 const MIN_OBJECT_TIME: Duration = Duration::from_secs(30);
+
+/// Time limit for a file in the pass for the login. A user can make their own file of keys huge. The next pass tries it again.
+const LOGIN_FILE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time that the resources of foreign modules have used.
 #[derive(Default)]
@@ -30,6 +35,12 @@ impl UsedTime {
         step: LogPosition,
         granted: Option<Duration>,
     ) -> Result<Duration, String> {
+        if let (UndoPass::Login, LogPosition::Object(index)) = (log.pass, step)
+            && matches!(log.objects[index].name, ObjectName::Path(_))
+        {
+            return Ok(LOGIN_FILE_TIMEOUT);
+        }
+
         let Some((account, limit)) = shared_limit(log, step) else { return Ok(STEP_TIMEOUT) };
         let limit = granted.map_or(limit, |granted| granted.min(limit));
         match limit.saturating_sub(self.used.get(&account).copied().unwrap_or_default()) {

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 
 use host_access::objects::Domain;
 use host_base::undo_log::LogSettings;
-use host_functions::undo::{Log, Revocation, StepEffect, Undo, UndoCause, UndoStep};
+use host_functions::undo::{Log, Revocation, StepEffect, Undo, UndoCause, UndoPass, UndoStep};
 use runtime_model::author::RunAuthor;
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::BundleDigest;
@@ -127,7 +127,9 @@ impl Work for Undoing<'_> {
         };
         let key = key.map(|key| key.for_undo()).unwrap_or_default();
         session.context.node.recorder().set_key(key.clone());
-        let mut undo = self.selection.plan(session.state.view(), &session.context)?;
+        let starts_with_login = self.selection.cause == UndoCause::LockOut && id.is_some();
+        let pass = if starts_with_login { UndoPass::Login } else { UndoPass::Whole };
+        let mut undo = self.selection.plan(session.state.view(), &session.context, pass)?;
         // A killed undo has itself changed the objects. And nobody has had the time to edit what a run rolls back at once.
         // After a lock-out, a module that hangs in this comparison would keep the operator out.
         if self.selection.interrupted.is_none()
@@ -194,6 +196,12 @@ impl Work for Undoing<'_> {
             let others = held.iter().filter(|other| *other != release).cloned();
             directory.set_held(owner, &others.chain(holds.then(|| release.clone())).collect())?;
             undo.apply();
+            if selection.cause == UndoCause::LockOut {
+                let rest = selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
+                let login = std::mem::replace(&mut undo, rest);
+                undo.apply();
+                undo.prepend(login);
+            }
             recorder.finish().map_err(failed("write", &log_directory))
         };
         let unfinished = |error: StoreError| {
@@ -506,7 +514,12 @@ impl<'l> Selection<'l> {
         })
     }
 
-    fn plan(&self, view: &StateView, context: &RunContext) -> Result<Undo, NodeError> {
+    fn plan(
+        &self,
+        view: &StateView,
+        context: &RunContext,
+        pass: UndoPass,
+    ) -> Result<Undo, StoreError> {
         let interrupted = self.interrupted.map(StoredLog::read).transpose()?;
         let mut log = self.target.read()?;
         if let Some(newer) = self.newer {
@@ -517,6 +530,7 @@ impl<'l> Selection<'l> {
                 log.drop_outdated_commands(apply);
             }
         }
+        log.select(pass);
         let mut undo = Undo::plan(
             &context.node,
             log,
