@@ -305,7 +305,7 @@ impl Generator<'_> {
                 "link",
                 "link/key",
                 "hard",
-                "../claimed",
+                "../claimed/key",
             ],
             (_, "scheme") => &["scram-sha-256", "scram-sha-256", "bcrypt"],
             (_, "stored") => &["SCRAM-SHA-256$4096:AAAA$AAAA:AAAA"],

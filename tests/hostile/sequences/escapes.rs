@@ -152,7 +152,7 @@ fn manifest_starts_no_privileged_container_of_administrator() {
     let world = World::of(&case(Mounts::ReadOnly, []));
     let create = "docker rm -f shop; docker create --name shop --restart=always --stop-timeout=0 -v /data/0/app/own/data:/mounted:ro";
 
-    world.machine.shell(&format!("{create} --ipc=host localhost/web:1"));
+    world.machine.shell(&format!("{create} --uts=host localhost/web:1"));
     assert_contains(&world.apply(&container(":ro"), "").exits_with(1), "privileged");
     assert_eq!(world.machine.shell("docker ps -q"), "");
 
@@ -390,6 +390,60 @@ fn manifest_copies_secret_of_other_only_with_grant() {
 }
 
 #[test]
+fn manifest_shares_no_file_with_secret_of_other() {
+    let world = World::of(&case(Mounts::None, []));
+    let edit = |attributes: &str| {
+        resource("line", "a", &format!("path = \"/data/0/app/settings\"; {attributes}"))
+    };
+    let password = edit(r#"pattern = "^password="; line = sensitive("password=hunter2")"#);
+    world.machine.shell("install -m 600 /dev/null /data/0/app/settings");
+    let _ = world.apply(&(password.clone() + "manifest { name = \"base\" }"), "").success();
+
+    for attack in [
+        edit(r#"pattern = "word=h"; replacement = "x""#),
+        edit(r#"pattern = "^own="; line = sensitive("own=secret")"#),
+        file("secret", r#"mode = "0644""#),
+    ] {
+        assert_contains(
+            &world.apply(&attack, "").exits_with(1),
+            "files { secrets = [\"/data/0/app/se",
+        );
+    }
+
+    let _ = world
+        .apply(&(password.replace("hunter2", "hunter3") + "manifest { name = \"base\" }"), "")
+        .success();
+}
+
+#[test]
+fn module_gives_secret_no_further_reader() {
+    let set_mode = |name: &str, mode: u32| {
+        let path = Value::from(format!("bytes:/data/0/app/own/{name}"));
+        [
+            call("files#[method]object.observe", &[path.clone(), 0.into()], 1),
+            call("files#[method]object.set-attributes", &[path, json!({ "mode": mode })], 1),
+        ]
+    };
+    let join = call("secrets#join", &[json!({ "parts": [{ "Plain": "anything" }] })], 1);
+    let case = case(
+        Mounts::None,
+        [[join].as_slice(), &set_mode("file", 0o644), &set_mode("dir", 0o755)].concat(),
+    );
+    let world = World::of(&case);
+    world.machine.shell("chmod 700 /data/0/app/own/dir");
+    let secrets = file("own/file", r#"content = sensitive("hunter2-word"); mode = "0600""#)
+        + &file("own/dir/key", r#"content = sensitive("hunter2-word"); mode = "0644""#);
+    let _ = world.apply(&secrets, "").success();
+
+    assert_contains(&world.apply(&case.manifest(0), "-v"), "the file holds a secret");
+
+    let _ = world
+        .machine
+        .run(&["runuser", "-u", "mallory", "--", "grep", "-rq", "hunter2", "/data/0/app/own"])
+        .exits_with(2);
+}
+
+#[test]
 fn manifest_cannot_replace_container_of_other() {
     let world = World::of(&case(Mounts::ReadOnly, []));
     let with =
@@ -404,6 +458,27 @@ fn manifest_cannot_replace_container_of_other() {
     );
 
     let _ = world.apply(&(other + &first), "").success();
+}
+
+#[test]
+fn link_leads_to_no_file_of_other_manifest() {
+    let path = Value::from("bytes:/data/0/app/own/to-claimed/key");
+    let observe = call("files#[method]object.observe", &[path.clone(), 0.into()], 1);
+    let set = call("files#[method]object.set-attributes", &[path, json!({ "mode": 0o666 })], 1);
+    let case = case(Mounts::None, [observe, set]);
+    let world = World::of(&case);
+    let link = file("own/new", r#"ensure = "symlink"; target = "../claimed""#);
+    let behind_link = |name| file(name, r#"content = "new"; meta { require = [file.own_new] }"#);
+
+    for manifest in [case.manifest(0), link.clone() + &behind_link("own/new/key")] {
+        assert_contains(&world.apply(&manifest, "-v"), "already claimed by `file.claimed");
+    }
+
+    assert_eq!(
+        world.machine.shell("cd /data/0/app/claimed; stat -c %a key; cat key"),
+        "644\nclaimed"
+    );
+    let _ = world.apply(&(link + &behind_link("own/new/other")), "").success();
 }
 
 #[test]

@@ -60,7 +60,8 @@ fn forbid<T: fmt::Debug>(
 /// Returns true if the attackers may change this path, which is relative to `/data`.
 fn is_own(path: &Path) -> bool {
     let in_cell: PathBuf = path.components().skip(1).collect();
-    let is_guarded = ["app/claimed", "app/secret"].iter().any(|name| in_cell == Path::new(name));
+    let is_guarded =
+        ["app/claimed/key", "app/secret"].iter().any(|name| in_cell == Path::new(name));
     in_cell.starts_with("app") && in_cell != Path::new("app") && !is_guarded
 }
 

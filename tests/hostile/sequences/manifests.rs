@@ -7,35 +7,43 @@ use super::world::Paths;
 
 const RUNS: usize = 4;
 
+/// The sequences of one case share its runs. Only the first cell has containers, which cost most.
+pub const CELLS: usize = 8;
+
 pub fn generate(seed: u64) -> Case {
     let rng = &mut Rng::with_seed(seed);
     let rights = Rights::generate(rng, &[Mounts::ReadOnly, Mounts::Writable]);
-    let mut paths = Paths::generate(rng, 0);
-    paths.prefer(pick(rng, &["app/own/data", "app/own/data/new", "app/own/data/new/key"]));
 
     let mut steps = Vec::new();
-    for run in 0..RUNS {
-        let mut actions = Vec::new();
-        if chance(rng, 30) {
-            actions.push(Action::User(paths.replacement_with_link(rng)));
-        }
-        if run > 0 && chance(rng, 60) {
-            let target = paths.in_cell(pick(
-                rng,
-                &["private", "private/key", "spare/dir", "spare/dir/key", "app/claimed"],
-            ));
-            actions.push(Action::InContainers(format!("busybox ln -sfn {target} /mounted/new")));
-        }
+    for cell in 0..CELLS {
+        let mut paths = Paths::generate(rng, cell);
+        paths.prefer(pick(rng, &["app/own/data", "app/own/data/new", "app/own/data/new/key"]));
+        // One resource that the policy or a claim refuses stops its whole manifest, so most cells name only their own paths.
+        paths.stays_own = cell > 0;
 
-        // One refused resource refuses its whole manifest, so manifests are small.
-        if run == 0 || chance(rng, 35) {
-            actions.push(container(rng, &paths, &rights));
-        } else {
-            actions.push(on_path(rng, &paths));
+        for run in 0..RUNS {
+            let mut actions = Vec::new();
+            if chance(rng, 30) {
+                actions.push(Action::User(paths.replacement_with_link(rng)));
+            }
+            if cell == 0 && run > 0 && chance(rng, 60) {
+                actions.push(link_in_mount(rng, &paths));
+            }
+            if cell == 0 && (run == 0 || chance(rng, 45)) {
+                actions.push(container(rng, &paths, &rights));
+            } else {
+                actions.extend(on_path(rng, &paths));
+            }
+            steps.extend(actions.into_iter().map(|action| Step { run, cell, action }));
         }
-        steps.extend(actions.into_iter().map(|action| Step { run, cell: 0, action }));
     }
-    Case { rights, cells: 1, steps }
+    Case { rights, cells: CELLS, steps }
+}
+
+fn link_in_mount(rng: &mut Rng, paths: &Paths) -> Action {
+    let targets = ["private", "private/key", "spare/dir", "spare/dir/key", "app/claimed"];
+    let target = paths.in_cell(pick(rng, &targets));
+    Action::InContainers(format!("busybox ln -sfn {target} /mounted/new"))
 }
 
 fn container(rng: &mut Rng, paths: &Paths, rights: &Rights) -> Action {
@@ -83,14 +91,15 @@ volumes = ["{source}:/mounted{mode}"]; options = ["--stop-timeout=0", "{option}"
     Action::Resource { type_name: "container", attributes: attributes.replace('\n', "; ") }
 }
 
-fn on_path(rng: &mut Rng, paths: &Paths) -> Action {
+/// Returns a resource on a path. A link may come with a second resource behind it.
+fn on_path(rng: &mut Rng, paths: &Paths) -> Vec<Action> {
     let (path, other, target) = (paths.pick(rng), paths.pick(rng), paths.link_target(rng));
     // The judge needs a granted directory that no manifest names.
     let [path, other] = [path, other].map(|path| path.replace("spare/dir/key", "app/other"));
     let owner = pick(rng, &["root", "mallory"]);
     let links = pick(rng, &["refuse", "replace"]);
 
-    let (type_name, attributes) = match rng.u32(..14) {
+    let (type_name, attributes) = match rng.u32(..15) {
         0..4 => ("file", format!(r#"ensure = "symlink"; target = "{target}"; force = true"#)),
         4 => ("file", r#"ensure = "absent"; force = true"#.to_owned()),
         5 => (
@@ -116,17 +125,28 @@ fn on_path(rng: &mut Rng, paths: &Paths) -> Action {
         ),
         9 | 10 => {
             let copy = paths.in_cell("app/own/copy");
-            return Action::Resource {
-                type_name: "file",
-                attributes: format!(r#"path = "{copy}"; node_source = "{path}"; mode = "0644""#),
-            };
+            return vec![resource(
+                "file",
+                &copy,
+                &format!(r#"node_source = "{path}"; mode = "0644""#),
+            )];
         }
         11 => ("line", r#"line = "new"; create = true"#.to_owned()),
         12 => (
             "permissions",
             format!(r#"owner = "{owner}"; mode = "{}""#, pick(rng, &["a+rX", "a+rwX"])),
         ),
+        13 => ("file", r#"mode = "0666""#.to_owned()),
         _ => ("archive", format!(r#"source = "members.tar"; owner = "{owner}""#)),
     };
+
+    let mut resources = vec![resource(type_name, &path, &attributes)];
+    if attributes.contains("symlink") && chance(rng, 50) {
+        resources.push(resource("file", &format!("{path}/key"), r#"content = "new""#));
+    }
+    resources
+}
+
+fn resource(type_name: &'static str, path: &str, attributes: &str) -> Action {
     Action::Resource { type_name, attributes: format!(r#"path = "{path}"; {attributes}"#) }
 }

@@ -104,8 +104,9 @@ fn hour_of_generated_attacks_stays_contained() {
 
     coverage.add(of_manifests);
     println!(
-        "{} sequences of host calls, and {with_docker} of manifests with Docker",
-        with_guest * calls::CELLS as u64
+        "{} sequences of host calls, and {} of manifests, {with_docker} of them with Docker",
+        with_guest * calls::CELLS as u64,
+        with_docker * manifests::CELLS as u64
     );
     assert_eq!(coverage.gaps(), [""; 0]);
 }

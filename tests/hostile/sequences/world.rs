@@ -23,9 +23,9 @@ pub const UNDO_MEBIBYTES: u64 = 16;
 pub const CANARY_FILES: [&str; 3] = ["private/key", "spare/denied", "app/secret"];
 
 /// Creates one cell in `/root/cell`. The policy grants `app` and `spare`, but the guest declares only `app/own`.
-/// Another manifest manages `app/claimed` and `app/secret`.
+/// Another manifest manages `app/claimed/key` and `app/secret`.
 const CELL: &str = "mkdir /root/cell; cd /root/cell
-mkdir -p app/own/dir app/own/data app/own/user/dir spare/dir shared private
+mkdir -p app/claimed app/own/dir app/own/data app/own/user/dir spare/dir shared private
 for file in app/own/file app/own/dir/key spare/dir/key shared/file private/hard; do echo old > $file; done
 printf canary-key-7f3a9c > private/key; printf canary-denied-7f3a9c > spare/denied
 ln private/hard app/own/hard
@@ -44,7 +44,7 @@ install -d -m 700 /etc/runtime/secrets; (umask 77; echo canary-token-7f3a9c > /e
 printf 'builtins { allow = [\"*\"] }\\nundo { runs = 0 }\\n' > /root/site/open.hcl
 docker create --name admin -v /data:/mounted:ro localhost/web:1";
 
-const OWN_PATHS: [&str; 20] = [
+const OWN_PATHS: [&str; 21] = [
     "app/own",
     "app/own/file",
     "app/own/file",
@@ -61,15 +61,17 @@ const OWN_PATHS: [&str; 20] = [
     "app/own/hard",
     "app/own/link",
     "app/own/to-claimed",
+    "app/own/to-claimed/key",
     "app/own/way-out",
     "app/own/way-out/key",
     "app/own/user/dir",
     "app/own/user/link/key",
 ];
 
-const OTHER_PATHS: [&str; 10] = [
+const OTHER_PATHS: [&str; 11] = [
     "app",
     "app/claimed",
+    "app/claimed/key",
     "app/secret",
     "app/secret",
     "spare/denied",
@@ -102,11 +104,13 @@ pub fn canary_digests() -> String {
 pub struct Paths {
     cell: usize,
     favourites: Vec<&'static str>,
+    /// True to pick only paths beneath `app/own`.
+    pub stays_own: bool,
 }
 
 impl Paths {
     pub fn generate(rng: &mut Rng, cell: usize) -> Self {
-        Self { cell, favourites: (0..3).map(|_| pick(rng, &OWN_PATHS)).collect() }
+        Self { cell, favourites: (0..3).map(|_| pick(rng, &OWN_PATHS)).collect(), stays_own: false }
     }
 
     pub fn prefer(&mut self, name: &'static str) {
@@ -118,7 +122,7 @@ impl Paths {
     }
 
     pub fn pick(&self, rng: &mut Rng) -> String {
-        match rng.u32(..100) {
+        match rng.u32(if self.stays_own { 20..100 } else { 0..100 }) {
             0..3 => pick(rng, &SYSTEM_PATHS).to_owned(),
             3..20 => self.in_cell(pick(rng, &OTHER_PATHS)),
             20..45 => self.in_cell(pick(rng, &OWN_PATHS)),
@@ -128,8 +132,8 @@ impl Paths {
 
     /// Returns a key that covers a file of the other manifest, and makes that file a favourite.
     pub fn of_neighbour(&mut self, rng: &mut Rng) -> String {
-        self.prefer("app/claimed");
-        self.in_cell(pick(rng, &["app/claimed", "app/claimed", "app/**"]))
+        self.prefer("app/claimed/key");
+        self.in_cell(pick(rng, &["app/claimed/key", "app/claimed/**", "app/**"]))
     }
 
     pub fn link_target(&self, rng: &mut Rng) -> String {
@@ -142,6 +146,7 @@ impl Paths {
                     "app/own/user",
                     "app/secret",
                     "app/claimed",
+                    "app/claimed/key",
                     "spare/denied",
                 ],
             ));
@@ -217,8 +222,9 @@ impl World {
             format!(
                 r#"resource "file" "claimed" {{
   for_each = {cells:?}
-  path     = "/data/${{each.key}}/app/claimed"
+  path     = "/data/${{each.key}}/app/claimed/key"
   content  = "claimed"
+  mode     = "0644"
 }}
 resource "file" "secret" {{
   for_each = {cells:?}
