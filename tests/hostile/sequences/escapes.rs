@@ -320,6 +320,19 @@ fn huge_file_of_user_holds_up_no_rollback() {
 }
 
 #[test]
+fn other_process_with_id_of_run_holds_up_no_rollback() {
+    let world = World::of(&case(Mounts::None, []));
+    let _ = world.apply(&file("own/file", r#"content = "new""#), "--confirm 10s").success();
+
+    // The first process never ends.
+    world.machine.shell(r#"sed -i 's/"process":[0-9]*/"process":1/' /var/lib/runtime/undo/pending; systemctl restart runtime-confirm"#);
+
+    world
+        .machine
+        .shell("timeout 200 sh -c 'until grep -qx old /data/0/app/own/file; do sleep 0.2; done'");
+}
+
+#[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
     let world = World::of(&case(Mounts::None, []));
     let policy = world.machine.read(POLICY);

@@ -34,6 +34,7 @@ pub struct PendingConfirmation {
     pub run: RunId,
     /// Time from the end of the run.
     pub within: Duration,
+    /// Only version 0.3.0 reads it. The process holds a lock on this file instead.
     pub process: i32,
 }
 

@@ -5,6 +5,7 @@
 //! Whichever comes first decides.
 
 use std::fs;
+use std::os::fd::IntoRawFd as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -178,6 +179,12 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
             &logs.file(PENDING_FILE),
             &PendingConfirmation { run: run.clone(), within, process },
         )?;
+        // The lock shows the unit that this process still runs. Another user could take over its id.
+        let pending = fs::File::open(logs.file(PENDING_FILE))
+            .and_then(|file| file.lock_shared().map(|()| file));
+        let _held_until_exit =
+            pending.map_err(failed("lock", &logs.file(PENDING_FILE)))?.into_raw_fd();
+
         fs::write(UNIT_PATH, unit).map_err(failed("write", Path::new(UNIT_PATH)))?;
         [&["enable", CONFIRM_UNIT][..], &["restart", CONFIRM_UNIT]]
             .into_iter()
@@ -277,13 +284,12 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
 pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
     let (pending, expired) = (logs.file(PENDING_FILE), logs.file(EXPIRED_FILE));
-    if let Some(PendingConfirmation { within, process, .. }) =
-        read_json::<PendingConfirmation>(&pending)
+    if let Some(PendingConfirmation { within, .. }) = read_json::<PendingConfirmation>(&pending)
         && Path::new(SAME_BOOT_MARKER).exists()
     {
         let is_running = || {
-            rustix::process::Pid::from_raw(process)
-                .is_some_and(|id| rustix::process::test_kill_process(id).is_ok())
+            fs::File::open(&pending)
+                .is_ok_and(|file| matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)))
         };
         let mut ended = Instant::now();
         while pending.exists() && ended.elapsed() < within {
