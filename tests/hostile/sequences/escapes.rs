@@ -333,6 +333,19 @@ fn other_process_with_id_of_run_holds_up_no_rollback() {
 }
 
 #[test]
+fn rollback_after_lock_out_waits_for_space() {
+    let world = World::boot();
+    world.machine.shell("mkdir -p /data; mount -t tmpfs -o size=4m,mode=755 none /data");
+    world.reset(&case(Mounts::None, []));
+    let _ = world.apply(&file("own/file", r#"content = "new""#), "--confirm 5s").success();
+
+    world.machine.shell("cat /dev/zero > /data/full || timeout 200 sh -c 'until grep -qs false /var/lib/runtime/undo/*/ended; do sleep 0.2; done'");
+    assert_eq!(world.machine.read("/data/0/app/own/file"), "new");
+
+    world.machine.shell("rm /data/full; timeout 200 sh -c 'until grep -qx old /data/0/app/own/file; do sleep 0.2; done'");
+}
+
+#[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
     let world = World::of(&case(Mounts::None, []));
     let policy = world.machine.read(POLICY);

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
-use runtime_model::report::{Note, Report, Severity};
+use runtime_model::report::{Note, Outcome, Report, Severity};
 use runtime_state::StoreError;
 use runtime_state::undo_logs::{
     EXPIRED_FILE, PENDING_FILE, PendingConfirmation, UndoCause, UndoLogs, failed, read_json,
@@ -44,6 +44,8 @@ const UNDONE_FILE: &str = "undone";
 const SAME_BOOT_MARKER: &str = "/run/runtime-confirm";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+const FULL_DISK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Confirmation that an apply awaits, once its request or a resource asks for one.
 #[derive(Default)]
@@ -275,6 +277,14 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
     }
 }
 
+fn has_lacked_space(undo: &Report) -> bool {
+    let message = host_base::error::HostCallError::NoSpace.to_string();
+    undo.resources.iter().any(|resource| {
+        resource.outcome == Outcome::Failed
+            && resource.reason.as_ref().is_some_and(|reason| reason.contains(&message))
+    })
+}
+
 /// Waits for the confirmation, and rolls the run back if none comes. Returns the report of that
 /// undo.
 ///
@@ -307,6 +317,8 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
             Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL_INTERVAL),
             // The run was killed before its first change.
             Err(NodeError::NoLog { .. }) => break None,
+            // A user can fill the disk. Giving up would keep the operator out for good.
+            Ok((_, report)) if has_lacked_space(&report) => std::thread::sleep(FULL_DISK_INTERVAL),
             undone => break Some(undone?.1),
         }
     };
