@@ -134,7 +134,7 @@ pub(super) fn check_link(
 }
 
 /// Returns true if a link at `path` leads to a path that the module may write itself.
-pub fn stays_writable(context: &AuthorizationContext<'_>, path: &[u8], target: &[u8]) -> bool {
+fn stays_writable(context: &AuthorizationContext<'_>, path: &[u8], target: &[u8]) -> bool {
     let directory = split(path).map_or(&b"/"[..], |(directory, _)| directory);
     !has_dot_dot_after_name(target)
         && check_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok()

@@ -2,9 +2,7 @@
 //! renaming them.
 
 use host_access::text::escape_bytes;
-use host_access::{
-    AccessRequest, Attributes, MAX_PATH_BYTES, NodePath, is_beneath, is_for_data, paths,
-};
+use host_access::{AccessRequest, Attributes, MAX_PATH_BYTES, NodePath, is_beneath, is_for_data};
 use host_base::error::HostCallError;
 use host_base::files::atomic_replace::{StagedObject, staging_name_taken_error};
 use host_base::files::object::{FileHandle, FileKind, MatchLevel};
@@ -94,9 +92,7 @@ impl HostContext {
         let resolved = self.locate(request, &object.path)?.require_parent()?;
         let real = self.require_real_path(&object.path, &resolved)?;
         self.refuse_redirection(request, &real, Redirection::Link)?;
-        if !self.permissions().grant.builtin
-            && !paths::stays_writable(&self.authorization(), &real, target)
-        {
+        if !self.permissions().grant.builtin {
             self.distrust_links(&object.path, &real, false)?;
         }
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
