@@ -139,6 +139,13 @@ impl HostContext {
         Ok(())
     }
 
+    /// Returns true if the engine has a container of this name that no run has created.
+    fn is_started_by_hand(&self, declared: &Settings) -> Result<bool, HostCallError> {
+        let found = self.engine_api(declared.engine).container(&declared.name)?;
+        Ok(found
+            .is_some_and(|found| found["Config"]["Labels"][container_settings::LABEL].is_null()))
+    }
+
     /// Authorises the start of the container that the engine has under the declared name. Somebody else may have created it.
     fn authorize_existing(
         &mut self,
@@ -202,7 +209,10 @@ impl wit::Host for HostContext {
         } else {
             self.authorize(&request)?;
         }
-        if matches!(action, Action::Start | Action::Restart | Action::SetRestartPolicy) {
+        // A replacement gets the anonymous volumes of the old container, and its failure starts the old container again.
+        if matches!(action, Action::Start | Action::Restart | Action::SetRestartPolicy)
+            || (action == Action::Replace && self.is_started_by_hand(settings)?)
+        {
             self.authorize_existing(request, settings)?;
         }
         self.node().note_containers()?;

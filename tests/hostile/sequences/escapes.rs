@@ -152,9 +152,12 @@ fn manifest_starts_no_privileged_container_of_administrator() {
     let world = World::of(&case(Mounts::ReadOnly, []));
     let create = "docker rm -f shop; docker create --name shop --restart=always --stop-timeout=0 -v /data/0/app/own/data:/mounted:ro";
 
-    world.machine.shell(&format!("{create} --uts=host localhost/web:1"));
-    assert_contains(&world.apply(&container(":ro"), "").exits_with(1), "privileged");
-    assert_eq!(world.machine.shell("docker ps -q"), "");
+    // The first would only be started, and the second replaced.
+    for option in ["--uts=host", "--volume=/:/host"] {
+        world.machine.shell(&format!("{create} {option} localhost/web:1"));
+        assert_contains(&world.apply(&container(":ro"), "").exits_with(1), "is denied");
+        assert_eq!(world.machine.shell("docker ps -q"), "");
+    }
 
     world.machine.shell(&format!("{create} localhost/web:1"));
     let _ = world.apply(&container(":ro"), "").success();
@@ -521,6 +524,7 @@ fn read_only_mount_has_no_writable_file_system_beneath() {
 fn undo_starts_no_container_behind_moved_link() {
     let world = World::of(&case(Mounts::ReadOnly, []));
     world.machine.shell("ln -s own/dir /data/0/app/current; docker run -d --stop-timeout=0 --name shop -v /data/0/app/current:/mounted localhost/web:1");
+    world.machine.write(POLICY, OPEN_POLICY);
     let _ = world.apply(&container(":ro"), "").success();
     world.machine.shell("ln -sfn ../private /data/0/app/current");
 
