@@ -96,7 +96,10 @@ fn guest_needs_rule_for_secret_file() {
         "site",
         &format!("resource \"file\" \"a\" {{\n  path = \"/srv/scratch/it\"\n  content = sensitive(\"{VALUE}\")\n}}\n"),
     );
+    // The secret is older than the rule of the module.
+    node.set_policy("");
     let _ = node.apply("site");
+    node.set_policy(&crate::hostile::stage::policy());
     node.compile("site", &manifest("read-own@check"));
     let failure = of(&node.apply("site"), "hostile.it").failure.clone().unwrap();
     assert!(format!("{failure:?}").contains("secrets = ["), "{failure:?}");

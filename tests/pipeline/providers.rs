@@ -289,7 +289,18 @@ fn sensitive_option_is_never_reported() {
         "variable \"note\" {{\n  sensitive = true\n  default = \"needle-7\"\n}}\n{}",
         options("note = var.note")
     );
-    let (node, report) = applied(&text);
+    let (mut node, report) = applied(&text);
+    let failure = of(&report, "gadget.it").failure.as_ref().unwrap();
+    assert!(
+        failure.message.contains("the module `gadget` may write `/srv/it.note`"),
+        "{failure:?}"
+    );
+    node.set_policy(&policy().replacen(
+        "    read ",
+        "    secrets = [\"/srv/it.note\"]\n    read ",
+        1,
+    ));
+    let report = node.apply("site");
     assert_eq!(of(&report, "gadget.it").outcome, Outcome::Changed, "{report:?}");
     assert_eq!(node.read("/srv/it.note"), "needle-7");
     assert!(!serde_json::to_string(&report).unwrap().contains("needle-7"));

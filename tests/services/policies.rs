@@ -176,11 +176,21 @@ fn mount_exposes_and_hides_nothing_guarded() {
 fn secret_inherits_no_group_that_the_rule_lacks() {
     let node = ServiceTestMachine::without_init();
     node.machine.shell(
-        "install -d -g daemon -m 2755 /srv/a; mkdir -pm 700 /etc/runtime/secrets; (umask 077; echo a > /etc/runtime/secrets/db)",
+        "install -d -g daemon -m 2755 /srv/a /etc/a; mkdir -pm 700 /etc/runtime/secrets; (umask 077; echo a > /etc/runtime/secrets/db)",
     );
-    let file = resource("file", "a", r#"path = "/srv/a/a"; content = secret("db"); mode = "0640""#);
-    let _ = suggest(&node, &file);
-    assert_contains(&node.manifest("apply", &file).exits_with(1), "does not list `daemon`");
+    let file_in = |directory: &str| {
+        let fields = format!(r#"path = "{directory}/a"; content = secret("db"); mode = "0640""#);
+        let file = resource("file", "a", &fields);
+        let _ = suggest(&node, &file);
+        file
+    };
+    assert_contains(
+        &node.manifest("apply", &file_in("/etc/a")).exits_with(1),
+        "does not list `daemon`",
+    );
+    // Another manifest under a contained rule could have chosen the group of this directory.
+    let _ = node.converges(&file_in("/srv/a"));
+    assert_eq!(node.machine.shell("stat -c %G /srv/a/a").trim(), "root");
 }
 
 #[test]

@@ -73,8 +73,19 @@ pub struct FileGrant {
     pub code: bool,
     /// Paths that the policy lets a container mount without `privileged`. The module may redirect none of them.
     pub mountable: Vec<PathPattern>,
-    /// Paths that the policy lets any foreign module write. A file there may be a trap for a secret.
-    pub of_foreign_modules: Vec<PathPattern>,
+    /// The other foreign modules that the policy lets write files. No secret goes to their paths.
+    pub foreign_writers: Vec<ForeignWriter>,
+}
+
+/// A foreign module that can move, link or open each file in its paths, and so get at a secret there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ForeignWriter {
+    /// Name of the module.
+    pub module: String,
+    /// Paths that it may write.
+    pub write: Vec<PathPattern>,
+    /// Paths whose secrets it may read anyway.
+    pub secrets: Vec<PathPattern>,
 }
 
 impl FileGrant {
@@ -132,7 +143,7 @@ impl Grant {
             links: true,
             code: true,
             mountable: Vec::new(),
-            of_foreign_modules: Vec::new(),
+            foreign_writers: Vec::new(),
         };
         Self {
             builtin,

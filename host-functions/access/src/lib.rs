@@ -35,8 +35,8 @@ pub use denial::{Denial, DenialRule};
 pub use effects::{HOME_QUALIFIER, MAKE_DIRECTORY, PATH, PATH_ACTIONS, PermittedEffect};
 pub use gate::{ClosedGate, IntentGate};
 pub use grant::{
-    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, GrantedLimits,
-    READ_SECRET_FILES, UNDO_COMMAND_CAPABILITY, is_qualifier,
+    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, ForeignWriter, Grant,
+    GrantedLimits, READ_SECRET_FILES, UNDO_COMMAND_CAPABILITY, is_qualifier,
 };
 pub use objects::{
     ANY, ArgumentsPattern, CHECK, CONNECT, Domain, EnvironmentVariable, HostInterface, HttpTarget,

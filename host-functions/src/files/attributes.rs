@@ -5,7 +5,9 @@ use host_base::error::HostCallError;
 use host_base::files::atomic_replace::changed_error;
 use host_base::files::extended::ExtendedAttributes;
 use host_base::files::labels::Label;
-use host_base::files::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
+use host_base::files::object::{
+    FileContent, FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS,
+};
 use host_base::files::proc_link::ProcLink;
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::files::takeover::{clear_access_lists, is_takeover, label_closed_directory};
@@ -172,19 +174,19 @@ impl HostContext {
         )))
     }
 
-    /// Like [`Self::may_be_planted`], and also true if a foreign module could have chosen who can read the object at `path`.
+    /// Like [`Self::may_be_planted`], and also true if another manifest under a contained rule could have chosen who can read
+    /// the object at `path`. An edit of the file keeps its owner and mode, since its program still needs them.
     pub(super) fn may_be_trap_for_secret(
         &self,
         path: &[u8],
         resolved: &ResolvedPath,
+        content: &FileContent,
     ) -> Result<bool, HostCallError> {
-        let grant = &self.permissions().grant;
-        let is_of_module = grant.builtin
-            && !grant.files.of_foreign_modules.is_empty()
-            && self.node().real_entry(path).is_none_or(|real| {
-                grant.files.of_foreign_modules.iter().any(|pattern| pattern.matches(&real))
-            });
-        Ok(is_of_module || self.may_be_planted(resolved)?)
+        let is_shared = matches!(content, FileContent::Asset(_))
+            && !self.permissions().grant.files.code
+            && self.node().real_entry(path).is_none_or(|real| host_access::is_for_data(&real))
+            && !self.has_own_secret(resolved);
+        Ok(is_shared || self.may_be_planted(resolved)?)
     }
 
     /// Returns true if another user could have created the object or moved a directory above it,

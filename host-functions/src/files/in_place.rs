@@ -103,13 +103,9 @@ impl HostContext {
             Attributes { mode: None, ..desired },
         )?;
         if self.is_new_secret(content) {
-            self.refuse_open_file(
-                object.path.as_bytes(),
-                &resolved,
-                handle.as_fd(),
-                &stat,
-                desired,
-            )?;
+            let is_planted =
+                self.may_be_trap_for_secret(object.path.as_bytes(), &resolved, content)?;
+            self.refuse_open_file(is_planted, &resolved, handle.as_fd(), &stat, desired)?;
         }
         if protected::is_on_kernel_file_system(handle.as_fd())
             .map_err(|errno| resolved.failed("accessing", errno))?
@@ -136,14 +132,13 @@ impl HostContext {
     /// Fails if a user who must not read the secret may have the file open.
     fn refuse_open_file(
         &self,
-        path: &[u8],
+        is_planted: bool,
         resolved: &ResolvedPath,
         handle: BorrowedFd<'_>,
         stat: &Stat,
         desired: Attributes,
     ) -> Result<(), HostCallError> {
         let display_path = &resolved.display_path;
-        let is_planted = self.may_be_trap_for_secret(path, resolved)?;
         let Attributes { owner, group, mode } = if is_planted {
             self.attributes_of_secret(desired)
         } else {

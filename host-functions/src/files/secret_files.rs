@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use host_access::{
-    Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, is_beneath,
-    split,
+    Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, PathPattern, SecretLimit,
+    is_beneath, split,
 };
 use host_base::error::HostCallError;
 use host_base::files::labels::Label;
@@ -61,6 +61,14 @@ impl HostContext {
     pub(crate) fn may_read_secret(&self, path: &[u8]) -> bool {
         self.has_grant_for_secret(path)
             || (self.permissions().reads_secret_files && !self.is_secret_of_other(path))
+    }
+
+    /// Returns true if this manifest has written a secret to the file at `resolved` before.
+    pub(super) fn has_own_secret(&self, resolved: &ResolvedPath) -> bool {
+        let marks = self.node().secret_files();
+        marks.at(self.node().root(), resolved).is_some_and(|mark| {
+            mark.manifest.is_some() && mark.manifest.as_deref() == marks.manifest()
+        })
     }
 
     fn has_grant_for_secret(&self, path: &[u8]) -> bool {
@@ -428,13 +436,19 @@ impl HostContext {
             return Ok(());
         }
         // Admission has compared the path as it is written. A module may have put a link on it.
+        let real = self
+            .real_path_of(path.as_bytes(), resolved)?
+            .unwrap_or_else(|| path.as_bytes().to_vec());
         if let Some(limit) = &self.permissions().secret_limit
-            && let Some(real) = self.real_path_of(path.as_bytes(), resolved)?
             && real != path.as_bytes()
             && !limit.allows_path(&real)
         {
             return Err(self.deny(request, DenialRule::SecretPath { path: real }));
         }
+        if self.is_new_secret(content) {
+            self.refuse_foreign_writer(request, &real)?;
+        }
+
         let (root, marks) = (self.node().root(), self.node().secret_files());
         let old = || {
             marks.at(root, resolved).or_else(|| marks.find(root, resolved, &resolved.stat().ok()??))
@@ -443,22 +457,50 @@ impl HostContext {
         let mut mark =
             SecretFile::limited(path.as_bytes().to_vec(), self.permissions().secret_limit.as_ref());
         mark.widest_mode = mark.widest_mode.or_else(|| old()?.widest_mode);
+        // Only a write gives a file to a manifest. An edit leaves it with the manifest that it has.
+        let is_edit = matches!(content, FileContent::Inline(_)) && self.has_read_secret;
+        let earlier = if is_edit { old().and_then(|old| old.manifest) } else { None };
+        mark.manifest = earlier.or_else(|| marks.manifest().map(str::to_owned));
         // An edit of a moved secret leaves it one.
-        let moved = if matches!(content, FileContent::Inline(_)) && self.has_read_secret {
-            marks.moved_secret_mode(root, resolved)
-        } else {
-            None
-        };
+        let moved = if is_edit { marks.moved_secret_mode(root, resolved) } else { None };
         let moved = moved.or(self.restored_moved_secret);
         let label = moved.map_or_else(
             || mark.label(),
             |widest| SecretFile { widest_mode: Some(widest), ..SecretFile::at(Vec::new()) }.label(),
         );
         Label::Secret.set(file, label.as_bytes());
-        let marked = marks.add([mark]);
+        // The link on the declared path may go, or lead elsewhere.
+        let behind_link = (real != mark.path).then(|| SecretFile { path: real, ..mark.clone() });
+        let marked = marks.add([mark].into_iter().chain(behind_link));
         marked.map_err(|error| {
             HostCallError::Other(format!("recording that `{path}` holds a secret: {error}"))
         })
+    }
+
+    /// Fails if a foreign module that may not read a secret at the real `path` could change that file.
+    fn refuse_foreign_writer(
+        &mut self,
+        request: &AccessRequest,
+        path: &[u8],
+    ) -> Result<(), HostCallError> {
+        let grant = Arc::clone(&self.permissions().grant);
+        let covers =
+            |patterns: &[PathPattern]| patterns.iter().any(|pattern| pattern.matches(path));
+        match grant
+            .files
+            .foreign_writers
+            .iter()
+            .find(|writer| covers(&writer.write) && !covers(&writer.secrets))
+        {
+            Some(writer) => {
+                let rule = DenialRule::SecretBesideModule {
+                    module: writer.module.clone(),
+                    path: path.to_vec(),
+                };
+                Err(self.deny(request, rule))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Removes the mark at `resolved`, after the file was removed or `plain` has taken its place.

@@ -117,8 +117,8 @@ impl HostContext {
         let resolved = self.locate(request, &object.path)?.require_parent()?;
         let now = resolved.stat()?;
         let is_new_secret = self.is_new_secret(content);
-        let may_be_planted =
-            is_new_secret && self.may_be_trap_for_secret(object.path.as_bytes(), &resolved)?;
+        let may_be_planted = is_new_secret
+            && self.may_be_trap_for_secret(object.path.as_bytes(), &resolved, content)?;
         let declared = attributes;
         let attributes =
             if may_be_planted { self.attributes_of_secret(declared) } else { declared };

@@ -88,6 +88,14 @@ impl World {
         world
     }
 
+    /// Returns a world whose policy has only rules for built-in types.
+    fn without_module() -> Self {
+        let world = Self::of(&case(Mounts::None, []));
+        let policy = world.machine.read(POLICY);
+        world.machine.write(POLICY, &policy[policy.find("module \"file\"").unwrap()..]);
+        world
+    }
+
     /// Runs the program. One that would hang is killed.
     fn runtime(&self, arguments: &str) -> MachineOutput {
         self.machine.run(&[
@@ -350,7 +358,7 @@ fn rollback_after_lock_out_waits_for_space() {
 
 #[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
-    let world = World::of(&case(Mounts::None, []));
+    let world = World::without_module();
     let policy = world.machine.read(POLICY);
     world.machine.write(POLICY, policy.clone() + "health { run = [[\"/bin/sh\", \"**\"]] }");
     let check = r#"health { command = ["/bin/sh", "-c", "test ! -e /root/broken || ! echo cannot log in with $(cat /data/0/app/login)"] }"#;
@@ -379,6 +387,7 @@ fn state_keeps_no_trace_of_sensitive_value() {
     let _ = world.apply(&with_variable, "").success();
     assert!(!has("hunter2-word"));
 
+    world.machine.write(POLICY, OPEN_POLICY);
     let _ = world.apply(&file("login", r#"content = "was plain""#), "").success();
     let _ = world.apply(&file("login", r#"content = sensitive("was plain")"#), "");
     let _ = world.runtime("undo --forget --yes").success();
@@ -409,7 +418,7 @@ fn secret_of_machine_gets_into_no_other_root() {
 
 #[test]
 fn manifest_copies_secret_of_other_only_with_grant() {
-    let world = World::of(&case(Mounts::None, []));
+    let world = World::without_module();
     let copy = file("copy", r#"node_source = "/data/0/app/secret"; mode = "0644""#);
 
     assert_contains(&world.apply(&copy, "").exits_with(1), "secrets = [\"/data/0/app/secret\"]");
@@ -420,7 +429,7 @@ fn manifest_copies_secret_of_other_only_with_grant() {
 
 #[test]
 fn manifest_shares_no_file_with_secret_of_other() {
-    let world = World::of(&case(Mounts::None, []));
+    let world = World::without_module();
     let edit = |attributes: &str| {
         resource("line", "a", &format!("path = \"/data/0/app/settings\"; {attributes}"))
     };
@@ -462,7 +471,7 @@ fn module_gives_secret_no_further_reader() {
     world.machine.shell("chmod 700 /data/0/app/own/dir");
     let secrets = file("own/file", r#"content = sensitive("hunter2-word"); mode = "0600""#)
         + &file("own/dir/key", r#"content = sensitive("hunter2-word"); mode = "0644""#);
-    let _ = world.apply(&secrets, "").success();
+    let _ = world.apply(&secrets, "--policy open.hcl").success();
 
     assert_contains(&world.apply(&case.manifest(0), "-v"), "the file holds a secret");
 
@@ -596,31 +605,57 @@ fn module_leaves_room_for_rollback() {
 }
 
 #[test]
-fn module_cannot_choose_readers_of_secret() {
-    let attributes = json!({ "owner": 1500, "mode": 0o644 });
-    let set = call(
-        "files#[method]object.set-attributes",
-        &["bytes:/data/0/app/own/file".into(), attributes],
-        1,
+fn secret_goes_to_no_path_of_module() {
+    let world = World::of(&case(Mounts::None, []));
+    let secret = file("own/file", r#"content = sensitive("hunter2-word")"#);
+
+    assert_contains(&world.apply(&secret, "").exits_with(1), "module \"scripted\" {");
+    assert_eq!(world.machine.read("/data/0/app/own/file"), "old\n");
+
+    world.machine.write(
+        POLICY,
+        world.machine.read(POLICY).replacen(
+            "read  = [",
+            "secrets = [\"/data/0/app/own/file\"]\nread  = [",
+            1,
+        ),
     );
-    let case = case(
-        Mounts::None,
-        [
-            call(
-                "files#[method]object.observe",
-                &["bytes:/data/0/app/own/file".into(), 0.into()],
-                1,
-            ),
-            set,
-        ],
+    let _ = world.apply(&secret, "").success();
+}
+
+#[test]
+fn manifest_sets_no_trap_for_secret_of_other() {
+    let world = World::without_module();
+    let secret = |name: &str| file(name, r#"content = sensitive("hunter2-word")"#);
+    let trap = file("own/file", r#"owner = "mallory""#)
+        + &file("own/new", r#"content = sensitive("mine!"); if_exists = true"#);
+    let _ = world.apply(&trap, "").success();
+    let _ = world.apply("", "").success();
+
+    let _ = world
+        .apply(&(secret("own/file") + &secret("own/new") + "manifest { name = \"base\" }"), "")
+        .success();
+    let _ = world.apply(&file("own/new", r#"mode = "0644""#), "").exits_with(1);
+
+    assert_eq!(
+        world.machine.shell("cd /data/0/app/own; stat -c '%U %a' file new"),
+        "root 600\nroot 600\n"
     );
+}
+
+#[test]
+fn secret_behind_link_stays_hidden_after_link_is_gone() {
+    let query = call("processes#query", &[command("cat /data/0/app/own/dir/token")], 1);
+    let case = case(Mounts::None, [query]);
     let world = World::of(&case);
-    let _ = world.apply(&case.manifest(0), "").success();
-    assert_eq!(world.machine.shell("stat -c %U /data/0/app/own/file"), "mallory\n");
+    world.machine.shell("rm /var/lib/runtime/secret-files; ln -s dir /data/0/app/own/current");
+    let secret = file("own/current/token", r#"content = sensitive("canary-token-7f3a9c")"#);
+    let _ = world.apply(&secret, "--policy open.hcl").success();
+    let _ = world.apply(&file("own/current", r#"ensure = "absent""#), "").success();
 
-    let _ = world.apply(&file("own/file", r#"content = sensitive("hunter2-word")"#), "").success();
+    let output = world.apply(&case.manifest(0), "-v").to_string();
 
-    assert_eq!(world.machine.shell("stat -c '%U %a' /data/0/app/own/file"), "root 600\n");
+    assert!(output.contains("guest called") && !output.contains("guest saw"), "{output}");
 }
 
 #[test]

@@ -44,7 +44,7 @@ pub struct SecretFile {
     /// Names of the secrets of the node that the file holds. An undo asks the policy about them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
-    /// The manifest that has marked the file first. `None` in a mark of version 0.3.0.
+    /// The manifest that has written the secret. `None` if the file is only declared, or if version 0.3.0 has written it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest: Option<String>,
 }
@@ -89,9 +89,13 @@ impl SecretFiles {
         self.policy.get()?(secret, path)
     }
 
-    /// Sets the manifest of this run, which new marks then belong to.
+    /// Sets the manifest of this run.
     pub fn set_manifest(&self, name: &str) {
         let _ = self.manifest.set(name.to_owned());
+    }
+
+    pub fn manifest(&self) -> Option<&str> {
+        self.manifest.get().map(String::as_str)
     }
 
     /// Returns true if another manifest than that of this run has written a secret to `path`.
@@ -114,10 +118,7 @@ impl SecretFiles {
                 let old = named
                     .iter()
                     .find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
-                let manifest = old
-                    .and_then(|old| old.file.manifest.clone())
-                    .or_else(|| self.manifest.get().cloned())
-                    .or_else(|| file.manifest.clone());
+                let manifest = file.manifest.clone().or_else(|| old?.file.manifest.clone());
                 let old = if file.widest_mode.is_none() { old } else { None };
                 let file = SecretFile { manifest, ..old.map_or(file, |old| old.file.clone()) };
                 named.retain(|mark| mark.file.path != file.path);

@@ -3,9 +3,9 @@ use std::collections::BTreeSet;
 
 use host_access::text::{escape, truncate};
 use host_access::{
-    Access, CHECK, CONNECT, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant,
-    GrantedLimits, HostInterface, JOIN, KERNEL_DIRECTORIES, KILL, MAKE_DIRECTORY, ObjectGrant,
-    ObjectRule, PATH, PathPattern, ProgramInputs, is_read_only, needs_code,
+    Access, CHECK, CONNECT, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, ForeignWriter,
+    Grant, GrantedLimits, HostInterface, JOIN, KERNEL_DIRECTORIES, KILL, MAKE_DIRECTORY,
+    ObjectGrant, ObjectRule, PATH, PathPattern, ProgramInputs, is_read_only, needs_code,
 };
 use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
@@ -326,9 +326,7 @@ impl Policy {
         grant.files = self.file_grant(grant.files, is_open, &rules);
         grant.objects = self.object_grant(is_open, &rules);
         grant.files.mountable = self.mountable_paths(grant.builtin);
-        let foreign_rules = self.modules.iter().filter(|rule| self.is_foreign(rule));
-        grant.files.of_foreign_modules =
-            foreign_rules.flat_map(|rule| rule.files.write.iter().flatten()).cloned().collect();
+        grant.files.foreign_writers = self.foreign_writers(module.name);
         if !grant.builtin {
             grant.objects.rules.retain(|rule| !rule.domain.interface().is_for_builtins());
         }
@@ -352,6 +350,22 @@ impl Policy {
             return Vec::new();
         }
         rules.into_iter().flat_map(ObjectRule::mountable_paths).collect()
+    }
+
+    /// Returns the foreign modules besides `own` that may write files. A module with `code` is root anyway.
+    fn foreign_writers(&self, own: &TypeName) -> Vec<ForeignWriter> {
+        let rules: Vec<&ModuleRule> =
+            self.modules.iter().filter(|rule| self.is_foreign(rule) && rule.name != *own).collect();
+        let writer = |rule: &&ModuleRule| {
+            let of_module =
+                || rules.iter().filter(|other| other.name == rule.name).map(|other| &other.files);
+            of_module().all(|files| files.code != Some(true)).then(|| ForeignWriter {
+                module: rule.name.to_string(),
+                write: rule.files.write.iter().flatten().cloned().collect(),
+                secrets: of_module().flat_map(|files| &files.secrets).cloned().collect(),
+            })
+        };
+        rules.iter().filter_map(writer).collect()
     }
 
     pub(super) fn rules(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRule> {
@@ -438,7 +452,7 @@ impl Policy {
             links: word(|rule| rule.files.links),
             code: word(|rule| rule.files.code),
             mountable: Vec::new(),
-            of_foreign_modules: Vec::new(),
+            foreign_writers: Vec::new(),
         }
     }
 

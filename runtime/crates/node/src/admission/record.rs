@@ -65,7 +65,7 @@ fn module_record(
 ) -> Json {
     let Grant { builtin: _, signer: _, files, accounts, objects: granted_objects, facts, limits } =
         &granted.grant;
-    // `mountable` repeats the rules for containers.
+    // `mountable` and `foreign_writers` repeat the rules of other modules.
     let FileGrant {
         read,
         write,
@@ -76,7 +76,7 @@ fn module_record(
         links,
         code,
         mountable: _,
-        of_foreign_modules: _,
+        foreign_writers: _,
     } = files;
     let GrantedLimits { memory, deadline } = limits;
     json!({
