@@ -35,6 +35,10 @@ const SOCKET_DIRECTORIES: [&str; 9] = [
 /// Root in a container has the user id 0 of the node. A local user can pass it a descriptor of `/`.
 const CONTAINERS_ARE_OPEN: &str = "its containers can send data to any server, have no limits, and become root if a local user helps them";
 
+/// A rule is for a module, whichever manifest uses it.
+const MANIFESTS_SHARE_PATHS: &str =
+    "each manifest may get the secrets that others write to these paths";
+
 const QUERIES_READ_ALL: &str = "its queries read any file without a secret";
 
 /// The most that the rights of a module allow.
@@ -95,7 +99,7 @@ impl Reach {
                     .remarks
                     .iter()
                     .copied()
-                    .filter(|remark| *remark != QUERIES_READ_ALL)
+                    .filter(|remark| ![QUERIES_READ_ALL, MANIFESTS_SHARE_PATHS].contains(remark))
                     .collect(),
                 ..of_others
             }
@@ -142,6 +146,7 @@ impl Reach {
             || objects.requests.values().flatten().any(|request| request.origin().as_str() == "*");
         let remarks = [
             (is_confined && !files.write.is_empty(), "writes files that other programs may trust"),
+            (is_confined && grant.builtin && !files.write.is_empty(), MANIFESTS_SHARE_PATHS),
             (runs_as_anybody, "runs programs as any user, also root"),
             (reaches_any_server, "can send data to any server"),
             (
