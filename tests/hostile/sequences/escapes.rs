@@ -357,6 +357,18 @@ fn rollback_after_lock_out_waits_for_space() {
 }
 
 #[test]
+fn name_of_secret_file_breaks_no_validator() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    world.machine.shell(r"cd /data/0/app; mkdir $(printf '\377'); ln -s $(printf '\377') link");
+    let secret = file("link/key", r#"content = sensitive("a")"#);
+    let _ = world.apply(&secret, "").success();
+
+    let validated = file("valid", r#"content = "a"; validate = ["/bin/true", "{}"]"#);
+    let _ = world.apply(&(secret + &validated), "").success();
+}
+
+#[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
     let world = World::without_module();
     let policy = world.machine.read(POLICY);

@@ -15,6 +15,7 @@ mod helper;
 mod launch;
 pub mod own;
 pub mod own_root;
+mod path_bytes;
 mod runner;
 pub mod slots;
 pub mod spec;

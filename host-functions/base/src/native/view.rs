@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::path_bytes;
 use super::spec::SensitiveBytes;
 use crate::tcp_server::TcpServer;
 
@@ -22,24 +23,29 @@ pub struct PrivateCopy {
     pub needs_listener: bool,
     /// Local sockets of the node, or directories of sockets, that the program may connect to. The
     /// paths have no symbolic links.
+    #[serde(with = "path_bytes")]
     pub sockets: Vec<PathBuf>,
     /// TCP servers that the program may connect to.
     pub servers: Vec<RelayedServer>,
     /// Directories of the node itself that the program may write, without symbolic links. If given,
     /// the rest of the copy is read-only, except for its temporary directories.
+    #[serde(with = "path_bytes")]
     pub writable: Option<Vec<PathBuf>>,
     /// Objects that exist in the copy, but not yet on the node. Their paths have no symbolic links.
     pub objects: Vec<PlannedObject>,
     /// Files and directories of the node that are empty in the copy.
     pub hidden: Vec<OsString>,
     /// Files of the copy for which the report says if the program has touched one.
+    #[serde(with = "path_bytes")]
     pub watched: Vec<PathBuf>,
     /// Files that are known to hold a secret. If given, the report says if the program has opened a
     /// secret elsewhere.
+    #[serde(with = "path_bytes")]
     pub known_secret_files: Option<Vec<PathBuf>>,
     /// True if the program must not start where the kernel cannot watch its openings.
     pub requires_open_watch: bool,
     /// Paths in the program's command. If given, the report says what the program has looked for in vain.
+    #[serde(with = "path_bytes")]
     pub named_paths: Option<Vec<PathBuf>>,
 }
 
@@ -57,6 +63,7 @@ pub struct RelayedServer {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedObject<C = PlannedContent> {
     /// Absolute path.
+    #[serde(with = "path_bytes")]
     pub path: PathBuf,
     /// Kind and content.
     pub kind: PlannedKind<C>,
@@ -76,7 +83,7 @@ pub enum PlannedKind<C = PlannedContent> {
     /// Directory. Existing entries stay.
     Directory,
     /// Symbolic link with this target.
-    Symlink(PathBuf),
+    Symlink(#[serde(with = "path_bytes")] PathBuf),
     /// File with this content. `None` keeps the current content.
     File(Option<C>),
 }
