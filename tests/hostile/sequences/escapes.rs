@@ -105,6 +105,19 @@ impl World {
         ])
     }
 
+    /// Gives root an SSH key. Returns a resource that replaces it.
+    fn replaced_key(&self, more: &str) -> String {
+        self.machine.write("/root/.ssh/authorized_keys", "ssh-ed25519 AAAAold\n");
+        let key = r#"path = "/root/.ssh/authorized_keys"; content = "ssh-ed25519 AAAAnew\n""#;
+        resource("file", "key", &format!("{key}\n{more}"))
+    }
+
+    fn await_old_key(&self) {
+        self.machine.shell(
+            "timeout 100 sh -c 'until grep -q AAAAold /root/.ssh/authorized_keys; do sleep 0.2; done'",
+        );
+    }
+
     fn apply(&self, manifest: &str, options: &str) -> MachineOutput {
         self.machine.write("/root/site/site.hcl", manifest);
         self.runtime(&format!("apply site.hcl {options}"))
@@ -366,6 +379,20 @@ fn name_of_secret_file_breaks_no_validator() {
 
     let validated = file("valid", r#"content = "a"; validate = ["/bin/true", "{}"]"#);
     let _ = world.apply(&(secret + &validated), "").success();
+}
+
+#[test]
+fn rollback_after_failure_cancels_no_rollback_after_lock_out() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}\n"));
+    // The copies of the run and of its first rollback do not fit together.
+    world.machine.shell("head -c 700K /dev/urandom > /data/0/app/large; base64 -w0 /dev/urandom | head -c 700K > /root/site/large");
+    let manifest = world.replaced_key("") + &file("large", r#"source = "large""#) + &failing_file();
+
+    let failed = world.apply(&manifest, "--undo-on-failure --confirm 3s").exits_with(1);
+
+    assert_contains(&failed, "runtime confirm");
+    world.await_old_key();
 }
 
 #[test]

@@ -110,6 +110,13 @@ impl Report {
         self.notes.iter().any(|note| note.kind.as_ref() == Some(kind))
     }
 
+    /// Returns true if the run has failed, and its rollback has left nothing. What a rollback leaves can lock the operator out.
+    pub fn is_fully_undone(&self) -> bool {
+        self.notes
+            .iter()
+            .any(|note| note.kind == Some(NoteKind::Undone) && note.severity == Severity::Info)
+    }
+
     /// Takes [`Self::await_confirmation`] back.
     pub fn mark_confirmed(&mut self) {
         self.awaits_confirmation = false;

@@ -314,20 +314,18 @@ impl Work for Convergence<'_> {
         // The next run would find an invalid file unchanged, and accept it.
         let must_undo =
             self.request.undo_on_failure || self.has_invalid_file.load(Ordering::Relaxed);
-        let undo =
-            if has_failed && must_undo { self.undo_failure(session, &id, report)? } else { None };
+        let is_undone = has_failed && must_undo && self.undo_failure(session, &id, report)?;
         // After a rollback, the health checks of the earlier release are still the right ones.
-        if undo.is_none() {
+        if !is_undone {
             known_health::store(self.request, &self.admitted.catalog, &report.resources)?;
         }
-        let is_undone = undo.is_some_and(|ending| ending != RunEnding::Failed);
         // After a version that has failed, the earlier one must still be allowed.
         if !has_failed {
             self.admitted.signed.record_versions(self.request)?;
         }
         report.notes.extend(self.confirmation.warning());
         match self.confirmation.time_limit() {
-            Some(within) if self.has_changes && !is_undone => {
+            Some(within) if self.has_changes && !report.is_fully_undone() => {
                 report.await_confirmation(within.as_secs())
             }
             // Nothing is left to roll back, so nobody has to confirm.
@@ -383,13 +381,13 @@ impl<'r> Convergence<'r> {
         Ok(keys)
     }
 
-    /// Rolls this failed run back, unless that would do harm. Returns how the undo has ended.
+    /// Rolls this failed run back, unless that would do harm. Returns true if it has done so, at least in part.
     fn undo_failure(
         &self,
         session: &mut Session<'_>,
         id: &RunId,
         report: &mut Report,
-    ) -> Result<Option<RunEnding>, NodeError> {
+    ) -> Result<bool, NodeError> {
         let (reason, hint) = if known_health::explains_all_failures(
             &self.already_unhealthy,
             &session.context,
@@ -412,7 +410,7 @@ impl<'r> Convergence<'r> {
             let Some(resource) = self.refresh_broken_by(&undo, report) else {
                 let note = undo_note("the run has failed, so its changes are rolled back", &undo);
                 report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
-                return Ok(Some(run_ending(&undo)));
+                return Ok(true);
             };
             let redo = undo::UndoRequest {
                 run: undo.run.map(|run| run.to_string()),
@@ -426,7 +424,7 @@ impl<'r> Convergence<'r> {
                 "correct the failure, and apply again",
             )
         } else {
-            return Ok(None);
+            return Ok(false);
         };
         if self.has_changes {
             let message = format!("the run is not rolled back, because {reason}");
@@ -437,7 +435,7 @@ impl<'r> Convergence<'r> {
                 hint: Some(hint.to_owned()),
             });
         }
-        Ok(None)
+        Ok(false)
     }
 
     /// Returns true if the run has only returned the node to a release that it already had, and has failed for another reason. A

@@ -57,8 +57,7 @@ impl HostRun<'_> {
         let deadline = Instant::now() + within;
         let is_own_task = self.mode_on_host(mode, before) == ConfirmMode::ByController;
         let has_changed = |report: &Report| {
-            report.summary().changed + report.summary().failed > 0
-                && !report.has_note(&NoteKind::Undone)
+            report.summary().changed + report.summary().failed > 0 && !report.is_fully_undone()
         };
         let cause = match &mut result.report {
             Some(report) if report.awaits_confirmation || (is_own_task && has_changed(report)) => {

@@ -114,10 +114,14 @@ impl UndoLogs {
 
     /// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
     pub fn refuse_unconfirmed(&self) -> Result<(), StoreError> {
-        let pending = [PENDING_FILE, EXPIRED_FILE]
+        self.unconfirmed_run().map_or(Ok(()), |run| Err(StoreError::AwaitsConfirmation { run }))
+    }
+
+    fn unconfirmed_run(&self) -> Option<RunId> {
+        [PENDING_FILE, EXPIRED_FILE]
             .iter()
-            .find_map(|name| read_json::<PendingConfirmation>(&self.file(name)));
-        pending.map_or(Ok(()), |pending| Err(StoreError::AwaitsConfirmation { run: pending.run }))
+            .find_map(|name| read_json::<PendingConfirmation>(&self.file(name)))
+            .map(|pending| pending.run)
     }
 
     /// Returns the directories of all logs with their numbers, oldest first.
@@ -175,10 +179,10 @@ impl UndoLogs {
 
     /// Removes logs until the others fit the limits, and returns the runs of those. Repairs go first, then the oldest.
     ///
-    /// Only applies count as runs, so that each of them can be undone in turn.
+    /// Only applies count as runs, so that each of them can be undone in turn. A run that awaits its confirmation always stays.
     pub fn prune(&self, limits: UndoLimits) -> Result<BTreeSet<RunId>, StoreError> {
         let (mut retained, mut applies, mut bytes, mut is_full) = (BTreeSet::new(), 0, 0, false);
-        let mut directories = self.directories();
+        let (mut directories, unconfirmed) = (self.directories(), self.unconfirmed_run());
         directories.reverse();
         // Otherwise a file that drifts each hour would push out the change that somebody wants to roll back.
         if let [_newest, earlier @ ..] = &mut directories[..] {
@@ -194,7 +198,8 @@ impl UndoLogs {
                 .filter(|file| file.file_name() != "log");
             bytes += files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
             is_full |= applies >= limits.runs || (bytes > limits.bytes && !retained.is_empty());
-            let header = if is_full { None } else { Log::header::<LogHeader>(&directory) };
+            let header = Log::header::<LogHeader>(&directory)
+                .filter(|header| !is_full || Some(&header.run) == unconfirmed.as_ref());
             match header {
                 Some(header) => {
                     applies += usize::from(header.undo.is_none());
