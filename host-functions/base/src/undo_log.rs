@@ -104,6 +104,9 @@ pub fn append(mut file: &File, entry: &impl Serialize) -> io::Result<()> {
 /// Most bytes that a file may have in its holes, and still be read.
 const MAX_HOLE_BYTES: u64 = 1 << 30;
 
+/// Largest file of a login that is copied although other files have used up the room. A user can make those large.
+const MAX_LOGIN_FILE_BYTES: u64 = 1 << 20;
+
 /// Returns the keyed digest of the rest of `file`. Also copies the file to the directory of `log`, if there is room.
 ///
 /// Anybody can make a file of terabytes in no time, by leaving holes. Such a file is not read: its size and time stand for it.
@@ -111,6 +114,7 @@ pub fn digest(
     file: &File,
     key: &str,
     log: Option<&OpenLog>,
+    is_for_login: bool,
     deadline: Instant,
 ) -> io::Result<String> {
     // A file that keeps growing has an end too.
@@ -125,7 +129,8 @@ pub fn digest(
         log.remaining_bytes
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
     };
-    let mut copy = log.filter(|log| take_room(log).is_ok()).map(ContentCopy::new);
+    let needs_no_room = is_for_login && size <= MAX_LOGIN_FILE_BYTES;
+    let mut copy = log.filter(|log| take_room(log).is_ok() || needs_no_room).map(ContentCopy::new);
     let write = |chunk: &[u8]| {
         if let Some(Ok(open)) = &mut copy
             && let Err(error) = open.file.write_all(chunk)

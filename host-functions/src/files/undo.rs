@@ -99,7 +99,7 @@ impl HostContext {
                 let digest = self.node().recorder().digest(
                     &open_existing_file(resolved, stat)?,
                     keeps_copy,
-                    self.foreign_module.as_deref(),
+                    (&self.permissions().resource, self.foreign_module.as_deref()),
                     self.deadline(),
                 );
                 PathKind::File(Some(digest.map_err(|error| failed(resolved, "reading", &error))?))

@@ -238,9 +238,10 @@ impl HostContext {
 
     /// Records that a login needs the objects of this resource. Call it before the change.
     pub fn record_login_resource(&self) {
+        let (recorder, resource) = (self.node().recorder(), &self.permissions().resource);
+        recorder.lock().logins.insert(resource.clone());
         // If the log takes no entry, the change fails at its own entry.
-        let _ =
-            self.node().recorder().append(&UndoEntry::Login(self.permissions().resource.clone()));
+        let _ = recorder.append(&UndoEntry::Login(resource.clone()));
     }
 
     /// Records that an undo must restore all files of this resource, or none.

@@ -1,6 +1,6 @@
 //! Writes the log of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,6 +27,8 @@ pub(super) struct Recording {
     /// Key for the digests of contents: that of the log, or the one set for a plan of an undo.
     key: String,
     pub(super) shares: Shares,
+    /// Resources whose objects a login needs.
+    pub(super) logins: BTreeSet<String>,
     /// Objects whose earlier state is in the log.
     pub(super) recorded: BTreeMap<ObjectName, Extent>,
     /// Objects whose change has not ended, by resource. True for one that did not exist.
@@ -86,7 +88,7 @@ impl Recorder {
         &self,
         file: &File,
         keeps_copy: bool,
-        foreign: Option<&str>,
+        (resource, foreign): (&str, Option<&str>),
         deadline: Instant,
     ) -> io::Result<String> {
         let mut log = if keeps_copy { self.log()? } else { None };
@@ -96,7 +98,8 @@ impl Recorder {
         {
             log = None;
         }
-        undo_log::digest(file, &self.key(), log.as_deref(), deadline)
+        let is_for_login = self.lock().logins.contains(resource);
+        undo_log::digest(file, &self.key(), log.as_deref(), is_for_login, deadline)
     }
 
     /// Returns true if the log of this run has all that restoring `state` needs.

@@ -396,6 +396,19 @@ fn rollback_after_failure_cancels_no_rollback_after_lock_out() {
 }
 
 #[test]
+fn large_file_of_user_leaves_room_for_login() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}\n"));
+    world.machine.shell("truncate -s 1M /data/0/app/profile");
+    let manifest = file("profile", r#"content = "new""#)
+        + &world.replaced_key("meta { require = [file.profile] }");
+
+    let _ = world.apply(&manifest, "--confirm 3s").success();
+
+    world.await_old_key();
+}
+
+#[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
     let world = World::without_module();
     let policy = world.machine.read(POLICY);
