@@ -93,6 +93,8 @@ pub struct Undo {
     pub(super) interrupted_paths: Vec<Vec<u8>>,
     pub(super) cause: UndoCause,
     pub(super) used_time: UsedTime,
+    /// True if a full disk has kept an object of a built-in type from returning.
+    pub has_lacked_space: bool,
     /// Steps for the objects, newest first, and then those for actions.
     pub steps: Vec<UndoStep>,
 }
@@ -215,6 +217,7 @@ impl Undo {
             interrupted_paths,
             cause,
             used_time: UsedTime::default(),
+            has_lacked_space: false,
             steps,
         }
     }

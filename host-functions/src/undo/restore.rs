@@ -118,7 +118,12 @@ impl Undo {
                 Err(HostCallError::InvalidArgument(_)) if self.restores_parameter(position) => {
                     self.steps[position].effect = StepEffect::Keep("the kernel refuses the earlier value, so the new value stays until the next boot".to_owned());
                 }
-                Err(error) => self.steps[position].effect = StepEffect::Failed(error.to_string()),
+                Err(error) => {
+                    let step = &mut self.steps[position];
+                    self.has_lacked_space |= matches!(error, HostCallError::NoSpace)
+                        && !self.log.foreign.contains_key(&step.resource);
+                    step.effect = StepEffect::Failed(error.to_string());
+                }
                 Ok(()) => {}
             }
         }

@@ -409,6 +409,22 @@ fn large_file_of_user_leaves_room_for_login() {
 }
 
 #[test]
+fn output_of_module_repeats_no_rollback() {
+    let script = command("echo the disk or a quota is full >&2; exit 1");
+    let case = case(
+        Mounts::None,
+        [call("processes#on-undo", &[script], 1), call("http#change", &[post("a", "")], 1)],
+    );
+    let world = World::of(&case);
+    let _ = world.apply(&case.manifest(0), "--confirm 1s").success();
+
+    world.machine.shell(
+        "timeout 100 sh -c 'until test -e /var/lib/runtime/undo/undone; do sleep 0.2; done'",
+    );
+    assert_contains(&world.runtime("show"), "quota is full");
+}
+
+#[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
     let world = World::without_module();
     let policy = world.machine.read(POLICY);

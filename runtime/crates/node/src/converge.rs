@@ -406,7 +406,7 @@ impl<'r> Convergence<'r> {
                 packages: false,
                 cause: UndoCause::Failure,
             };
-            let (_, undo) = undo::undo_in_session(session, &own, true)?;
+            let undo = undo::undo_in_session(session, &own, true)?.report;
             let Some(resource) = self.refresh_broken_by(&undo, report) else {
                 let note = undo_note("the run has failed, so its changes are rolled back", &undo);
                 report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
@@ -417,7 +417,7 @@ impl<'r> Convergence<'r> {
                 packages: true,
                 cause: UndoCause::Release,
             };
-            let (_, redo) = undo::undo_in_session(session, &redo, true)?;
+            let redo = undo::undo_in_session(session, &redo, true)?.report;
             report.notes.push(undo_note("the rollback is itself rolled back", &redo));
             (
                 format!("`{resource}` fails with its earlier files"),

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
-use runtime_model::report::{Note, Outcome, Report, Severity};
+use runtime_model::report::{Note, Report, Severity};
 use runtime_state::StoreError;
 use runtime_state::undo_logs::{
     EXPIRED_FILE, PENDING_FILE, PendingConfirmation, UndoCause, UndoLogs, failed, read_json,
@@ -26,7 +26,7 @@ use rustix::fs::{AtFlags, CWD};
 
 use crate::error::NodeError;
 use crate::request::NodeRequest;
-use crate::undo::{UndoRequest, undo_run};
+use crate::undo::{UndoRequest, undo_in_new_session};
 
 const CONFIRM_UNIT: &str = "runtime-confirm.service";
 const UNIT_PATH: &str = "/etc/systemd/system/runtime-confirm.service";
@@ -277,14 +277,6 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
     }
 }
 
-fn has_lacked_space(undo: &Report) -> bool {
-    let message = host_base::error::HostCallError::NoSpace.to_string();
-    undo.resources.iter().any(|resource| {
-        resource.outcome == Outcome::Failed
-            && resource.reason.as_ref().is_some_and(|reason| reason.contains(&message))
-    })
-}
-
 /// Waits for the confirmation, and rolls the run back if none comes. Returns the report of that
 /// undo.
 ///
@@ -310,7 +302,7 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     let _ = fs::rename(&pending, &expired);
     let Some(PendingConfirmation { run, .. }) = read_json(&expired) else { return Ok(None) };
     let report = loop {
-        match undo_run(
+        match undo_in_new_session(
             request,
             &UndoRequest { run: Some(run.to_string()), packages: false, cause: UndoCause::LockOut },
         ) {
@@ -318,8 +310,8 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
             // The run was killed before its first change.
             Err(NodeError::NoLog { .. }) => break None,
             // A user can fill the disk. Giving up would keep the operator out for good.
-            Ok((_, report)) if has_lacked_space(&report) => std::thread::sleep(FULL_DISK_INTERVAL),
-            undone => break Some(undone?.1),
+            Ok(undone) if undone.has_lacked_space => std::thread::sleep(FULL_DISK_INTERVAL),
+            undone => break Some(undone?.report),
         }
     };
     disarm(&logs);

@@ -8,6 +8,7 @@ pub(crate) mod confirm;
 mod drift;
 mod policy;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -54,6 +55,19 @@ pub struct UndoRequest {
 /// # Errors
 /// If the run has no log, or the state cannot be used.
 pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Report), NodeError> {
+    undo_in_new_session(request, what).map(|undone| (undone.run, undone.report))
+}
+
+/// Result of an undo, or of its plan.
+pub(crate) struct Undone {
+    /// The run that it rolls back.
+    run: RunId,
+    pub(crate) report: Report,
+    /// True if another attempt can restore more, once the disk has space.
+    has_lacked_space: bool,
+}
+
+fn undo_in_new_session(request: &NodeRequest, what: &UndoRequest) -> Result<Undone, NodeError> {
     let state = match request.mode {
         RunMode::Noop => LockedState::open(request, None)?,
         RunMode::Apply => {
@@ -70,7 +84,7 @@ pub(crate) fn undo_in_session(
     session: &mut Session<'_>,
     what: &UndoRequest,
     is_own_run: bool,
-) -> Result<(RunId, Report), NodeError> {
+) -> Result<Undone, NodeError> {
     let directory = UndoLogs::of(&session.request.state_dir)?;
     let logs = directory.list();
     let mut selection = Selection::new(&logs, what)?;
@@ -78,7 +92,11 @@ pub(crate) fn undo_in_session(
         selection.newer = None;
     }
     let target = selection.target.header.run.clone();
-    Ok((target, run(session, Undoing { directory, selection, started: now() })?))
+    let has_lacked_space = Cell::new(false);
+    let work =
+        Undoing { directory, selection, started: now(), has_lacked_space: &has_lacked_space };
+    let report = run(session, work)?;
+    Ok(Undone { run: target, report, has_lacked_space: has_lacked_space.get() })
 }
 
 /// The work of an undo.
@@ -86,6 +104,7 @@ struct Undoing<'l> {
     directory: UndoLogs,
     selection: Selection<'l>,
     started: String,
+    has_lacked_space: &'l Cell<bool>,
 }
 
 /// The steps of an undo, with the key for the digests in its log.
@@ -149,7 +168,7 @@ impl Work for Undoing<'_> {
         id: Option<&RunId>,
         PreparedUndo { mut undo, key }: PreparedUndo,
     ) -> Result<Report, NodeError> {
-        let Self { directory, selection, started } = self;
+        let Self { directory, selection, started, has_lacked_space } = self;
         let record =
             session.state.view().runs_with_prefix(selection.target.header.run.as_str(), 1)?.pop();
         let author = record.and_then(|record| record.author);
@@ -200,6 +219,7 @@ impl Work for Undoing<'_> {
                 let rest = selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
                 let login = std::mem::replace(&mut undo, rest);
                 undo.apply();
+                has_lacked_space.set(login.has_lacked_space || undo.has_lacked_space);
                 undo.prepend(login);
             }
             recorder.finish().map_err(failed("write", &log_directory))
@@ -254,7 +274,7 @@ pub(crate) fn complete_interrupted(session: &mut Session<'_>) -> Result<Option<R
     {
         return Ok(None);
     }
-    undo_in_session(session, &UndoRequest::default(), false).map(|(_, report)| Some(report))
+    undo_in_session(session, &UndoRequest::default(), false).map(|undone| Some(undone.report))
 }
 
 /// Fails if an undo was killed. The node is then partly in its old state, and a plan cannot
