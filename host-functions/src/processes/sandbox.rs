@@ -76,7 +76,12 @@ impl HostContext {
     pub(crate) fn private_copy(&mut self, command: &Command) -> Result<PrivateCopy, HostCallError> {
         let grant = Arc::clone(&self.permissions().grant);
         let mut secret_files = self.node().secret_files().existing(self.node().root());
-        secret_files.retain(|path| !self.may_read_secret(path.as_os_str().as_bytes()));
+        // Such a type is root anyway. Its tool may need the secret of another manifest, such as the login to a registry.
+        let runs_programs = grant.builtin
+            && self.permissions().reads_secret_files
+            && grant.objects.commands.get("run").is_some_and(|lines| !lines.is_empty());
+        secret_files
+            .retain(|path| !runs_programs && !self.may_read_secret(path.as_os_str().as_bytes()));
         let mut view = PrivateCopy {
             writable: command
                 .writes
