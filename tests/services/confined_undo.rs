@@ -29,13 +29,13 @@ fn declared_type_is_undone_in_its_sandbox() {
     let node = ServiceTestMachine::without_init();
     node.machine.shell("mkdir -p /srv/a /srv/b /var/lib/docker/containers; echo variable > /var/lib/docker/containers/a");
     node.machine.write("/root/site/note.type.hcl", TYPE);
+    // The secret is older than the rule of the module.
+    let secret = r#"path = "/srv/a/.env"; mode = "0600"; content = sensitive("s3cret")"#;
+    let secret = resource("file", "secret", secret);
+    let _ = node.converges(&secret);
     let site = |more: &str| {
         "module \"note\" { source = \"./note.type.hcl\" }\n".to_owned()
-            + &resource(
-                "file",
-                "secret",
-                r#"path = "/srv/a/.env"; mode = "0600"; content = sensitive("s3cret")"#,
-            )
+            + &secret
             + &resource("note", "x", &format!(r#"name = "x"; {more}"#))
     };
     let policy = suggest_policy(&node, &site(r#"text = "one""#));
@@ -67,7 +67,7 @@ fn declared_type_is_undone_in_its_sandbox() {
     let data = "manifest { name = \"data\" }\nmodule \"note\" { source = \"./note.type.hcl\" }\n"
         .to_owned()
         + &resource("note", "y", r#"name = "y"; text = "data""#);
-    node.machine.shell("rm -r /var/lib/runtime");
+    node.machine.shell("rm -r /var/lib/runtime /srv/a/.env");
     suggest_policy(&node, &data);
     let _ = node.converges(&data);
     let _ = node.run(&["undo", "--yes"]);

@@ -245,7 +245,11 @@ fn confined_git_reaches_only_its_directory_and_port() {
 fn confined_program_gets_no_directory_that_leads_further() {
     let site = ClientFixture::errand("git");
     let secret = resource("file", "a", r#"path = "/srv/secret"; content = sensitive("hunter2")"#);
-    let _ = site.run("apply", &secret).exits_with(2);
+    // The secret is older than the rule of the module.
+    let policy = site.node.machine.read("/etc/runtime/policy.hcl");
+    site.node.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\n");
+    let _ = site.node.converges(&secret);
+    site.node.machine.write("/etc/runtime/policy.hcl", policy);
     let step =
         resource("errand", "a", r#"path = "/srv/a"; step = "git"; arguments = ["init", "/srv/a"]"#);
     for (plant, reason) in [
