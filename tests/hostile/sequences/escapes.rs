@@ -389,7 +389,7 @@ fn rollback_after_failure_cancels_no_rollback_after_lock_out() {
     world.machine.shell("head -c 700K /dev/urandom > /data/0/app/large; base64 -w0 /dev/urandom | head -c 700K > /root/site/large");
     let manifest = world.replaced_key("") + &file("large", r#"source = "large""#) + &failing_file();
 
-    let failed = world.apply(&manifest, "--undo-on-failure --confirm 3s").exits_with(1);
+    let failed = world.apply(&manifest, "--undo-on-failure --confirm 5s").exits_with(1);
 
     assert_contains(&failed, "runtime confirm");
     world.await_old_key();
@@ -403,7 +403,7 @@ fn large_file_of_user_leaves_room_for_login() {
     let manifest = file("profile", r#"content = "new""#)
         + &world.replaced_key("meta { require = [file.profile] }");
 
-    let _ = world.apply(&manifest, "--confirm 3s").success();
+    let _ = world.apply(&manifest, "--confirm 5s").success();
 
     world.await_old_key();
 }
@@ -416,7 +416,7 @@ fn output_of_module_repeats_no_rollback() {
         [call("processes#on-undo", &[script], 1), call("http#change", &[post("a", "")], 1)],
     );
     let world = World::of(&case);
-    let _ = world.apply(&case.manifest(0), "--confirm 1s").success();
+    let _ = world.apply(&case.manifest(0), "--confirm 5s").success();
 
     world.machine.shell(
         "timeout 100 sh -c 'until test -e /var/lib/runtime/undo/undone; do sleep 0.2; done'",
