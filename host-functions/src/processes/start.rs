@@ -263,11 +263,15 @@ impl HostContext {
         } else {
             ProcessIsolation::Free
         };
+        let hidden = self.node().hidden().iter().filter(|_| command.writes.is_some());
         Ok(RecordedCommand {
             shown: command.display_line(),
             has_secret: command.withholds_output(),
             spec: self.spec(command, isolation)?.into(),
             confined: command.writes.is_some().then(|| command.clone().into()),
+            hidden: hidden
+                .map(|path| undo::TextOrBytes(path.as_os_str().as_encoded_bytes().to_vec()))
+                .collect(),
             module: self.recorded_module(),
             causes: self.refresh_causes.clone().unwrap_or_default(),
             line: command.line(),

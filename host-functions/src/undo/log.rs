@@ -119,6 +119,9 @@ pub(crate) struct RecordedCommand {
     /// For a confined program. An undo makes its sandbox anew, from the node and the policy of that day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) confined: Option<Box<crate::processes::Command>>,
+    /// Paths that the run has hidden from a confined program, such as its bundle. The undo has other options, and does not know them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hidden: Vec<super::TextOrBytes>,
     pub(crate) module: RecordedModule,
     /// Resources whose changes have made a refresh run it.
     pub(crate) causes: Vec<String>,

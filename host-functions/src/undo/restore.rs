@@ -1,6 +1,8 @@
 //! Makes the steps of an undo.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
 use std::time::Instant;
 
 use host_access::Domain;
@@ -433,7 +435,14 @@ impl Undo {
     ) -> Result<(), HostCallError> {
         let isolation = match &command.confined {
             Some(confined) => {
-                ProcessIsolation::Confined(self.context.with_grant(grant).private_copy(confined)?)
+                let mut view = self.context.with_grant(grant).private_copy(confined)?;
+                for TextOrBytes(path) in &command.hidden {
+                    let path = OsString::from_vec(path.clone());
+                    if !view.hidden.contains(&path) {
+                        view.hidden.push(path);
+                    }
+                }
+                ProcessIsolation::Confined(view)
             }
             None => ProcessIsolation::Free,
         };

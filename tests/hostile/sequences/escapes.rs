@@ -425,6 +425,25 @@ fn output_of_module_repeats_no_rollback() {
 }
 
 #[test]
+fn undo_step_of_module_sees_no_secrets_of_its_run() {
+    let script = command("cd /data/0/shared; cat plain secrets/db >&2; exit 1");
+    let case = case(
+        Mounts::None,
+        [call("processes#on-undo", &[script], 1), call("http#change", &[post("a", "")], 1)],
+    );
+    let world = World::of(&case);
+    world.machine.shell("cd /data/0; mkdir -p shared; cd shared; printf visible > plain; umask 77; cp -a /etc/runtime/secrets .; printf hunter2 > secrets/db");
+    let options = "--confirm 5s --secrets-dir /data/0/shared/secrets";
+    let _ = world.apply(&case.manifest(0), options).success();
+
+    world.machine.shell(
+        "timeout 100 sh -c 'until test -e /var/lib/runtime/undo/undone; do sleep 0.2; done'",
+    );
+    let undo = world.runtime("show");
+    assert!(undo.stdout.contains("visible") && !undo.stdout.contains("hunter2"), "{undo}");
+}
+
+#[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
     let world = World::without_module();
     let policy = world.machine.read(POLICY);
