@@ -14,7 +14,9 @@ const NEVER_SUCCEEDS: &[&str] = &[
     "accounts#create-",
     "accounts#delete-",
     "disks#format",
+    "disks#probe",
     "kernel#set-",
+    "kernel#try-firewall",
     "logins#",
     "packages#apply",
     "packages#install-file",
@@ -27,6 +29,7 @@ const NEVER_SUCCEEDS: &[&str] = &[
     "systemd#start",
     "systemd#stop",
     "systemd#unmask",
+    "upgrades#pending",
     "upgrades#upgrade",
     "user-units#",
     // They need another init system, a registry, a provider, `runtime export`, or an interrupted run.
@@ -38,17 +41,31 @@ const NEVER_SUCCEEDS: &[&str] = &[
     "files#discard-staged",
     // It ends the guest.
     "log#panic",
+    // It is only for built-in types, and no generated manifest uses it.
+    "checks#device-exists",
+    // The generator has no password for it.
+    "accounts#password-matches",
 ];
 
 /// Functions that cannot be denied here, by the start of their name.
 const NEVER_DENIED: &[&str] = &[
     // They have no result, or need no grant.
     "facts#get",
+    "kernel#local-time",
     "log#",
+    "packages#compare-versions",
     "processes#pause",
     // No guest gets so far as to call them.
     "containers#check-login",
     "user-units#",
+    // The generator finds no arguments for which the policy denies them.
+    "accounts#find-",
+    "accounts#password-matches",
+    "accounts#read-group",
+    "accounts#read-user",
+    "accounts#users-of-directory",
+    "backups#commit-keeping",
+    "containers#inspect",
 ];
 
 /// Pairs of a function and a result.
