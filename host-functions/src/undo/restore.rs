@@ -104,10 +104,20 @@ impl Undo {
             UndoStage::Directories => {
                 positions.sort_by_key(|position| &self.steps[*position].subject)
             }
-            UndoStage::UndoCommands | UndoStage::StartServices => positions.reverse(),
+            UndoStage::UndoCommands => positions.reverse(),
+            UndoStage::StartServices => {
+                positions.reverse();
+                // The units of a user need that user's service manager.
+                positions.sort_by_key(|position| !self.restores_lingering(*position));
+            }
             _ => {}
         }
         positions
+    }
+
+    fn restores_lingering(&self, position: usize) -> bool {
+        let LogPosition::Object(index) = self.steps[position].source else { return false };
+        matches!(self.log.objects[index].name, ObjectName::Lingering(_))
     }
 
     fn run_stage(&mut self, stage: UndoStage) {
