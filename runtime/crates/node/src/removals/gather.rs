@@ -36,8 +36,12 @@ pub(super) struct Undeclared<'r> {
 impl Undeclared<'_> {
     /// Returns the name of the account, if the object is one.
     pub(super) fn account(&self) -> Option<String> {
+        self.name_in(Domain::User)
+    }
+
+    fn name_in(&self, domain: Domain) -> Option<String> {
         let claim = own_claim(self.id, self.claims)?;
-        (claim.domain == Domain::User.as_str()).then(|| claim.key.to_string())
+        (claim.domain == domain.as_str()).then(|| claim.key.to_string())
     }
 }
 
@@ -90,10 +94,12 @@ impl<'r> Survey<'r> {
     }
 
     /// Returns the facts that need no deletion to be prepared. `module` is `None` if the node lacks it.
+    /// `deleted` has the deletions of this run that are already decided.
     pub(super) fn departure(
         &self,
         object: Undeclared<'_>,
         module: Option<&AdmittedModule>,
+        deleted: &[Undeclared<'_>],
     ) -> Departure {
         let removal = &object.recorded.removal;
         let description = module.map(|module| module.module.description());
@@ -110,7 +116,7 @@ impl<'r> Survey<'r> {
             account: user
                 .is_some_and(|user| self.node.is_own_login(user.id))
                 .then_some(Account::OwnLogin),
-            membership: self.remaining_membership(object, &properties),
+            membership: self.remaining_membership(object, &properties, deleted),
             right: description.and_then(|description| declared_right(description, object.recorded)),
             heir: self.heir(object, &properties),
             is_permanent: description.is_some_and(|description| !description.can_delete())
@@ -130,7 +136,11 @@ impl<'r> Survey<'r> {
         &self,
         object: Undeclared<'_>,
         properties: &Properties,
+        deleted: &[Undeclared<'_>],
     ) -> Option<Membership> {
+        let is_deleted = |domain: Domain, name: &str| {
+            deleted.iter().any(|other| other.name_in(domain).is_some_and(|other| other == name))
+        };
         let is_declared = |membership: &Membership| {
             self.admitted.catalog.resources.iter().any(|resource| {
                 memberships(
@@ -153,7 +163,8 @@ impl<'r> Survey<'r> {
                 .ok()
                 .flatten()
                 .is_some_and(|user| self.node.is_own_login(user.id));
-            !has_ended && !is_operator && !is_declared(membership)
+            let will_end = is_deleted(Domain::User, user) || is_deleted(Domain::Group, group);
+            !has_ended && !will_end && !is_operator && !is_declared(membership)
         })
     }
 

@@ -187,8 +187,8 @@ impl Planner<'_> {
         Ok((Inventory { recorded, own, of_other_manifests }, kept))
     }
 
-    /// Returns the objects whose resources have left the manifest. Accounts come last, because their
-    /// fate depends on that of their keys.
+    /// Returns the objects whose resources have left the manifest. The fate of an account depends on that of its keys,
+    /// and the fate of an object that was there before on all deletions. So these come last.
     fn undeclared<'i>(
         &self,
         inventory: &'i Inventory,
@@ -210,7 +210,10 @@ impl Planner<'_> {
                 });
             }
         }
-        objects.sort_by_key(|object| object.account().is_some());
+        objects.sort_by_key(|object| {
+            let removal = &object.recorded.removal;
+            (!removal.is_created && removal.access.is_none(), object.account().is_some())
+        });
         objects
     }
 
@@ -239,8 +242,11 @@ impl Planner<'_> {
         );
         for object in objects {
             let (id, claim) = (object.id, own_claim(object.id, object.claims));
-            let mut departure =
-                survey.departure(object, self.modules(id).ok().map(|modules| modules.module));
+            let mut departure = survey.departure(
+                object,
+                self.modules(id).ok().map(|modules| modules.module),
+                &deleted,
+            );
             if let (None, Some(name)) = (&departure.account, object.account())
                 && node.person_can_log_in(&name, |key| access::revoker(&deleted, key).is_none())
             {
