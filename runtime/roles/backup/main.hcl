@@ -26,7 +26,7 @@
 #   If you replace a directory that a container mounts, restart that container.
 # - If the job finds the repository damaged, its log names the commands of restic that repair it. Run them with `restic-backup`.
 # - Files of a running database are no backup. Write a dump in `prepare`. A restore puts it into `var/lib/restic-backup` below the target.
-# - No removal deletes the repository. If the repository is lost later, `runtime status` fails, and `restic-backup init` creates an empty one.
+# - If you drop the role, the nightly job and its SSH key go. No removal deletes the repository. If the repository is lost later, `runtime status` fails, and `restic-backup init` creates an empty one.
 
 manifest {
   systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
@@ -346,6 +346,8 @@ resource "timer" "job" {
   command         = [file.job.path]
   environment     = { HOME = "/root" }
   service_options = { Nice = "10", StateDirectory = local.job, StateDirectoryMode = "0700" }
+  # Without its SSH key, the job would fail each night.
+  meta { removed = "delete" }
 }
 
 resource "service" "job" {
