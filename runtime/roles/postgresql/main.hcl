@@ -9,7 +9,7 @@
 # }
 # ```
 #
-# - Each database belongs to a login of the same name. Without a password, the login loses any that it has,
+# - Each database belongs to a login of the same name, which is no superuser. Without a password, the login loses any that it has,
 #   and only the Unix user of that name can use it.
 # - Before you change an `owner`, hand its tables over with `REASSIGN OWNED BY old TO new`.
 # - Without `from`, the role opens nothing. With it, those networks can reach the databases of the role, with TLS and a password.
@@ -133,6 +133,7 @@ resource "postgres_role" "owner" {
   for_each       = var.databases
   name           = local.owners[each.key]
   login          = true
+  superuser      = local.owners[each.key] == "postgres"
   password       = each.value.password
   allow_password = nonsensitive(each.value.password != null)
   meta {

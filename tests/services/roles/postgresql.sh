@@ -17,6 +17,10 @@ sql second 'table note'; not sql first 'select 1'
 change 'password = sensitive("second"),' ''; not sql second 'select 1'
 change 'extensions =' 'password = sensitive("second"), &'
 
+# A right that somebody has given by hand ends.
+su postgres -c 'psql -c "alter role shop superuser"'; exits 2 apply
+test "$(sql second 'show is_superuser')" = off
+
 # A login ends in a run that restarts the server.
 change 'blog = {}' 'blog = { password = sensitive("a\\n\\";b") }'
 blog() { PGPASSWORD=$(printf 'a\n";b') psql -h localhost -U blog -c 'select 1'; }; blog
