@@ -74,6 +74,10 @@ fn one_apply_gives_nginx_a_public_certificate() {
         "systemctl is-active certbot.timer; test -x /etc/letsencrypt/renewal-hooks/deploy/reload-www.test",
     );
 
+    shell("systemctl stop certbot.timer");
+    let _ = node.converges(&site(r#"["www.test"]"#));
+    shell("systemctl is-active certbot.timer");
+
     // Files from an old server stay in use until their successor exists.
     shell("cd /etc/letsencrypt; cp -rL live copy; rm -r live archive renewal; mv copy live");
     let copied = served();

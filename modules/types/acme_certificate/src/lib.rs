@@ -186,11 +186,15 @@ fn is_active(unit: &str) -> Result<bool> {
     Ok(unit_status(unit)?.is_some_and(|unit| matches!(unit.active_state, ActiveState::Active)))
 }
 
-/// Returns the timer of certbot, if it is not enabled.
+/// Returns the timer of certbot, if it is not enabled or is stopped.
 fn idle_timer() -> Result<Option<&'static str>> {
     for timer in TIMERS {
         if unit_status(timer)?.is_some_and(|unit| {
-            matches!(unit.file_state, Some(FileState::Disabled | FileState::Masked))
+            match unit.file_state {
+                Some(FileState::Disabled | FileState::Masked) => true,
+                Some(FileState::Enabled) => !matches!(unit.active_state, ActiveState::Active),
+                _ => false,
+            }
         }) {
             return Ok(Some(timer));
         }
