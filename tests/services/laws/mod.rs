@@ -4,6 +4,7 @@
 //! `RUNTIME_TEST_SEED` chooses other sequences.
 #![allow(clippy::disallowed_methods, reason = "tests read files and run programs")]
 
+mod projects;
 mod testbed;
 
 use std::collections::BTreeSet;

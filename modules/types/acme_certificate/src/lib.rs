@@ -189,12 +189,10 @@ fn is_active(unit: &str) -> Result<bool> {
 /// Returns the timer of certbot, if it is not enabled or is stopped.
 fn idle_timer() -> Result<Option<&'static str>> {
     for timer in TIMERS {
-        if unit_status(timer)?.is_some_and(|unit| {
-            match unit.file_state {
-                Some(FileState::Disabled | FileState::Masked) => true,
-                Some(FileState::Enabled) => !matches!(unit.active_state, ActiveState::Active),
-                _ => false,
-            }
+        if unit_status(timer)?.is_some_and(|unit| match unit.file_state {
+            Some(FileState::Disabled | FileState::Masked) => true,
+            Some(FileState::Enabled) => !matches!(unit.active_state, ActiveState::Active),
+            _ => false,
         }) {
             return Ok(Some(timer));
         }
