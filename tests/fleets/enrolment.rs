@@ -44,7 +44,8 @@ fn enrolled_machines_take_releases_and_secrets() {
     fleet.compile(&resource("file", "c", check));
     let first = test_fleet::Process(fleet.command(&PUBLISH.replace("1s", "10m")).spawn().unwrap());
     wait_until(|| fleet.run("fleet status").text.contains("1 good"));
-    web1.shell(": > /srv/c; ! /usr/local/bin/runtime agent run");
+    web1.shell(": > /srv/c");
+    web1.check("/usr/local/bin/runtime agent run").exits_with(1);
     assert_eq!({ first }.0.wait().unwrap().code(), Some(1));
 
     Outcome::of(
@@ -83,7 +84,9 @@ fn enrolled_machines_take_releases_and_secrets() {
 
     // The listener returns with the agent.
     let (from, program) = (fleet.releases(), "/usr/local/bin/runtime");
-    web2.shell(&format!("{program} agent disable; ! systemctl is-active runtime-listen; {program} agent enable --from {from} --host web2"));
+    web2.shell(&format!("{program} agent disable"));
+    web2.check("systemctl is-active runtime-listen").exits_with(3);
+    web2.shell(&format!("{program} agent enable --from {from} --host web2"));
     wait_until(|| web2.run(&["systemctl", "is-active", "runtime-listen"]).stdout == "active\n");
 
     // A canary that a release cuts off undoes it, and says so.

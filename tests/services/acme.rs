@@ -12,7 +12,7 @@ pub(crate) const PEBBLE: &str = r#"cd /root; printf '127.0.0.1 localhost\n10.0.0
         "certificate": "/root/pebble.pem", "privateKey": "/root/pebble.key"}}' > pebble.json
     systemd-run -qu authority -p NetworkNamespacePath=/run/netns/outside -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 \
         pebble -config /root/pebble.json
-    for try in $(seq 100); do ! curl -sfo root.pem https://acme.test:15000/roots/0 || break; sleep 0.1; done"#;
+    for try in $(seq 100); do curl -sfo root.pem https://acme.test:15000/roots/0 && break; sleep 0.1; done"#;
 
 const SERVER: &str = r#"server = "https://acme.test:14000/dir""#;
 

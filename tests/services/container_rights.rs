@@ -300,12 +300,13 @@ fn unit_of_user_obeys_deny_and_leaves_with_its_user() {
     node.machine.write(POLICY, policy.replace("\"create\"", "\"create\", \"delete\""));
     let _ = node.converges(&site(""));
     let _ = node.run(&["undo", "--yes"]);
-    node.machine.shell("rm -rf /home/app; ! id app");
+    node.machine.shell("rm -rf /home/app");
+    node.machine.check("id app").exits_with(1);
     let _ = node.converges(&site("enabled = true"));
     node.machine
         .shell("pgrep -u app sleep; loginctl disable-linger app; systemctl stop user@$(id -u app)");
     let _ = node.converges(&site("enabled = false; running = false"));
     assert_eq!(node.machine.shell("find /home/app -name job.service"), "");
     let _ = (node.converges(&site("")), node.converges(DELETING));
-    node.machine.shell("! id app");
+    node.machine.check("id app").exits_with(1);
 }

@@ -137,7 +137,8 @@ fn container_of_docker_follows_its_declaration() {
     let _ = node.converges(&pair("main", "two", r#""--volumes-from=web""#));
     assert_eq!(shell("docker exec side wget -qO- 127.0.0.1/cgi-bin/show"), "two\n");
     let _ = node.converges(&pair("main", "two", ""));
-    shell("docker exec side sh -c '! cat /data/note'");
+    node.machine.check("docker exec side true").success();
+    node.machine.check("docker exec side cat /data/note").exits_with(1);
 
     let options = "--ip=10.9.0.7 --network-alias=alias --ulimit=nofile=999 --stop-timeout=1 --log-opt=max-size=1m";
     shell(&format!(

@@ -540,10 +540,10 @@ fn account_with_two_secrets_lives_and_leaves() {
     assert_contains(&apply().exits_with(3), "neither the node nor a declared resource has");
     machine.shell("mv /root/admin /etc/runtime/secrets");
     let _ = apply().success();
-    machine.shell(
-        "! test -e /srv/user-bob && ! grep -r --exclude-dir=undo top-secret /var/lib/runtime \
-        && runtime undo --forget && ! grep -r top-secret /var/lib/runtime",
-    );
+    machine.check("test -e /srv/user-bob").exits_with(1);
+    machine.check("grep -r --exclude-dir=undo top-secret /var/lib/runtime").exits_with(1);
+    machine.check("runtime undo --forget").success();
+    machine.check("grep -r top-secret /var/lib/runtime").exits_with(1);
 }
 
 #[test]

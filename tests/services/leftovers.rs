@@ -54,7 +54,7 @@ fn repository_that_apt_refuses_is_not_kept() {
             &node.manifest("apply", &repository).exits_with(1),
             "apt refuses the repository",
         );
-        node.machine.shell("! test -e /etc/apt/sources.list.d/a.sources");
+        node.machine.check("test -e /etc/apt/sources.list.d/a.sources").exits_with(1);
     }
 }
 

@@ -140,7 +140,8 @@ fn one_push_reaches_five_machines() {
     wait_until(|| {
         nodes.iter().all(|node| has_motd(node, "two")) && has_sample("runtime_source_ok == 0")
     });
-    first.shell("runtime agent disable; ! systemctl list-timers --all | grep runtime-");
+    first.shell("runtime agent disable");
+    first.check("systemctl list-timers --all | grep runtime-").exits_with(1);
 
     // Without the agent, an apply by hand is no hotfix, so a later apply keeps what it has added.
     first.shell(
@@ -259,15 +260,19 @@ fn killed_pass_is_taken_back_with_its_release() {
         r#"path = "/srv/extra"; content = "a"; meta {; health { command = ["/bin/sh", "/root/check"] }; }"#,
     );
     let _ = push(&node, &(motd("one") + &extra), "/srv/stable").success();
-    node.shell("! runtime agent run && test -e /srv/extra");
+    node.check("runtime agent run").exits_with(137);
+    node.check("test -e /srv/extra").success();
     let output = typed(&node, "runtime agent run").exits_with(1);
     assert!(!node.has("/srv/extra"), "{output}");
 
     // So is one whose release is replaced by the earlier bundle.
     let _ = push(&node, &(motd("two") + &extra), "/srv/stable").success();
-    node.shell("rm /run/killed; ! runtime agent run && test -e /srv/extra");
+    node.shell("rm /run/killed");
+    node.check("runtime agent run").exits_with(137);
+    node.check("test -e /srv/extra").success();
     let _ = push(&node, &motd("one"), "/srv/stable").success();
-    node.shell("runtime agent run; ! test -e /srv/extra");
+    node.check("runtime agent run").success();
+    node.check("test -e /srv/extra").exits_with(1);
 }
 
 #[test]

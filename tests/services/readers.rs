@@ -260,7 +260,9 @@ fn swap_file_is_formatted_and_listed() {
     let _ = node.converges(&swap(r#"size = "2MiB""#));
     assert_eq!(found(), "swap\n600 2097152\n/srv/swap\n");
     let _ = node.converges(&swap(r#"ensure = "absent""#));
-    node.machine.shell("test ! -e /srv/swap && ! grep swap /etc/fstab && echo data > /srv/swap");
+    node.machine.check("test -e /srv/swap").exits_with(1);
+    node.machine.check("grep swap /etc/fstab").exits_with(1);
+    node.machine.write("/srv/swap", "data\n");
     for attributes in [r#"size = "1MiB""#, r#"ensure = "absent""#] {
         assert_contains(
             &node.manifest("apply", &swap(attributes)).exits_with(1),
@@ -463,7 +465,10 @@ fn certificate_gets_its_new_validity() {
         );
         let _ = node.converges(&resource("certificate", "a", &attributes));
     }
-    node.machine.shell("! openssl x509 -in /srv/a.pem -noout -checkend $((91 * 86400))");
+    node.machine.check("openssl x509 -in /srv/a.pem -noout -checkend $((89 * 86400))").success();
+    node.machine
+        .check("openssl x509 -in /srv/a.pem -noout -checkend $((91 * 86400))")
+        .exits_with(1);
 }
 
 #[test]
@@ -646,43 +651,43 @@ fn state_that_only_looks_right_is_repaired() {
     node.unit("a.service", "ExecStart=/bin/true");
     let timer = ("timer", r#"name = "b"; schedule = "daily"; command = ["/bin/true"]"#);
     let forwarding = r#"name = "a"; values = { "net.ipv4.conf.all.accept_redirects" = 1, "net.ipv4.ip_forward" = 1 }"#;
-    for (state, (type_name, attributes), judge) in [
+    for (state, (type_name, attributes), (judge, code)) in [
         (
             "systemctl add-wants rescue.target a",
             ("service", r#"name = "a"; enabled = true"#),
-            "systemctl show -P WantedBy a | grep multi",
+            ("systemctl show -P WantedBy a | grep multi", 0),
         ),
         (
             "groupadd g; sed -i 's/^g:.*/&bin/' /etc/gshadow",
             ("group", r#"name = "g"; members = []"#),
-            "! grep ^g:.*bin /etc/gshadow",
+            ("grep ^g:.*bin /etc/gshadow", 1),
         ),
         (
             "printf 'LANG=C.UTF-8\\nexport LANG=C\\n' > /etc/locale.conf",
             ("host", r#"locale = "C.UTF-8""#),
-            ". /etc/locale.conf; test $LANG = C.UTF-8",
+            (". /etc/locale.conf && test $LANG = C.UTF-8", 0),
         ),
         (
             "sysctl net.ipv4.ip_forward=0",
             ("sysctl", forwarding),
-            "sysctl net.ipv4.ip_forward=0; sysctl -p /etc/sysctl.d/a.conf; sysctl -n net.ipv4.conf.all.accept_redirects | grep 1",
+            ("sysctl net.ipv4.ip_forward=0 && sysctl -p /etc/sysctl.d/a.conf && sysctl -n net.ipv4.conf.all.accept_redirects | grep 1", 0),
         ),
         (
             "mkdir /srv/m; mount -t tmpfs a /srv/m; mount -t tmpfs b /srv/m",
             ("mount", r#"path = "/srv/m"; ensure = "absent""#),
-            "! mountpoint /srv/m",
+            ("findmnt --mountpoint /srv/m", 1),
         ),
-        ("true", timer, "systemctl is-active b.timer"),
+        ("true", timer, ("systemctl is-active b.timer", 0)),
         (
             "cd /etc/systemd/system; mkdir b.timer.d; printf '[Timer]\\nOnCalendar=yearly' > b.timer.d/a.conf
              systemctl daemon-reload; rm -r b.timer.d",
             timer,
-            "! systemctl show -P TimersCalendar b.timer | grep -F '*-01-01'",
+            ("systemctl show -P TimersCalendar b.timer | grep -F '*-01-01'", 1),
         ),
     ] {
         node.machine.shell(state);
         let _ = node.converges(&resource(type_name, "a", attributes));
-        node.machine.shell(judge);
+        node.machine.check(judge).exits_with(code);
     }
 }
 
@@ -773,5 +778,5 @@ fn keys_in_another_home_are_claimed() {
     assert_contains(&node.site("apply").exits_with(4), "ssh_key.a");
     node.compile(&header("keys"));
     let _ = node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]).success();
-    node.machine.shell("! grep -r alice /srv/git");
+    node.machine.check("grep -r alice /srv/git").exits_with(1);
 }

@@ -53,9 +53,11 @@ fn application_leaves_in_one_run() {
     ] {
         assert_contains(&retired, text);
     }
-    node.machine.shell(
-        "! id app && ! pgrep -x sleep && ! systemctl cat app && ! find /etc/systemd | grep app.service && ! test -e /srv/x",
-    );
+    node.machine.check("id app").exits_with(1);
+    node.machine.check("pgrep -x sleep").exits_with(1);
+    node.machine.check("systemctl cat app").exits_with(1);
+    node.machine.check("find /etc/systemd | grep app.service").exits_with(1);
+    node.machine.check("test -e /srv/x").exits_with(1);
     assert_eq!(node.machine.shell("stat -c '%U %a' /srv/app; ls /srv/app"), "root 700\nrules\n");
     assert!(!node.site("plan").success().stdout.contains("no longer"));
 
@@ -104,7 +106,11 @@ fn leaver_cannot_log_in() {
             && logs_in("ann", "key"),
         "{left}"
     );
-    node.machine.shell("! grep -F \"$(cut -d' ' -f2 /root/key.pub)\" /home/eve/.ssh/* /home/joe/.ssh/* 2> /dev/null; ! ls /etc/sudoers.d | grep -e eve -e joe");
+    // A locked account refuses each key, so only the files show that the key is gone.
+    let encoded_key = key.split(' ').nth(1).unwrap();
+    node.machine.check(&format!("grep -rF {encoded_key} /home/ann")).success();
+    node.machine.check(&format!("grep -rF {encoded_key} /home/eve /home/joe")).exits_with(1);
+    node.machine.check("ls /etc/sudoers.d | grep -e eve -e joe").exits_with(1);
     for name in ["eve", "joe"] {
         assert_contains(
             &node.site("plan").exits_with(3),
@@ -115,7 +121,8 @@ fn leaver_cannot_log_in() {
         "pkill -u joe sleep; runtime disown site user:eve; while pgrep -u joe; do sleep 0.1; done",
     );
     let _ = node.site("apply").exits_with(2);
-    node.machine.shell("! id joe && id eve");
+    node.machine.check("id joe").exits_with(1);
+    node.machine.check("id eve").success();
     let _ = apply(&node, &(person("ann", true) + &person("eve", true)));
     for command in ["apply", "plan"] {
         assert_contains(&node.site(command), "the account is locked and has expired");
@@ -238,11 +245,13 @@ fn undo_runs_without_the_secret_of_its_command() {
     let left = apply(&node, "").exits_with(3);
     assert!(!logs_in("bob") && logs_in("eve"), "{left}");
     // The user of a login that stays is not deleted under it.
-    node.machine.shell("! id ann && ! id bob && id eve");
+    node.machine.check("id ann").exits_with(1);
+    node.machine.check("id bob").exits_with(1);
+    node.machine.check("id eve").success();
     assert_contains(&left, "runtime disown site resource:exec.eve");
     let _ = node.run(&["disown", "site", "resource:exec.eve"]).success();
     let _ = apply(&node, "").success();
-    node.machine.shell("! id eve");
+    node.machine.check("id eve").exits_with(1);
 }
 
 #[test]
@@ -263,7 +272,7 @@ fn what_no_run_created_stays() {
             "true",
             "nft list table inet own",
         ),
-        ("groupadd -g 4000 u", ("user", r#"name = "u""#), "true", "! id u && getent group 4000"),
+        ("groupadd -g 4000 u", ("user", r#"name = "u""#), "true", "getent group 4000"),
         ("true", ("user", r#"name = "v""#), "userdel v; useradd -u 7777 v", "id v"),
         (
             "true",
@@ -271,14 +280,15 @@ fn what_no_run_created_stays() {
             "userdel w; useradd -u 8888 w; runtime apply /root/site/site.wasm.tar",
             "id w",
         ),
-        ("true", ("file", drop_in), "true", "! test -e /etc/systemd/system/a.service.d"),
+        ("true", ("file", drop_in), "true", "test ! -e /etc/systemd/system/a.service.d"),
     ] {
         node.machine.shell(before);
         let _ = apply(&node, &resource(type_name, "a", attributes)).success();
         node.machine.shell(between);
         let retired = apply(&node, "").success();
-        assert_eq!(node.machine.run(&["sh", "-c", judge]).code, Some(0), "{attributes}: {retired}");
+        assert_eq!(node.machine.check(judge).code, Some(0), "{attributes}: {retired}");
     }
+    node.machine.check("id u").exits_with(1);
 }
 
 #[test]
@@ -416,7 +426,7 @@ fn evolve(
     node.machine.shell(&format!("runtime disown site > /dev/null 2>&1 || true; {state}"));
     let output =
         manifests.iter().map(|manifest| apply(node, manifest)).reduce(|_, later| later).unwrap();
-    assert_eq!(node.machine.run(&["sh", "-c", judge]).code, Some(0), "{judge}: {output}");
+    assert_eq!(node.machine.check(judge).code, Some(0), "{judge}: {output}");
     output
 }
 
@@ -437,7 +447,7 @@ fn what_the_new_manifest_declares_stays() {
     );
     let swapped =
         [file("a", "x") + &file("b", "y"), file("a", "y") + &file("b", "x"), String::new()];
-    let _ = evolve(&node, "true", &swapped, "! test -e /srv/x && ! test -e /srv/y").success();
+    let _ = evolve(&node, "true", &swapped, "test ! -e /srv/x && test ! -e /srv/y").success();
     let guarded =
         |path: &str| file("a", path).replace("content", "meta { replace = false }\ncontent");
     let _ = evolve(&node, "true", &[guarded("old"), guarded("new")], "test -e /srv/old").success();
@@ -473,7 +483,7 @@ fn access_ends_or_is_named() {
     let (path, clear, revoked) = (
         r#"path = "/root/.ssh/authorized_keys""#,
         "rm -rf /root/.ssh; mkdir -m 700 /root/.ssh",
-        "! grep -r bob /root/.ssh",
+        "grep -r bob /root/.ssh; test $? = 1",
     );
     let keys = |list: &[&str], more: &str| {
         resource("ssh_key", "a", &format!(r#"user = "root"; keys = {list:?}; {more}"#))
@@ -493,7 +503,7 @@ fn access_ends_or_is_named() {
         "may still give access",
     );
     let _ = apply(&node, &keys(&[&alice], "exclusive = true")).success();
-    node.machine.shell(revoked);
+    node.machine.check(revoked).success();
 
     let user = |name: &str, groups: &str| {
         resource(
@@ -509,12 +519,13 @@ fn access_ends_or_is_named() {
             &node,
             "true",
             &[user("old", r#""sudo""#), user("old", "")],
-            "! id -Gn old | grep sudo",
+            r#"test "$(id -Gn old)" = old"#,
         ),
         r#"["sudo"] -> []"#,
     );
     assert_contains(&apply(&node, &user("new", "")).success(), "`/home/u` passes to no other user");
-    node.machine.shell("! id old && test $(stat -c %U /home/u) = root");
+    node.machine.check("id old").exits_with(1);
+    assert_eq!(node.machine.shell("stat -c %U /home/u"), "root\n");
 }
 
 #[test]
@@ -548,7 +559,7 @@ fn undo_of_command_hits_only_its_own_effect() {
     let manifests =
         [each(r#""a", "b""#), each(r#""a""#), resource("file", "a", r#"path = "/srv/a/f""#)];
     let _ =
-        evolve(&node, "mkdir /srv/a /srv/b", &manifests, "test -e /srv/a/f && ! test -e /srv/b/f")
+        evolve(&node, "mkdir /srv/a /srv/b", &manifests, "test -e /srv/a/f && test ! -e /srv/b/f")
             .success();
 }
 
@@ -556,7 +567,7 @@ fn undo_of_command_hits_only_its_own_effect() {
 fn sudo_rules_and_spools_end() {
     let node = ServiceTestMachine::without_init_with("sudo");
     let (rule, has_no_rights) =
-        ("daemon ALL=(ALL) NOPASSWD: ALL", "! runuser -u daemon -- sudo -n true");
+        ("daemon ALL=(ALL) NOPASSWD: ALL", "runuser -u daemon -- sudo -n true; test $? = 1");
     let tree = resource(
         "tree",
         "a",
@@ -581,7 +592,9 @@ fn sudo_rules_and_spools_end() {
         "install -D -o u /dev/null /var/mail/u",
     );
     let _ = apply(&node, &resource("group", "a", r#"name = "u""#)).success();
-    node.machine.shell("! id u && getent group u && test $(stat -c %U%a /var/mail/u) = root600");
+    node.machine.check("id u").exits_with(1);
+    node.machine.check("getent group u").success();
+    assert_eq!(node.machine.shell("stat -c '%U %a' /var/mail/u"), "root 600\n");
 }
 
 #[test]
@@ -707,5 +720,7 @@ fn changed_object_with_a_secret_stays() {
         &[file(""), resource("cron", "a", cron), resource("user", "a", user)].concat(),
     );
     let _ = apply(&node, "").success();
-    node.machine.shell("! test -e /srv/a && ! test -e /etc/cron.d/a && ! id app");
+    node.machine.check("test -e /srv/a").exits_with(1);
+    node.machine.check("test -e /etc/cron.d/a").exits_with(1);
+    node.machine.check("id app").exits_with(1);
 }

@@ -168,7 +168,7 @@ fn kept_account_stops_no_other_host() {
     hosts.machines[0].1.shell("usermod -s /bin/sh eve");
     hosts.write("site.hcl", site);
     assert_eq!(hosts.typed("apply site.hcl --on web").0, Some(3));
-    hosts.machines[1].1.shell("! id eve");
+    hosts.machines[1].1.check("id eve").exits_with(1);
 }
 
 #[test]
@@ -196,7 +196,8 @@ fn access_of_a_skipped_resource_is_reported() {
         assert!(code == Some(3) && text.matches("may still give access").count() == 2, "{text}");
     }
     assert_eq!(apply("for_each = []").0, Some(0));
-    hosts.machines[0].1.shell("! id eve && ! test -e /etc/sudoers.d/eve");
+    hosts.machines[0].1.check("id eve").exits_with(1);
+    hosts.machines[0].1.check("test -e /etc/sudoers.d/eve").exits_with(1);
 }
 
 #[test]

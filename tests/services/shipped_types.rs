@@ -437,7 +437,9 @@ fn declared_type_converges_under_its_rule() {
     let text = include_str!("../../docs/examples/modules/postgres_schema.type.hcl");
     assert!(text.lines().count() <= 30);
     let node = ServiceTestMachine::systemd_with("postgresql");
-    node.machine.shell("! command -v cargo; pg_ctlcluster 15 main start || true; until pg_isready -q; do sleep 0.1; done");
+    node.machine.check("command -v cargo").exits_with(127);
+    node.machine
+        .shell("pg_ctlcluster 15 main start || true; until pg_isready -q; do sleep 0.1; done");
     let path = "/root/site/postgres_schema.type.hcl";
     node.machine.write(path, text);
     let inspected = node.run(&["module", "inspect", path]).success();

@@ -75,7 +75,11 @@ fn leaver_leaves_despite_failed_host() {
         code == Some(1) && text.contains("no account `bbo`") && text.contains("was applied"),
         "{text}"
     );
-    hosts.machines[1].1.shell("test ! -e /srv/bad; grep '^bob:.*:2:$' /etc/shadow; grep bob /etc/sudoers.d/people; ! setpriv --reuid bob sudo -n true");
+    let host = &hosts.machines[1].1;
+    host.check("test -e /srv/bad").exits_with(1);
+    host.check("grep '^bob:.*:2:$' /etc/shadow").success();
+    host.check("grep bob /etc/sudoers.d/people").success();
+    host.check("setpriv --reuid bob sudo -n true").exits_with(1);
 }
 
 #[test]

@@ -341,7 +341,7 @@ fn object_in_use_is_not_taken_back_silently() {
     );
     node.machine.shell("systemctl start own");
     let _ = node.run(&["undo"]).success();
-    node.machine.shell("! pgrep -x tail");
+    node.machine.check("pgrep -x tail").exits_with(1);
 
     let user = resource("user", "b", r#"name = "w""#);
     let first = node.converges(&user).stdout;

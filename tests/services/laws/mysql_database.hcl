@@ -2,7 +2,7 @@
 
 setup      = <<-EOT
   install -do mysql /run/mysqld; setsid mariadbd --user=mysql > /dev/null 2>&1 &
-  for try in $(seq 600); do ! mariadb -e "" || break; sleep 0.1; done
+  for try in $(seq 600); do mariadb -e "" && break; sleep 0.1; done
 EOT
 reset      = "mariadb -e 'drop database if exists one; drop database if exists two; create or replace database old charset ascii; create table old.kept (a int) engine memory'"
 read       = <<-EOT

@@ -2,7 +2,7 @@
 
 setup      = <<-EOT
   install -do mysql /run/mysqld; setsid mariadbd --user=mysql > /dev/null 2>&1 &
-  for try in $(seq 600); do ! mariadb -e "" || break; sleep 0.1; done
+  for try in $(seq 600); do mariadb -e "" && break; sleep 0.1; done
 EOT
 reset      = <<-EOT
   mariadb -e "drop user if exists one@localhost, one, two@localhost; create or replace user old@localhost require ssl account lock; grant select on kept.* to old@localhost"

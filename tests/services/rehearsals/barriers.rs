@@ -284,7 +284,11 @@ fn user_with_the_ids_of_the_copy_reads_nothing() {
         "echo eve:2147483648:65536 >> /etc/subuid; install -m 600 /etc/hostname /root/private 2> /dev/null || (umask 077; echo a > /root/private)
         touch /root/site/empty.hcl; mkfifo /tmp/input; runtime rehearse /root/site/empty.hcl --shell < /tmp/input > /tmp/output 2>&1 &
         exec 3> /tmp/input; echo 'exec sleep 4711' >&3; until pid=$(pgrep -fx 'sleep 4711'); do sleep 0.1; done
-        cat /proc/$pid/root/root/private; setpriv --reuid 2147483648 --regid 2147483648 --clear-groups sh -c \"! cat /proc/$pid/root/root/private\"
-        kill $pid",
+        cat /proc/$pid/root/root/private",
     );
+
+    let read = "cat /proc/$(pgrep -fx 'sleep 4711')/root/root/private";
+    let as_eve = format!("setpriv --reuid 2147483648 --regid 2147483648 --clear-groups {read}");
+    node.machine.check(read).success();
+    assert_contains(&node.machine.check(&as_eve).exits_with(1), "Permission denied");
 }

@@ -29,6 +29,7 @@ mod machine;
 mod output;
 mod program;
 pub mod repositories;
+mod script;
 pub mod ssh;
 pub mod swapper;
 mod system;

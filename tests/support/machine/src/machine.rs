@@ -20,6 +20,7 @@ use rustix::mount::{
 };
 
 use crate::program::run;
+use crate::script::negated_command;
 use crate::{MachineOutput, System, cache, debian, repositories};
 
 /// Makes each test program a helper of its machines. The test runner has the function `main`.
@@ -382,13 +383,24 @@ impl Machine {
         MachineOutput::new(command, output)
     }
 
-    /// Runs a shell script, which must succeed, and returns its output.
+    /// Runs a shell script that prepares or reads something, and returns its output.
     ///
     /// # Panics
-    /// If the script fails.
+    /// If the script fails, or if a command in it starts with `!`: `sh -e` ignores the failure of such a command.
     #[track_caller]
     pub fn shell(&self, script: &str) -> String {
+        if let Some(line) = negated_command(script) {
+            panic!("a negated command cannot fail a script, so use `check` for it: {line}");
+        }
         self.run(&["sh", "-ec", script]).success().stdout
+    }
+
+    /// Runs one shell command whose exact exit code the test checks. `grep` exits with 1 if a line is gone,
+    /// and with 2 if the file is missing.
+    #[must_use = "check the exit code"]
+    #[track_caller]
+    pub fn check(&self, command: &str) -> MachineOutput {
+        self.run(&["sh", "-c", command])
     }
 
     /// Writes a file, and creates its parent directories.

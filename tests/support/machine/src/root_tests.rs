@@ -82,7 +82,8 @@ fn written_files_disappear_with_machine() {
 fn package_layers_start_their_services_and_stay_unchanged() {
     let setup = Setup::new(System::Debian).with_packages("openssh-server sudo");
     let changed = setup.clone().enter();
-    changed.shell("rm /usr/bin/sudo; ! touch /srv/servers/file 2> /dev/null");
+    changed.shell("rm /usr/bin/sudo");
+    changed.check("touch /srv/servers/file").exits_with(1);
     for machine in [setup.clone().boot(), setup.without_overlay().boot()] {
         assert_eq!(machine.shell("systemctl is-active ssh; sudo id -un"), "active\nroot\n");
         assert_eq!(machine.shell("dpkg --audit; find /etc /usr /var -type c"), "");
