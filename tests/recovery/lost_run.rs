@@ -20,7 +20,7 @@ const HOLD: &str = "RUNTIME_TEST_LOST_HOLD";
 const POLICY: &str = "RUNTIME_TEST_LOST_POLICY";
 
 /// Returns the name of the test below, which differs between the two test programs. It performs the
-/// run if the variables above are set, and otherwise passes without effect.
+/// run if the variables above are set.
 fn child_test() -> String {
     let (_program, module) = module_path!().split_once("::").unwrap();
     format!("{module}::child_run")
@@ -35,6 +35,7 @@ pub fn at_each_moment(
 }
 
 #[test]
+#[ignore = "the entry point of a child process"]
 fn child_run() {
     let Some(directory) = std::env::var_os(DIRECTORY) else { return };
     let text = |name: &str| std::env::var(name).expect("the directory comes with the rest");
@@ -65,7 +66,7 @@ fn child_run() {
 fn command(node: &InProcessNode, bundle: &str, moment: usize, hold: bool) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
-        .args(["--exact", &child_test(), "--nocapture"])
+        .args(["--exact", &child_test(), "--ignored", "--nocapture"])
         .env(DIRECTORY, node.directory())
         .env(BUNDLE, bundle);
     command.env(MOMENT, moment.to_string()).env(HOLD, if hold { "yes" } else { "no" });

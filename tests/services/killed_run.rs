@@ -16,8 +16,7 @@ use crate::services::fixture::{ServiceTestMachine, resource};
 
 const MOMENT: &str = "RUNTIME_TEST_LOST_MOMENT";
 
-/// Name of the test below. It performs the run if the variable above is set, and otherwise passes
-/// without effect.
+/// Name of the test below, which performs the run if the variable above is set.
 const CHILD: &str = "services::killed_run::child_run";
 
 /// Prefix of the output line for each journal moment.
@@ -69,6 +68,7 @@ fn request() -> NodeRequest {
 }
 
 #[test]
+#[ignore = "the entry point of a child process"]
 fn child_run() {
     let Ok(moment) = std::env::var(MOMENT) else { return };
     let end_at: usize = moment.parse().unwrap();
@@ -100,7 +100,8 @@ pub fn apply_until(machine: &Machine, moment: usize) -> Vec<String> {
     let program = program();
     let name = program.file_name().expect("it has a name").to_str().expect("cargo names it");
     let variable = format!("{MOMENT}={moment}");
-    let ended = machine.run(&["env", &variable, name, "--exact", CHILD, "--nocapture"]);
+    let ended =
+        machine.run(&["env", &variable, name, "--exact", CHILD, "--ignored", "--nocapture"]);
     let expected = if moment == 0 { Some(0) } else { None };
     assert_eq!(ended.code, expected, "wrong exit of the run killed at moment {moment}: {ended}");
     ended

@@ -28,7 +28,8 @@ pub(crate) const PROGRAM_GROUPS: [&[&str]; 2] = [ORDINARY_PROGRAMS, ROOT_PROGRAM
 pub(crate) const ROOT_FILTER: &str = "(test(/(^|::)root(_tests)?::/) - test(::slow::))";
 
 /// The same as arguments of a test program.
-const ROOT_ARGUMENTS: &[&str] = &["--ignored", "root::", "root_tests::", "--skip=::slow::"];
+const ROOT_ARGUMENTS: &[&str] =
+    &["--ignored", "root::", "root_tests::", "--skip=::slow::", "--skip=::child_swapper"];
 
 /// Selects the test that needs a Debian package of the program.
 pub(crate) const GUIDE_FILTER: &str = "test(=services::package::guide_manages_new_debian)";

@@ -29,6 +29,7 @@ const ROUNDS: u32 = 10;
 const RUNS: std::ops::Range<usize> = 20..1_000;
 
 #[test]
+#[ignore = "the entry point of a child process"]
 fn child_swapper() {
     swap_if_requested();
 }

@@ -36,10 +36,11 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const CANARY: &[u8] = b"canary: nobody may see this";
 
 /// Name of the test below, which runs as the swapping process.
-const CHILD: &str = "files::root_tests::storm::the_process_that_swaps";
+const CHILD: &str = "files::root_tests::storm::child_swapper";
 
 #[test]
-fn the_process_that_swaps() {
+#[ignore = "the entry point of a child process"]
+fn child_swapper() {
     swap_if_requested();
 }
 

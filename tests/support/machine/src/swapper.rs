@@ -32,7 +32,7 @@ impl Swapper {
     pub fn start(directory: &Path, test: &str) -> Self {
         let mut command = Command::new(env::current_exe().expect("a test has an executable"));
         command
-            .args(["--exact", test, "--nocapture"])
+            .args(["--exact", test, "--ignored", "--nocapture"])
             .env(DIRECTORY, directory)
             .stdout(Stdio::null());
         Self(command.spawn().expect("the test can be started again"))
