@@ -54,9 +54,13 @@ pub(crate) fn run(node: &TestNode, arguments: &[&str]) -> String {
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
-    let text = text
+    let mut text = text
         .replace(&node.path("").display().to_string(), "[directory]/")
         .replace(&commit, "[commit]");
+    // An underline is as long as the path of the temporary directory.
+    while text.contains("^^^^") {
+        text = text.replace("^^^^", "^^^");
+    }
     // The name of a copy contains the digest of its address.
     let mut parts = text.split(".runtime/roles/repository-");
     let first = parts.next().unwrap().to_owned();
@@ -73,7 +77,7 @@ fn fetch_pins_role_from_git() {
      --> site.hcl:2:12
       |
     2 |   source = "git::file://[directory]/repository//site?ref=main"
-      |            ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^ `runtime.lock` has no entry for it
+      |            ^^^ `runtime.lock` has no entry for it
       |
       = help: run `runtime fetch` with the same manifest
     "#);
@@ -117,7 +121,7 @@ fn changed_copy_is_rejected() {
      --> site.hcl:2:12
       |
     2 |   source = "git::file://[directory]/repository//site?ref=main"
-      |            ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^ the files in `.runtime/roles/repository-[digest]` do not match `runtime.lock`
+      |            ^^^ the files in `.runtime/roles/repository-[digest]` do not match `runtime.lock`
       |
       = help: run `runtime fetch` with the same manifest
     "#);
