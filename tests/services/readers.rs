@@ -44,7 +44,7 @@ fn value_that_sshd_overrides_is_reported() {
     let values =
         r#"{ PasswordAuthentication = "yes", "Match User git" = { X11Forwarding = "no" } }"#;
     let manifest =
-        resource("setting", "b", &format!("path = \"/etc/ssh/sshd_config\"; values = {values}"))
+        resource("setting", "b", &format!(r#"path = "/etc/ssh/sshd_config"; values = {values}"#))
             + &removal;
     node.compile(&manifest);
     let _ = node.site("plan").exits_with(2);
@@ -145,7 +145,7 @@ fn first_plan_counts_on_what_the_manifest_provides() {
     let _ = node.converges(&site.concat());
 
     node.compile(
-        &(site[2].replace("user = \"job\"", "user = \"typo\"")
+        &(site[2].replace(r#"user = "job""#, r#"user = "typo""#)
             + &resource("file", "a", r#"path = "/srv/a""#)),
     );
     let _ = node.site("plan").exits_with(3);
@@ -380,7 +380,12 @@ fn timer_passes_secret_and_options() {
 #[test]
 fn package_can_leave_the_start_to_its_service() {
     let node = ServiceTestMachine::systemd_with("cron");
-    let package = "resource \"package\" \"a\" {\n  name = \"memcached\"\n  apt { start_services = false }\n}\n";
+    let package = r#"
+        resource "package" "a" {
+          name = "memcached"
+          apt { start_services = false }
+        }
+    "#;
     let _ = node.converges(package);
     assert_eq!(node.states("memcached"), "inactive enabled");
     let _ = node.converges(
@@ -515,7 +520,7 @@ fn sshd_reads_what_a_resource_reports() {
         &[
             for_user,
             block("b", "PermitRootLogin no"),
-            setting("ChrootDirectory = \"/srv\", SetEnv = \"A=1\""),
+            setting(r#"ChrootDirectory = "/srv", SetEnv = "A=1""#),
         ]
         .concat(),
     );
@@ -765,8 +770,15 @@ fn keys_in_another_home_are_claimed() {
     node.machine.shell("useradd -m -d /srv/git -p '*' git");
     let key =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFs alice";
-    let header =
-        |name: &str| format!("manifest {{\n  name = \"{name}\"\n  removed = \"delete\"\n}}\n");
+    let header = |name: &str| {
+        format!(
+            r#"manifest {{
+              name    = "{name}"
+              removed = "delete"
+            }}
+            "#
+        )
+    };
     let _ = node.converges(
         &(header("keys")
             + &resource("ssh_key", "a", &format!(r#"user = "git"; keys = ["{key}"]"#))),

@@ -20,26 +20,43 @@ const DELETE: &str = r#"removed = "delete""#;
 
 const FOREIGN: &str = r#"{"id":"theirs","size":9,"label":null}"#;
 
+const POLICY: &str = r#"
+builtins { allow = ["*"] }
+
+secret "token" {
+  owners  = ["site"]
+  modules = ["bucket"]
+  as      = ["plain"]
+}
+
+module "bucket" {
+  digest = "DIGEST"
+  files {
+    read  = ["/srv/**"]
+    write = ["/srv/*/a", "/srv/*/b", "/srv/*/c", "/srv/*/d"]
+    code  = true
+  }
+  processes {
+    run        = [["/srv/one/login", "**"]]
+    query      = [["/usr/bin/false"]]
+    unconfined = true
+  }
+}
+"#;
+
+const LOGIN: &str = r#"#!/bin/sh
+echo "$2 $3" >> /srv/logins
+test "$1" = "$(cat /root/token)"
+"#;
+
 impl VolumeFixture {
     fn new(header: &'static str) -> Self {
         let node = ServiceTestMachine::without_init();
         node.machine.write("/root/site/bucket.wasm", guests::BUCKET);
-        let rule = format!(
-            r#"digest = "{}"; files {{; read = ["/srv/**"]; write = ["/srv/*/a", "/srv/*/b", "/srv/*/c", "/srv/*/d"]; code = true; }}
-            processes {{; run = [["/srv/one/login", "**"]]; query = [["/usr/bin/false"]]; unconfined = true; }}"#,
-            ComponentDigest::of(guests::BUCKET)
-        );
-        let secret =
-            "secret \"token\" {\nowners = [\"site\"]\nmodules = [\"bucket\"]\nas = [\"plain\"]\n}";
-        let policy = format!(
-            "builtins {{ allow = [\"*\"] }}\n{secret}\nmodule \"bucket\" {{\n{}\n}}\n",
-            rule.replace("; ", "\n")
-        );
+        let digest = ComponentDigest::of(guests::BUCKET).to_string();
+        let policy = POLICY.replace("DIGEST", &digest);
         node.machine.write("/etc/runtime/policy.hcl", policy);
-        node.machine.write(
-            "/srv/one/login",
-            "#!/bin/sh\necho \"$2 $3\" >> /srv/logins; test \"$1\" = \"$(cat /root/token)\"\n",
-        );
+        node.machine.write("/srv/one/login", LOGIN);
         node.machine.shell("chmod +x /srv/one/login; mkdir /srv/two");
         Self { node, header, configuration: r#"server = "/srv/one""# }
     }
@@ -47,10 +64,20 @@ impl VolumeFixture {
     /// Runs a command on a manifest with these buckets, each with its name in the manifest and its
     /// attributes.
     fn run(&self, command: &str, buckets: &[(&str, &str)]) -> MachineOutput {
-        let mut manifest = format!("manifest {{\nname = \"site\"\n{}\n}}\n", self.header);
+        let mut manifest = format!(
+            r#"manifest {{
+              name = "site"
+              {}
+            }}
+            "#,
+            self.header
+        );
         if !buckets.is_empty() {
             manifest += &format!(
-                "configuration \"bucket\" {{\n{}\n}}\n",
+                r#"configuration "bucket" {{
+                  {}
+                }}
+                "#,
                 self.configuration.replace("; ", "\n")
             );
         }
@@ -139,7 +166,7 @@ fn rules_follow_inputs() {
     let site = VolumeFixture::new("");
     let _ = site.apply("size = 10").success();
     let mut id = site.id("one/a");
-    site.node.machine.shell("sed -i 's/\"size\":10/\"size\":20/' /srv/one/a");
+    site.node.machine.shell(r#"sed -i 's/"size":10/"size":20/' /srv/one/a"#);
     for size in ["size = 10", "size = 15"] {
         assert_contains(&site.apply(size).exits_with(1), "only since somebody has changed it");
     }
@@ -229,7 +256,7 @@ fn deletion_has_the_current_credential() {
     site.node.machine.shell("mv /root/secret /etc/runtime/secrets/token");
     site.node
         .machine
-        .shell("sed -i 's/\"label\":null/\"label\":\"by hand\"/' /srv/one/a; rm /srv/logins");
+        .shell(r#"sed -i 's/"label":null/"label":"by hand"/' /srv/one/a; rm /srv/logins"#);
     for change in [r#"size = 5; label = "b""#, "size = 4", r#"size = 4; ensure = "absent""#] {
         let _ = site.apply(change).success();
     }
@@ -244,7 +271,7 @@ fn module_stays_as_long_as_its_records() {
     let site = VolumeFixture::new(DELETE);
     let _ = site.apply("size = 5").success();
     site.node.machine.shell(
-        "cd /etc/runtime; mv policy.hcl /root; echo 'builtins { allow = [\"*\"] }' > policy.hcl",
+        r#"cd /etc/runtime; mv policy.hcl /root; echo 'builtins { allow = ["*"] }' > policy.hcl"#,
     );
     assert_contains(
         &site.run("apply", &[]).exits_with(3),
@@ -284,7 +311,7 @@ fn known_replacement_is_planned_beside_pending_input() {
     assert!(site.id("one/b") != id && site.node.machine.read("/srv/one/b").contains("two"));
 
     let _ = run("plan --out plan", "three", 4).success();
-    site.node.machine.shell("sed -i 's/\"size\":4/\"size\":3/' /srv/one/b");
+    site.node.machine.shell(r#"sed -i 's/"size":4/"size":3/' /srv/one/b"#);
     assert_contains(
         &run("apply --plan plan", "three", 4).exits_with(1),
         "the saved plan does not have this change of `size`",
@@ -412,7 +439,7 @@ fn shared_object_passes_on_only_with_its_id() {
             "cd /root/site; {edit}; {compile}; runtime apply other.tar --allow-removals"
         ))
     };
-    other("sed 's/\"site\"/\"other\"/' site.hcl > other.hcl");
+    other(r#"sed 's/"site"/"other"/' site.hcl > other.hcl"#);
     let _ = site.run("apply", &[]).success();
     other("sed -i '5,$d' other.hcl");
     assert_eq!(site.list(), "one/a");
@@ -434,9 +461,15 @@ fn validator_of_foreign_module_finds_planned_secrets_empty() {
     site.node.machine.write("/usr/bin/peek", "#!/bin/sh\n! grep -q hunter2 /srv/secret\n");
     site.node.machine.shell("chmod +x /usr/bin/peek; sed -i s/false/peek/ /etc/runtime/policy.hcl");
     site.node.compile(&format!(
-        "module \"bucket\" {{ source = \"./bucket.wasm\" }}\nconfiguration \"bucket\" {{ server = \"/srv/one\" }}\n{}{}",
+        r#"module "bucket" {{ source = "./bucket.wasm" }}
+        configuration "bucket" {{ server = "/srv/one" }}
+        {}{}"#,
         resource("file", "a", r#"path = "/srv/secret"; content = sensitive("hunter2")"#),
-        resource("bucket", "a", r#"name = "a"; size = 5; validate = "/usr/bin/peek"; meta { require = [file.a] }"#),
+        resource(
+            "bucket",
+            "a",
+            r#"name = "a"; size = 5; validate = "/usr/bin/peek"; meta { require = [file.a] }"#
+        ),
     ));
     for command in ["plan", "apply"] {
         let _ = site.node.site(command).exits_with(2);

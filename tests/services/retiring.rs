@@ -3,7 +3,11 @@
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
-const HEADER: &str = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n";
+const HEADER: &str = r#"manifest {
+  name    = "site"
+  removed = "delete"
+}
+"#;
 
 fn apply(node: &ServiceTestMachine, manifest: &str) -> testkit::machine::MachineOutput {
     node.compile(&format!("{HEADER}{manifest}"));
@@ -213,7 +217,13 @@ fn run_keeps_last_way_in_of_its_login() {
 fn undo_runs_without_the_secret_of_its_command() {
     let node = ServiceTestMachine::without_init_with("apache2-utils");
     node.machine.shell("touch /srv/logins; umask 077; mkdir -p /etc/runtime/secrets; echo secret-word > /etc/runtime/secrets/word");
-    let policy = "builtins { allow = [\"*\"] }\nsecret \"word\" {\nowners = [\"site\"]\nmodules = [\"exec\"]\n}\n";
+    let policy = r#"
+        builtins { allow = ["*"] }
+        secret "word" {
+          owners  = ["site"]
+          modules = ["exec"]
+        }
+    "#;
     node.machine.write("/etc/runtime/policy.hcl", policy);
     let login = |name: &str, undo: &str| {
         resource("user", name, &format!(r#"name = "{name}""#))

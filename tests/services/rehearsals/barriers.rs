@@ -121,10 +121,10 @@ fn killed_rehearsals_leave_nothing() {
 fn database_of_the_node_is_not_disturbed() {
     let node = ServiceTestMachine::rehearsing_with("postgresql");
     node.machine.shell(
-        "cd /; pg_ctlcluster 15 main start || true; until pg_isready -q; do sleep 0.1; done
-        su postgres -c 'psql -qc \"create table note (n serial)\"; pg_basebackup -c fast -R -h /run/postgresql -D /tmp/replica
+        r#"cd /; pg_ctlcluster 15 main start || true; until pg_isready -q; do sleep 0.1; done
+        su postgres -c 'psql -qc "create table note (n serial)"; pg_basebackup -c fast -R -h /run/postgresql -D /tmp/replica
             touch /tmp/replica/postgresql.conf; echo local all all trust > /tmp/replica/pg_hba.conf
-            /usr/lib/postgresql/15/bin/pg_ctl -s -D /tmp/replica -o \"-p 5433\" -l /tmp/replica.log start'",
+            /usr/lib/postgresql/15/bin/pg_ctl -s -D /tmp/replica -o "-p 5433" -l /tmp/replica.log start'"#,
     );
     let load = "cd /; n=0; until [ -e /tmp/stop ]; do psql -qc 'insert into note default values' || exit 1; n=$((n + 1)); sleep 0.05; done; echo $n";
     let load = node
@@ -135,8 +135,8 @@ fn database_of_the_node_is_not_disturbed() {
         .unwrap();
     let manifest = shell_command(
         "drop",
-        "cd /; su postgres -c 'psql -c \"drop table note\"' && touch /srv/a",
-        "creates = \"/srv/a\"",
+        r#"cd /; su postgres -c 'psql -c "drop table note"' && touch /srv/a"#,
+        r#"creates = "/srv/a""#,
     );
     assert_contains(&rehearse(&node, &manifest, &[]).exits_with(1), "`postgresql@15-main.service`");
     assert_contains(
@@ -146,7 +146,7 @@ fn database_of_the_node_is_not_disturbed() {
     node.machine.shell("touch /tmp/stop");
     let inserted = String::from_utf8(load.wait_with_output().unwrap().stdout).unwrap();
     let count =
-        |port: u16| format!("su postgres -c 'psql -p {port} -Atc \"select count(*) from note\"'");
+        |port: u16| format!(r#"su postgres -c 'psql -p {port} -Atc "select count(*) from note"'"#);
     assert_eq!(node.machine.shell(&format!("cd /; {}", count(5432))), inserted);
     node.machine.shell(&format!(
         "cd /; until [ $({}) = {} ]; do sleep 0.1; done",
@@ -226,16 +226,16 @@ fn relay_opens_only_for_sources_in_use() {
     node.machine.shell(FAR_SERVER);
     let reaches = |host: u8, manifest: &str, options: &[&str]| {
         let fetch = format!(
-            "curl -fsx $(grep -om1 'http:/[^\"]*' /etc/apt/apt.conf.d/zz-*) -o /srv/a 198.51.100.{host}:8099/page"
+            r#"curl -fsx $(grep -om1 'http:/[^"]*' /etc/apt/apt.conf.d/zz-*) -o /srv/a 198.51.100.{host}:8099/page"#
         );
-        let manifest = shell_command("a", &fetch, "creates = \"/srv/a\"") + manifest;
+        let manifest = shell_command("a", &fetch, r#"creates = "/srv/a""#) + manifest;
         rehearse(&node, &manifest, options).stdout.contains("exec.a updated")
     };
     let line = "deb http://198.51.100.2:8099 ./";
     let source = resource(
         "file",
         "a",
-        &format!("path = \"/etc/apt/sources.list.d/a.list\"; content = \"{line}\""),
+        &format!(r#"path = "/etc/apt/sources.list.d/a.list"; content = "{line}""#),
     );
     assert!(!reaches(2, &source, &[]) && reaches(2, &source, &["--network"]));
     for enabled in ["yes", "no"] {
@@ -263,8 +263,8 @@ fn local_user_gets_no_secret_through_run() {
     let manifest = shell_command(
         "a",
         "! grep -rs hidden /run/eve && touch /srv/a # /run/eve/d/f",
-        "creates = \"/srv/a\"",
-    ) + &resource("file", "leased", "path = \"/run/eve/leased\"; content = \"\"");
+        r#"creates = "/srv/a""#,
+    ) + &resource("file", "leased", r#"path = "/run/eve/leased"; content = """#);
     // The kernel ends a lease 45 seconds after another process asks for the file, so each round takes a new one.
     let lease = "cd /run/eve; rm -f leased; touch leased
         perl -e '$SIG{IO} = q(IGNORE); open F, q(+<), q(leased); fcntl F, 1024, 1 or die; fork or sleep' > /dev/null 2>&1";
