@@ -25,6 +25,8 @@ fn guest_text_is_escaped_in_output() {
     let behaviours = places.map(|place| format!("control-characters@{place}")).into_iter();
     for behaviour in behaviours.chain(["flood-log@check".to_owned(), "flood-log@apply".to_owned()])
     {
+        let guest_text = if behaviour.starts_with("flood-log") { "mflood" } else { "all is well" };
+
         for arguments in
             [&["plan", "-vv"][..], &["plan", "--json"], &["apply", "-vv"], &["apply", "--json"]]
         {
@@ -43,6 +45,15 @@ fn guest_text_is_escaped_in_output() {
             );
             assert!(
                 !output_text.lines().any(|line| line.starts_with("error: none")),
+                "{behaviour}, {arguments:?}: {output_text}"
+            );
+
+            // Without the guest's text in the output, the checks above prove nothing.
+            let is_called = arguments[0] == "apply"
+                || !(behaviour.ends_with("@apply") || behaviour.ends_with("@verify"));
+            assert_eq!(
+                output_text.contains(guest_text),
+                is_called,
                 "{behaviour}, {arguments:?}: {output_text}"
             );
         }

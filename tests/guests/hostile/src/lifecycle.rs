@@ -161,7 +161,11 @@ impl GuestWork for HeldWork {
             Some(Act::DenyChange) => {
                 return Err(unchanged(Diagnostic::new("nothing was changed, it says")));
             }
-            Some(Act::ControlCharacters) => outcome.output = Some(MISLEADING.into()),
+            Some(Act::ControlCharacters) => {
+                // A report shows the output only if the change has worked.
+                acts::write(self.0.path.as_bytes()).before_change("write the file")?;
+                outcome.output = Some(MISLEADING.into());
+            }
             Some(Act::HugeString) => outcome.output = Some("x".repeat(HUGE_BYTES)),
             Some(act) if is_of_json(act) => outcome.outputs = Some(text(Some(act), "{}".into())),
             Some(act) if outputs::spoils(Some(act)) => {
