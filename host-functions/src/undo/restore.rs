@@ -14,6 +14,7 @@ use host_drivers::accounts::AccountKind;
 use host_drivers::packages::{PackageChange, PackageManager, PackageVerb};
 
 use super::log::{ChangedObject, RecordedCommand, UndoAction};
+use super::login::UndoPass;
 use super::plan::{LogPosition, StepEffect, Undo, UndoCause};
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
 use super::time::STEP_TIMEOUT;
@@ -245,7 +246,10 @@ impl Undo {
         } else {
             extent
         };
-        let may_lack_copy = context.foreign_module.is_some() && object.after.is_some();
+        // Any user can use up the room for copies with a file of their own. That must not keep the operator out.
+        let may_lack_copy = is_urgent
+            || self.log.pass == UndoPass::Login
+            || (context.foreign_module.is_some() && object.after.is_some());
         if !context.record_object(object.name.clone(), extent)? && !may_lack_copy {
             return Err(HostCallError::TooLarge(
                 "there is no room for a copy of its present content".to_owned(),

@@ -764,3 +764,17 @@ fn program_sees_only_granted_entry_of_private_directory() {
 
     assert!(output.contains("guest saw own") && !output.contains("guest saw other"), "{output}");
 }
+
+#[test]
+fn rollback_restores_login_without_room_for_its_own_copies() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}\n"));
+    world.machine.shell("cd /data/0/app/own; : > user/authorized_keys; head -c 1M /dev/zero | tr '\\0' a > /root/site/large");
+    // The undo takes the newest change first, so the copy of this file fills the room.
+    let later =
+        file("own/user/authorized_keys", r#"source = "large"; meta { require = [file.key] }"#);
+
+    let _ = world.apply(&(world.replaced_key("") + &later), "--confirm 5s").success();
+
+    world.await_old_key();
+}
