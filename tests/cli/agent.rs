@@ -571,6 +571,41 @@ fn silent_source_brings_no_revoked_key_back() {
 }
 
 #[test]
+fn full_room_for_copies_brings_no_revoked_key_back() {
+    let file = |name: &str, content: &str, earlier: &str| {
+        format!(
+            r#"resource "file" "{name}" {{
+  path    = "/etc/{name}"
+  content = "{content}"
+  meta {{ require = [{earlier}] }}
+}}
+"#
+        )
+    };
+    let failing = file("last", "", "file.peers").replace("/etc/last", "/missing/last");
+
+    // The first has a copy, which the rollback must not prune. The second gets no copy.
+    for name in ["/etc/authorized_keys", "/etc/wg0.conf"] {
+        let agent = Agent::new();
+        agent.trust("ops", r#"undo { size = "1MiB" }"#);
+        let release = |key: &str| {
+            let peers = file("peers", &format!("ssh-ed25519 AAAA{key}"), "file.profile");
+            file("profile", key, "") + &peers.replace("/etc/peers", name)
+        };
+        agent.push(&release("leaver"));
+        let _ = agent.run_agent().success();
+        agent.write("root/etc/profile", "a".repeat(1 << 20));
+
+        agent.push(&(release("heir") + &failing));
+
+        for _ in 0..2 {
+            let output = agent.run_agent();
+            assert_eq!(agent.read(&format!("root{name}")), "ssh-ed25519 AAAAheir", "{output}");
+        }
+    }
+}
+
+#[test]
 fn silent_source_only_delays_repair() {
     let agent = Agent::new();
     let source = agent.path("root/stable");

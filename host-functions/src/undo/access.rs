@@ -126,7 +126,8 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
                 if after.as_ref().and_then(ObjectState::path_kind) != Some(&earlier.kind) =>
             {
                 let Some(earlier) = log.old_content(earlier, MAX_FILE_BYTES) else {
-                    return lists_access(path);
+                    // Without a copy, nobody can tell what the file has lost.
+                    return lists_access(path) || earlier.copy_in(&log.directory).is_none();
                 };
                 let (earlier, present) = (String::from_utf8_lossy(&earlier), present(path));
                 if lists_revoked_keys(path) {

@@ -269,7 +269,9 @@ impl AgentRun<'_> {
             let manifest = &mut self.state.manifests[index];
             manifest.is_assigned &= !(manifest.is_leaving && is_settled);
             if manifest.is_assigned {
-                self.request.keeps_undo_logs = !self.state.unsettled.is_empty() && !is_settled;
+                let has_unfinished_run = !manifest.unfinished.is_empty();
+                self.request.keeps_undo_logs =
+                    has_unfinished_run || (!self.state.unsettled.is_empty() && !is_settled);
                 self.apply_manifest(index);
             }
             if self.state.is_settled() {

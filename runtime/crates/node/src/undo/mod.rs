@@ -261,7 +261,8 @@ impl Work for Undoing<'_> {
             })
             .map_err(unfinished)?;
         let report = selection.report(Some(id.clone()), &undo.steps, started.clone(), author);
-        if !keeps_logs {
+        // Only the log of the run says which access stays revoked, and the agent is about to ask.
+        if !keeps_logs && !keeps_access {
             store.keep_inverse_of(&directory.prune(limits)?)?;
         }
         Ok(report)
