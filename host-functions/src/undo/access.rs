@@ -14,22 +14,15 @@ use crate::node::Node;
 /// A larger file is no list of keys or rules.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
-/// Parts of a line that lets somebody in: an SSH key, a peer of WireGuard, or the hash of a password. sshd can be
-/// told to read its keys from any path.
-const CREDENTIAL_MARKS: [&str; 13] = [
-    "ssh-ed25519 AAAA",
-    "ssh-rsa AAAA",
-    " AAAAE2VjZHNh",
-    "@openssh.com AAAA",
-    "PublicKey = ",
-    "PublicKey=",
-    ":$2a$",
-    ":$2b$",
-    ":$2y$",
-    ":$5$",
-    ":$6$",
-    ":$apr1$",
-    ":$y$",
+/// Parts of a line with an SSH key or a peer of WireGuard, in lower case and without white space. sshd can be told to
+/// read its keys from any path.
+const KEY_MARKS: [&str; 5] =
+    ["ssh-ed25519aaaa", "ssh-rsaaaaa", "aaaae2vjzhnh", "@openssh.comaaaa", "publickey="];
+
+/// The names between the first two `$` of a password hash, from crypt(5), `htpasswd` and Mosquitto.
+const CRYPT_SCHEMES: [&str; 17] = [
+    "1", "2a", "2b", "2x", "2y", "3", "5", "6", "7", "apr1", "argon2d", "argon2i", "argon2id",
+    "gy", "md5", "sha1", "y",
 ];
 
 /// The kind of access that a run has revoked.
@@ -209,7 +202,8 @@ fn narrows_logins(earlier: &str, present: &str) -> bool {
         .iter()
         .any(|[earlier, present]| !present.is_subset(earlier))
         || ["AllowUsers", "AllowGroups"].map(names).iter().any(|[earlier, present]| {
-            !present.is_empty() && (earlier.is_empty() || !earlier.is_subset(present))
+            // sshd adds up the lists of all its files. So a file that loses its whole list may end logins too.
+            !earlier.is_subset(present) || (earlier.is_empty() && !present.is_empty())
         })
 }
 
@@ -226,18 +220,37 @@ fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
         let mut rests = present.range(line.clone()..).map_while(|other| other.strip_prefix(&line));
         rests.any(|rest| rest.is_empty() || (rest.starts_with(',') && !rest.contains('!')))
     };
-    let gives_access =
-        |line: &str| lists_access(path) || CREDENTIAL_MARKS.iter().any(|mark| line.contains(mark));
-    let is_remark = |line: &str| {
-        line.is_empty()
-            || line.starts_with("Defaults")
-            || (line.starts_with('#') && !line.starts_with("#include"))
-    };
+    let gives_access = |line: &str| lists_access(path) || has_credential(line);
     !path.ends_with(b"known_hosts")
         && earlier
             .lines()
             .map(str::trim)
             .any(|line| !is_remark(line) && gives_access(line) && !is_kept(normal(line)))
+}
+
+fn is_remark(line: &str) -> bool {
+    match line.strip_prefix('#') {
+        // For sudo, `#1501` is a user id.
+        Some(rest) => !rest.starts_with("include") && !rest.starts_with(char::is_numeric),
+        None => line.is_empty() || line.starts_with("Defaults"),
+    }
+}
+
+/// Returns true if the line contains a key, or a hash in the form `NAME:$SCHEME$…` or `NAME:{SCHEME}…`.
+fn has_credential(line: &str) -> bool {
+    let squeezed = line.split_whitespace().collect::<String>().to_ascii_lowercase();
+    let schemes = |start, end| {
+        line.split(start).skip(1).filter_map(move |rest| Some(rest.split_once(end)?.0))
+    };
+    // Variables such as `:$port$uri` and `:{port}` are no schemes.
+    let is_of_crypt = |scheme: &str| CRYPT_SCHEMES.contains(&scheme);
+    let is_of_ldap = |scheme: &str| {
+        scheme.starts_with(char::is_uppercase) && !scheme.contains(char::is_lowercase)
+    };
+
+    KEY_MARKS.iter().any(|mark| squeezed.contains(mark))
+        || schemes(":$", '$').any(is_of_crypt)
+        || schemes(":{", '}').any(is_of_ldap)
 }
 
 fn is_wider_account(earlier: &ObjectState, present: &ObjectState) -> bool {
@@ -287,6 +300,12 @@ mod tests {
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
             ("/etc/ssh/principals/root", "ada\nbob", "ada", true),
             ("/etc/dovecot/users", "bob:$6$salt$hash", "", true),
+            ("/etc/sudoers.d/a", "#1501 ALL=(ALL) ALL", "", true),
+            ("/etc/wireguard/wg0.conf", "publickey  = a", "", true),
+            ("/etc/nginx/users", "bob:$1$salt$hash", "", true),
+            ("/etc/nginx/users", "bob:{SHA}hvfkN/qlp/zhXR3cuerq6jd2Z7g=", "", true),
+            ("/etc/nginx/site", "proxy_pass http://a:$port$request_uri;", "", false),
+            ("/etc/caddy/Caddyfile", "reverse_proxy a:{port}/long/path", "", false),
             ("/etc/motd", "bob ALL=(ALL) ALL", "", false),
         ] {
             assert_eq!(
@@ -299,15 +318,15 @@ mod tests {
 
     #[test]
     fn sshd_revokes_access_only_if_its_lists_get_narrower() {
-        for (wider, narrower) in [
-            ("", "DenyUsers bob"),
-            ("", "AllowGroups ops"),
-            ("AllowUsers ada bob", "allowusers ada"),
+        for (earlier, present, is_narrower) in [
+            ("", "DenyUsers bob", true),
+            ("DenyUsers bob", "", false),
+            ("", "AllowGroups ops", true),
+            ("AllowGroups ops", "", true),
+            ("AllowUsers ada bob", "allowusers ada", true),
+            ("AllowUsers ada", "AllowUsers ada bob", false),
         ] {
-            assert!(
-                narrows_logins(wider, narrower) && !narrows_logins(narrower, wider),
-                "{narrower}"
-            );
+            assert_eq!(narrows_logins(earlier, present), is_narrower, "{earlier} to {present}");
         }
     }
 
