@@ -180,9 +180,10 @@ impl HostContext {
         if command.writes.is_some() && self.permissions().holds_data {
             return Ok(());
         }
+        let recorded = self.recorded_command(&command)?;
         self.has_undo_command = true;
         self.note_undo_step(command.slots());
-        self.record_action(action(self.recorded_command(&command)?))
+        self.record_action(action(recorded))
     }
 
     /// Runs a query. No [trace](crate::trace) repeats this call: the check itself costs

@@ -251,6 +251,20 @@ impl HostContext {
         Ok(servers)
     }
 
+    /// Finds a directory that a confined program may write. Fails if the resource may not write the place to which the path leads.
+    pub(super) fn locate_writable(
+        &mut self,
+        directory: &NodePath,
+    ) -> Result<PathTarget, HostCallError> {
+        let request = requests::write_directory(directory);
+        self.authorize(&request)?;
+        let is_directory = self.open_archive_directory(&request, directory)?.1.is_some();
+
+        let found = open_directory(self.node().root(), directory.as_bytes())?;
+        self.authorize_resolved(&request, found.path())?;
+        Ok(if is_directory { found } else { PathTarget::Missing { path: found.path().to_vec() } })
+    }
+
     /// Checks the directories that a confined program may write, and returns their paths without links.
     fn writable(
         &mut self,
@@ -260,15 +274,11 @@ impl HostContext {
         let mut writable = Vec::new();
         for directory in writes {
             let request = requests::write_directory(directory);
-            self.authorize(&request)?;
-            let is_directory = self.open_archive_directory(&request, directory)?.1.is_some();
-            let found = open_directory(self.node().root(), directory.as_bytes())?;
-            let (true, PathTarget::Opened { path, fd }) = (is_directory, found) else {
+            let PathTarget::Opened { path, fd } = self.locate_writable(directory)? else {
                 return Err(HostCallError::WrongKind(format!(
                     "`{directory}` is not a directory; create it with a `file` resource"
                 )));
             };
-            self.authorize_resolved(&request, &path)?;
             self.require_control(command, directory)?;
             self.refuse_redirection(&request, &path, Redirection::Entries)?;
             if !self.permissions().grant.builtin {

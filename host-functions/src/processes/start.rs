@@ -229,7 +229,8 @@ impl HostContext {
         match (self.has_undo_command, self.refresh_causes.is_some() && can_repeat) {
             (true, _) => Ok(()),
             (false, true) => {
-                self.record_action(UndoAction::Repeat(self.recorded_command(command)?))
+                let recorded = self.recorded_command(command)?;
+                self.record_action(UndoAction::Repeat(recorded))
             }
             (false, false) => self.record_action(UndoAction::has_run(&command.program)),
         }
@@ -254,9 +255,15 @@ impl HostContext {
     }
 
     pub(super) fn recorded_command(
-        &self,
+        &mut self,
         command: &Command,
     ) -> Result<RecordedCommand, HostCallError> {
+        // Only this run knows its claims and its private paths. The undo writes to no other place than the one checked here.
+        let mut real_writes = Vec::new();
+        for directory in command.writes.iter().flatten() {
+            real_writes.push(undo::TextOrBytes(self.locate_writable(directory)?.path().to_vec()));
+        }
+
         // Version 0.2.0 knows no `confined`. With this isolation, it runs the program without an effect, and not with all rights.
         let isolation = if command.writes.is_some() {
             ProcessIsolation::Confined(PrivateCopy::default())
@@ -272,6 +279,7 @@ impl HostContext {
             hidden: hidden
                 .map(|path| undo::TextOrBytes(path.as_os_str().as_encoded_bytes().to_vec()))
                 .collect(),
+            real_writes,
             module: self.recorded_module(),
             causes: self.refresh_causes.clone().unwrap_or_default(),
             line: command.line(),

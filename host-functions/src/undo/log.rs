@@ -122,6 +122,9 @@ pub(crate) struct RecordedCommand {
     /// Paths that the run has hidden from a confined program, such as its bundle. The undo has other options, and does not know them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hidden: Vec<super::TextOrBytes>,
+    /// The directories that a confined program writes, without links, as the run has checked them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) real_writes: Vec<super::TextOrBytes>,
     pub(crate) module: RecordedModule,
     /// Resources whose changes have made a refresh run it.
     pub(crate) causes: Vec<String>,
@@ -130,6 +133,17 @@ pub(crate) struct RecordedCommand {
     pub(crate) inputs: Box<ProgramInputs>,
     /// Names of the secrets of the node that the command may have.
     pub(crate) secrets: Vec<String>,
+}
+
+impl RecordedCommand {
+    /// Returns the only directories that the program may write. For a log of version 0.3.0, these are the declared paths.
+    pub(super) fn writable_directories(&self) -> Vec<Vec<u8>> {
+        if !self.real_writes.is_empty() {
+            return self.real_writes.iter().map(|path| path.0.clone()).collect();
+        }
+        let declared = self.confined.iter().flat_map(|confined| confined.writes.iter().flatten());
+        declared.map(|path| path.as_bytes().to_vec()).collect()
+    }
 }
 
 /// The component that has named a command.

@@ -251,6 +251,24 @@ impl Undo {
         }
     }
 
+    /// Keeps each confined program that writes a directory in which `other_owner` finds an object of another manifest.
+    pub fn keep_programs_of_shared_directories(
+        &mut self,
+        other_owner: impl Fn(&[u8]) -> Option<String>,
+    ) {
+        for step in self.steps.iter_mut().filter(|step| step.is_change()) {
+            if let LogPosition::Action(index) = step.source
+                && let UndoAction::Undo(command) | UndoAction::Repeat(command) =
+                    &self.log.actions[index].2
+                && let Some(owner) =
+                    command.writable_directories().iter().find_map(|path| other_owner(path))
+            {
+                step.effect =
+                    StepEffect::Keep(format!("`{owner}` declares a file that it may change"));
+            }
+        }
+    }
+
     /// Returns the strongest kind of access that the run of `log` has revoked.
     pub fn revoked_access(node: &Arc<Node>, log: &Log) -> Option<Revocation> {
         let deadline = Instant::now() + std::time::Duration::from_secs(30);

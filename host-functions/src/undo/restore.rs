@@ -450,6 +450,13 @@ impl Undo {
         let isolation = match &command.confined {
             Some(confined) => {
                 let mut view = self.context.with_grant(grant).private_copy(confined)?;
+                let found =
+                    view.writable.iter().flatten().map(|path| path.as_os_str().as_encoded_bytes());
+                if !found.eq(command.writable_directories().iter().map(Vec::as_slice)) {
+                    return Err(HostCallError::UnsafePath(
+                        "a directory that the command writes now leads to another path".to_owned(),
+                    ));
+                }
                 for TextOrBytes(path) in &command.hidden {
                     let path = OsString::from_vec(path.clone());
                     if !view.hidden.contains(&path) {

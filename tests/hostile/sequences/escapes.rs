@@ -778,3 +778,49 @@ fn rollback_restores_login_without_room_for_its_own_copies() {
 
     world.await_old_key();
 }
+
+fn writing(script: &str, directory: &str) -> Value {
+    let mut command = command(script);
+    command["writes"] = json!([directory]);
+    command
+}
+
+#[test]
+fn undo_step_of_module_writes_only_where_its_run_may() {
+    const DIRECTORY: &str = "/data/0/app/own/dir";
+    let with_undo = |script: &str, directory: &str| {
+        let step = call("processes#on-undo", &[writing(script, directory)], 1);
+        case(Mounts::None, [step, call("http#change", &[post("a", "")], 1)])
+    };
+    let honest = with_undo("echo undone > /data/0/app/own/dir/mark", DIRECTORY);
+    let world = World::of(&honest);
+    let policy = world.machine.read(POLICY).replace("/data/*/app/own/dir/**", "/data/*/app/own/**");
+    world.machine.write(POLICY, policy);
+    let await_rollback = || {
+        world.machine.shell(
+            "timeout 100 sh -c 'until rm /var/lib/runtime/undo/undone; do sleep 0.2; done'",
+        )
+    };
+
+    let _ = world.apply(&honest.manifest(0), "--confirm 5s").success();
+    await_rollback();
+    assert!(world.machine.has("/data/0/app/own/dir/mark"), "{}", world.runtime("show"));
+
+    world.machine.shell("cd /data/0/app/own/dir; rm mark; cp -a /etc/runtime/secrets .");
+    let output =
+        world.apply(&honest.manifest(0), "-v --again --secrets-dir /data/0/app/own/dir/secrets");
+    assert_contains(&output, "processes#on-undo denied");
+
+    world.machine.shell("cd /data/0/app; rm -r own/dir/secrets; mkdir claimed/sub");
+    let other = file("claimed/sub/key", r#"content = "theirs""#) + r#"manifest { name = "base" }"#;
+    let _ = world.apply(&other, "").success();
+    let behind_link = with_undo("true", "/data/0/app/own/to-claimed/sub");
+    assert_contains(&world.apply(&behind_link.manifest(0), "-v"), "processes#on-undo denied");
+
+    // The path leads elsewhere only after the run.
+    let overwrite = with_undo("echo new > /data/0/app/claimed/sub/key", DIRECTORY);
+    let _ = world.apply(&overwrite.manifest(0), "--confirm 10s").success();
+    world.machine.shell("cd /data/0/app/own; rm -r dir; ln -s ../claimed/sub dir");
+    await_rollback();
+    assert_eq!(world.machine.read("/data/0/app/claimed/sub/key"), "theirs");
+}

@@ -561,6 +561,14 @@ impl<'l> Selection<'l> {
             interrupted.as_ref(),
         );
         let holdings = view.holdings(None, None)?;
+        undo.keep_programs_of_shared_directories(|directory| {
+            let holding = holdings.iter().find(|holding| {
+                holding.owner != self.target.header.owner
+                    && holding.held.claim.domain == host_access::PATH
+                    && host_access::is_beneath(&holding.held.claim.key.0, directory)
+            });
+            holding.map(|holding| holding.owner.to_string())
+        });
         // A part of a file belongs to another manifest only if that has changed the file, which the
         // undo sees by itself.
         let others = holdings.iter().filter(|holding| {
