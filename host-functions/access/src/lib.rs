@@ -47,7 +47,8 @@ pub use path::{MAX_NAME, MAX_PATH_BYTES, NodePath, is_beneath, join, split};
 pub use path_pattern::{PathPattern, PatternError};
 pub use paths::{KERNEL_DIRECTORIES, PathOperation};
 pub use permissions::{
-    AuthorizationContext, DERIVED_SLOT, ModuleLabel, Permissions, SecretLimit, Sensitivity,
+    AuthorizationContext, DERIVED_SLOT, FormsBySecret, ModuleLabel, Permissions, SecretLimit,
+    Sensitivity,
 };
 pub use phase::{Operation, Phase};
 pub use request::{AccessRequest, AssetUse, Attributes, Permission};

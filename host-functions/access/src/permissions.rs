@@ -43,6 +43,9 @@ pub struct Permissions {
     pub provider: Option<String>,
 }
 
+/// Allowed forms, by the name of a secret.
+pub type FormsBySecret = BTreeMap<String, AllowedForms>;
+
 /// Limits on the secrets of the node that a resource has read: their forms, and who may read a file
 /// that holds one.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -56,6 +59,9 @@ pub struct SecretLimit {
     pub forms: Vec<AllowedForms>,
     /// Replaces `forms` for the slots whose value is one whole secret.
     pub forms_by_slot: BTreeMap<String, Vec<AllowedForms>>,
+    /// The same as `forms`, by the name of the secret. An undo compares them with the policy of its day.
+    #[serde(default)]
+    pub forms_by_secret: FormsBySecret,
     /// Patterns of the files that may hold each secret, by its name. `None` allows all. It is not stored, because
     /// a stored limit only serves a check, which writes no file.
     #[serde(skip)]
@@ -94,6 +100,11 @@ impl SecretLimit {
             forms,
             paths,
             forms_by_slot: BTreeMap::new(),
+            forms_by_secret: self
+                .forms_by_secret
+                .into_iter()
+                .chain(other.forms_by_secret)
+                .collect(),
         }
     }
 
@@ -108,10 +119,12 @@ impl SecretLimit {
             let own = paths.entry(name).or_insert(Some(Vec::new()));
             *own = own.take().zip(patterns).map(|(own, patterns)| [own, patterns].concat());
         }
+        let forms = AllowedForms { listed, has_open_rule };
         Self {
             forms_by_slot: BTreeMap::new(),
+            forms_by_secret: paths.keys().map(|name| (name.clone(), forms.clone())).collect(),
             paths,
-            forms: vec![AllowedForms { listed, has_open_rule }],
+            forms: vec![forms],
             mode: self.mode | other.mode,
             accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other),
         }

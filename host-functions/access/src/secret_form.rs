@@ -138,6 +138,14 @@ pub struct AllowedForms {
 }
 
 impl AllowedForms {
+    /// Returns true if these rules allow a module each form that the `earlier` rules did.
+    pub fn covers(&self, earlier: &Self, is_builtin: bool) -> bool {
+        if earlier.allows(&SecretForm::Plain, is_builtin) {
+            return self.allows(&SecretForm::Plain, is_builtin);
+        }
+        earlier.listed.iter().all(|form| self.allows(form, is_builtin))
+    }
+
     /// Returns true if a module may use the secret in this form.
     pub fn allows(&self, form: &SecretForm, is_builtin: bool) -> bool {
         (is_builtin && self.has_open_rule)

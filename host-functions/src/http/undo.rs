@@ -8,7 +8,7 @@ use super::{HttpRequest, MAX_BODY_BYTES, requests};
 use crate::bindings::runtime::host::http as wit;
 use crate::context::HostContext;
 use crate::secrets::text::GuestText;
-use crate::undo::RecordedModule;
+use crate::undo::{RecordedModule, RecordedSecrets};
 
 /// A request with its sensitive values, and what the policy must allow before an undo sends it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,8 +18,8 @@ pub(crate) struct RecordedRequest {
     body: Option<String>,
     ca_file: Option<NodePath>,
     pub(crate) module: RecordedModule,
-    /// Names of the secrets of the node that the request may have.
-    pub(crate) secrets: Vec<String>,
+    #[serde(flatten)]
+    pub(crate) secrets: RecordedSecrets,
 }
 
 impl std::fmt::Debug for RecordedRequest {

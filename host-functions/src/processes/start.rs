@@ -21,7 +21,9 @@ use super::command::Command;
 use crate::context::HostContext;
 use crate::node::Node;
 use crate::secrets::text::GuestText;
-use crate::undo::{self, Extent, ObjectName, RecordedCommand, RecordedModule, UndoAction};
+use crate::undo::{
+    self, Extent, ObjectName, RecordedCommand, RecordedModule, RecordedSecrets, UndoAction,
+};
 
 impl HostContext {
     /// Runs a query or a validator in this sandbox. The caller has authorized the request.
@@ -246,11 +248,12 @@ impl HostContext {
         }
     }
 
-    /// Returns the names of the node's secrets that a program or request may have.
-    pub(crate) fn recorded_secrets(&self, has_sensitive_value: bool) -> Vec<String> {
-        match &self.permissions().secret_limit {
-            Some(limit) if has_sensitive_value => limit.paths.keys().cloned().collect(),
-            _ => Vec::new(),
+    /// Returns the node's secrets that a program or request may have.
+    pub(crate) fn recorded_secrets(&self, has_sensitive_value: bool) -> RecordedSecrets {
+        if has_sensitive_value {
+            RecordedSecrets::of(self.permissions().secret_limit.as_ref())
+        } else {
+            RecordedSecrets::default()
         }
     }
 

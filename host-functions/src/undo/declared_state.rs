@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::log::UndoEntry;
-use super::{RecordedModule, TextOrBytes};
+use super::policy::check_secrets;
+use super::{RecordedModule, RecordedSecrets, TextOrBytes, UndoPolicy};
 use crate::HostContext;
 
 /// The state in which a run has left an object that only its module can read.
@@ -24,6 +25,23 @@ pub struct DeclaredState {
     pub secret_limit: Option<SecretLimit>,
     /// By slot. The recorded steps of the undo have these values anyway.
     credentials: BTreeMap<String, TextOrBytes>,
+}
+
+impl DeclaredState {
+    /// Returns false if the policy has withdrawn a secret that the module would get for its comparison.
+    pub(super) fn is_allowed<'l>(
+        &self,
+        policy: &dyn UndoPolicy,
+        resource: &str,
+        mut of_steps: impl Iterator<Item = &'l RecordedSecrets>,
+    ) -> bool {
+        let own = RecordedSecrets::of(self.secret_limit.as_ref());
+        let is_granted = |secrets: &RecordedSecrets| {
+            check_secrets(policy, resource, &self.module, secrets).is_ok()
+        };
+        // In the logs of version 0.3.0, only the steps name the secrets.
+        self.credentials.is_empty() || (is_granted(&own) && of_steps.all(is_granted))
+    }
 }
 
 impl std::fmt::Debug for DeclaredState {

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
-use host_access::ProgramInputs;
+use host_access::{FormsBySecret, ProgramInputs, SecretLimit};
 use host_base::native::ProcessSpec;
 use host_base::undo_log::{FILE_NAME, append, open_to_append};
 use serde::de::DeserializeOwned;
@@ -98,6 +98,14 @@ impl UndoAction {
         }
     }
 
+    pub(super) fn secrets(&self) -> Option<&RecordedSecrets> {
+        match self {
+            Self::Repeat(command) | Self::Undo(command) => Some(&command.secrets),
+            Self::Send(request) => Some(&request.secrets),
+            Self::Refresh { .. } | Self::Irreversible(_) => None,
+        }
+    }
+
     /// Returns true if a module has named the action to roll its change back.
     pub(super) fn is_inverse(&self) -> bool {
         matches!(self, Self::Undo(_) | Self::Send(_))
@@ -131,8 +139,26 @@ pub(crate) struct RecordedCommand {
     /// Program and arguments. `None` is a sensitive argument.
     pub(crate) line: Vec<Option<String>>,
     pub(crate) inputs: Box<ProgramInputs>,
-    /// Names of the secrets of the node that the command may have.
-    pub(crate) secrets: Vec<String>,
+    #[serde(flatten)]
+    pub(crate) secrets: RecordedSecrets,
+}
+
+/// The secrets of the node that a step of an undo may have.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RecordedSecrets {
+    #[serde(rename = "secrets", default)]
+    pub(super) names: Vec<String>,
+    /// What the policy allowed in the run.
+    #[serde(rename = "secret_forms", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) forms: FormsBySecret,
+}
+
+impl RecordedSecrets {
+    /// Returns all secrets that a resource with this limit has read.
+    pub(crate) fn of(limit: Option<&SecretLimit>) -> Self {
+        let forms = limit.map(|limit| limit.forms_by_secret.clone()).unwrap_or_default();
+        Self { names: forms.keys().cloned().collect(), forms }
+    }
 }
 
 impl RecordedCommand {

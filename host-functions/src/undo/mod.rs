@@ -20,7 +20,7 @@ mod time;
 pub use access::Revocation;
 pub use declared_state::DeclaredState;
 pub use log::{Log, RecordedModule};
-pub(crate) use log::{RecordedCommand, UndoAction};
+pub(crate) use log::{RecordedCommand, RecordedSecrets, UndoAction};
 pub use login::UndoPass;
 pub use plan::{StepEffect, Undo, UndoCause, UndoStep};
 pub use policy::UndoPolicy;

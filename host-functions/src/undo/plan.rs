@@ -106,12 +106,17 @@ impl Undo {
     /// `interrupted` is the log of an earlier attempt at this undo that was killed.
     pub fn plan(
         node: &Arc<Node>,
-        log: Log,
+        mut log: Log,
         policy: &dyn UndoPolicy,
         packages: bool,
         cause: UndoCause,
         interrupted: Option<&Log>,
     ) -> Self {
+        log.declared.retain(|resource, declared| {
+            let own = log.actions.iter().filter(|(_, other, _)| other == resource);
+            declared.is_allowed(policy, resource, own.filter_map(|(.., action)| action.secrets()))
+        });
+
         let (denied_files, denied) = policy.denied();
         let mut context = HostContext::of_host(node, denied_files, Instant::now());
         let half_restored =

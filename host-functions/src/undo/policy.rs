@@ -3,9 +3,9 @@
 //! An undo needs no grant to reverse what the run was allowed to do. But `deny` and the `secret` rules hold for it, and
 //! so does the rule of a module for the commands that the module has named.
 
-use host_access::{Domain, Grant, ObjectGrant, PathPattern, SecretLimit};
+use host_access::{AllowedForms, Domain, Grant, ObjectGrant, PathPattern, SecretForm, SecretLimit};
 
-use super::log::{RecordedCommand, RecordedModule};
+use super::log::{RecordedCommand, RecordedModule, RecordedSecrets};
 use super::state::{ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::context::HostContext;
 use crate::engines::Redirection;
@@ -25,8 +25,8 @@ pub trait UndoPolicy {
     /// Returns the limit for a file at `path` that holds this secret, or `None` if no rule allows such a file.
     fn file_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit>;
 
-    /// Returns true if a rule lets the resource with this address use the secret.
-    fn allows_secret(&self, secret: &str, resource: &str) -> bool;
+    /// Returns the forms in which the resource with this address may use the secret, or `None` if no rule gives it the secret.
+    fn secret_forms(&self, secret: &str, resource: &str) -> Option<AllowedForms>;
 }
 
 /// Returns the grant under which a command of `resource` runs, or the reason why the policy refuses it.
@@ -46,7 +46,7 @@ pub(super) fn check_command(
     {
         return Err(format!("the policy no longer lets `{}` run it", command.module.name));
     }
-    check_secrets(policy, resource, &command.secrets).map(|()| grant)
+    check_secrets(policy, resource, &command.module, &command.secrets).map(|()| grant)
 }
 
 /// The same for a request.
@@ -59,15 +59,25 @@ pub(super) fn check_request(
     if !grant.objects.grants_request("change", &request.target, false) {
         return Err(format!("the policy no longer lets `{}` send it", request.module.name));
     }
-    check_secrets(policy, resource, &request.secrets).map(|()| grant)
+    check_secrets(policy, resource, &request.module, &request.secrets).map(|()| grant)
 }
 
-fn check_secrets(
+/// Fails unless the policy still gives a resource each of these secrets, in all forms that its run was allowed to use.
+pub(super) fn check_secrets(
     policy: &dyn UndoPolicy,
     resource: &str,
-    secrets: &[String],
+    module: &RecordedModule,
+    secrets: &RecordedSecrets,
 ) -> Result<(), String> {
-    match secrets.iter().find(|secret| !policy.allows_secret(secret, resource)) {
+    // The logs of version 0.3.0 lack the forms.
+    let plain = AllowedForms { listed: vec![SecretForm::Plain], has_open_rule: false };
+    let is_withdrawn = |secret: &&String| {
+        let earlier = secrets.forms.get(*secret).unwrap_or(&plain);
+        let today = policy.secret_forms(secret, resource);
+        today.is_none_or(|today| !today.covers(earlier, module.is_builtin))
+    };
+
+    match secrets.names.iter().find(is_withdrawn) {
         Some(secret) => Err(format!("the policy no longer gives it the secret `{secret}`")),
         None => Ok(()),
     }

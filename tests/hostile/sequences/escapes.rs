@@ -824,3 +824,45 @@ fn undo_step_of_module_writes_only_where_its_run_may() {
     await_rollback();
     assert_eq!(world.machine.read("/data/0/app/claimed/sub/key"), "theirs");
 }
+
+#[test]
+fn undo_uses_no_secret_that_policy_has_withdrawn() {
+    let mut request = post("with-secret", "");
+    request["body"] =
+        json!({ "parts": [{ "Secret": { "slot": "SECRET", "encoding": "raw", "prefix": "" } }] });
+    let mut read = post("check", "");
+    read["method"] = "GET".into();
+    read["headers"] = json!([["authorization", request["body"].clone()]]);
+    read["body"] = Value::Null;
+    let check = Action::Call {
+        phase: "check",
+        function: "http#read".to_owned(),
+        arguments: vec![read],
+        times: 1,
+    };
+    let steps = json!([{ "Request": request }, { "Request": post("without-secret", "") }]);
+    let calls =
+        [check, call("http#change", &[post("a", "")], 1), call("tools#offer-undo", &[steps], 1)];
+    let case = case(Mounts::None, calls);
+    let world = World::of(&case);
+    let policy = world.machine.read(POLICY);
+    let _ = world.apply(&case.manifest(0), "").success();
+    let sends_secret = |policy: &str| {
+        world.machine.write(POLICY, policy);
+        world.requests.lock().unwrap().clear();
+        let _ = world.runtime("undo --dry-run");
+        world.requests.lock().unwrap().iter().any(|(_, request)| request.contains("canary"))
+    };
+    assert!(sends_secret(&policy));
+
+    let pinned = format!("bundles = [\"sha256:{}\"]\nowners  =", "0".repeat(64));
+    for (old, new) in [
+        (r#"["plain"]"#, r#"["scram-sha-256"]"#),
+        (r#"["site"]"#, r#"["other"]"#),
+        ("owners  =", &pinned),
+        (r#"secret "token""#, r#"secret "other""#),
+    ] {
+        assert!(!sends_secret(&policy.replace(old, new)), "{new}");
+        assert_contains(&world.runtime("undo --dry-run"), "no longer gives it the secret `token`");
+    }
+}

@@ -85,11 +85,18 @@ impl Policy {
         limits.filter(|limit| limit.allows_path(path)).reduce(SecretLimit::union)
     }
 
-    /// Returns true if a rule lets resources of this type use the secret.
-    pub fn allows_secret(&self, secret: &str, type_name: &TypeName) -> bool {
-        self.secrets
-            .iter()
-            .any(|rule| rule.name.as_str() == secret && rule.modules.contains(type_name))
+    /// Returns the forms in which a type may use a secret in the undo of a run, or `None` if no rule gives it the secret.
+    /// `bundle` is `None` if the node no longer knows the bundle of that run.
+    pub fn forms_for_undo(
+        &self,
+        secret: &str,
+        owner: &OwnerName,
+        bundle: Option<BundleDigest>,
+        type_name: &TypeName,
+    ) -> Option<AllowedForms> {
+        let rules =
+            self.secrets.iter().filter(|rule| rule.is_for(secret, owner, bundle, type_name));
+        rules.map(SecretRule::limit).reduce(SecretLimit::union)?.forms.pop()
     }
 
     /// Returns the rules for the manifest `owner` whose secret it does not read.
@@ -111,11 +118,7 @@ impl Policy {
         resource: &'p Resource,
     ) -> impl Iterator<Item = &'p SecretRule> {
         let is_for = move |rule: &&SecretRule| {
-            let is_bundle = rule.bundles.is_empty() || rule.bundles.contains(&bundle);
-            rule.name == *name
-                && rule.owners.contains(owner)
-                && rule.modules.contains(&resource.id.type_name)
-                && is_bundle
+            rule.is_for(name.as_str(), owner, Some(bundle), &resource.id.type_name)
         };
         let holds = |rule: &&SecretRule| {
             rule.paths
@@ -156,6 +159,21 @@ fn declared_forms(resource: &Resource, name: &SecretName) -> BTreeSet<SecretForm
 }
 
 impl SecretRule {
+    fn is_for(
+        &self,
+        secret: &str,
+        owner: &OwnerName,
+        bundle: Option<BundleDigest>,
+        type_name: &TypeName,
+    ) -> bool {
+        let is_for_bundle =
+            self.bundles.is_empty() || bundle.is_some_and(|bundle| self.bundles.contains(&bundle));
+        self.name.as_str() == secret
+            && self.owners.contains(owner)
+            && self.modules.contains(type_name)
+            && is_for_bundle
+    }
+
     fn allowed_forms(&self) -> AllowedForms {
         AllowedForms {
             listed: self.forms.clone().unwrap_or_default(),
@@ -173,6 +191,7 @@ impl SecretRule {
             accounts,
             forms: vec![self.allowed_forms()],
             forms_by_slot: BTreeMap::new(),
+            forms_by_secret: [(self.name.to_string(), self.allowed_forms())].into(),
             paths: [(self.name.to_string(), self.paths.clone())].into(),
         }
     }

@@ -552,10 +552,16 @@ impl<'l> Selection<'l> {
             }
         }
         log.select(pass);
+        let record = view.runs_with_prefix(self.target.header.run.as_str(), 1)?.pop();
+        let policy = TodaysPolicy {
+            policy: &context.policy,
+            owner: &self.target.header.owner,
+            bundle: record.and_then(|record| record.bundle),
+        };
         let mut undo = Undo::plan(
             &context.node,
             log,
-            &TodaysPolicy(&context.policy),
+            &policy,
             self.packages,
             self.cause,
             interrupted.as_ref(),

@@ -2,20 +2,27 @@
 
 use std::collections::BTreeSet;
 
-use host_access::{Grant, ObjectGrant, PathPattern, SecretLimit};
+use host_access::{AllowedForms, Grant, ObjectGrant, PathPattern, SecretLimit};
 use host_functions::undo::{RecordedModule, UndoPolicy};
-use runtime_model::ids::ResourceId;
+use runtime_model::digest::BundleDigest;
+use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy};
 
-pub(super) struct TodaysPolicy<'p>(pub(super) &'p Policy);
+pub(super) struct TodaysPolicy<'p> {
+    pub(super) policy: &'p Policy,
+    /// Manifest of the run that is rolled back.
+    pub(super) owner: &'p OwnerName,
+    /// Bundle of that run, if the node still has its record.
+    pub(super) bundle: Option<BundleDigest>,
+}
 
 impl UndoPolicy for TodaysPolicy<'_> {
     fn denied(&self) -> (&[PathPattern], ObjectGrant) {
-        (self.0.denied_files(), self.0.denied_objects())
+        (self.policy.denied_files(), self.policy.denied_objects())
     }
 
     fn mountable(&self) -> Vec<PathPattern> {
-        self.0.mountable_paths(true)
+        self.policy.mountable_paths(true)
     }
 
     fn grant(&self, module: &RecordedModule) -> Result<Grant, String> {
@@ -31,17 +38,18 @@ impl UndoPolicy for TodaysPolicy<'_> {
             signer: signer.as_ref(),
             required: &BTreeSet::new(),
         };
-        match self.0.decide(&identity) {
+        match self.policy.decide(&identity) {
             Decision::Granted { grant, .. } => Ok(*grant),
             Decision::Refused(refusal) => Err(refusal.reason),
         }
     }
 
     fn file_limit(&self, secret: &str, path: &[u8]) -> Option<SecretLimit> {
-        self.0.file_limit(secret, path)
+        self.policy.file_limit(secret, path)
     }
 
-    fn allows_secret(&self, secret: &str, resource: &str) -> bool {
-        resource.parse().is_ok_and(|id: ResourceId| self.0.allows_secret(secret, &id.type_name))
+    fn secret_forms(&self, secret: &str, resource: &str) -> Option<AllowedForms> {
+        let id: ResourceId = resource.parse().ok()?;
+        self.policy.forms_for_undo(secret, self.owner, self.bundle, &id.type_name)
     }
 }
