@@ -112,11 +112,21 @@ pub(super) fn write_run_conflict(
 /// Returns a file that a module with `grant` may write, and that a health check or a program of any rule may run.
 pub(super) fn file_run_by_others(policy: &Policy, grant: &Grant) -> Option<NamePattern> {
     let of_checks = policy.health.iter().flatten().flat_map(|command| command.files());
-    let programs: Vec<NamePattern> =
-        policy.modules.iter().flat_map(program_patterns).chain(of_checks).collect();
+    let mut programs = policy.modules.iter().flat_map(program_patterns).chain(of_checks);
     let writes: Vec<&PathPattern> = grant.files.write.iter().collect();
     let deny: Vec<&PathPattern> = grant.files.deny.iter().collect();
-    first_conflict(&writes, &programs, &deny).map(|conflict| conflict.program.clone())
+    // A link in place of a directory on the way replaces the program too.
+    programs.find(|program| first_conflict(&writes, &with_parents(program), &deny).is_some())
+}
+
+/// Returns the pattern of a file, and that of each directory above it.
+fn with_parents(file: &NamePattern) -> Vec<NamePattern> {
+    let text = file.as_str();
+    let parents = text.match_indices('/').filter_map(|(end, _)| text[..end].parse().ok());
+    parents
+        .filter(|parent: &NamePattern| parent.as_str().starts_with('/'))
+        .chain([file.clone()])
+        .collect()
 }
 
 fn write_patterns(rule: &ModuleRule) -> impl Iterator<Item = &PathPattern> {

@@ -96,7 +96,7 @@ impl Policy {
     fn explain_health(&self) -> Option<String> {
         let commands = self.health.as_ref().filter(|commands| !commands.is_empty())?;
         Some(format!(
-            "Health checks\n{}",
+            "Health checks\n  reach: root, because they run outside the sandbox, with all that they read or start\n{}",
             format_sentences(&[format!("may run {}", format_commands(commands))])
         ))
     }

@@ -382,6 +382,10 @@ mod tests {
             ("files {\nwrite = [\"/srv/app/**\"]\ncode = true\n}", ""),
             (writes, "health { run = [[\"/bin/sh\", \"/srv/app/check\"]] }"),
             (writes, &other_module),
+            (
+                "files { write = [\"/srv/app/*\"] }",
+                "health { run = [[\"/srv/app/current/check\"]] }",
+            ),
         ] {
             assert!(reach(blocks, rules).starts_with("root"), "{blocks}{rules}");
         }
