@@ -411,7 +411,7 @@ impl fmt::Display for DenialRule {
             DenialRule::PrivilegeFlag { flag, what } => write!(f, "{what} needs the flag `{flag}` in policy"),
             DenialRule::Protected { what } => write!(f, "no policy can allow this call for {what}"),
             DenialRule::Mountable { pattern } => write!(f, "a container may mount `{}`, and would get any file through a link at or above that path; mount a path that only root can replace", escape_bytes(pattern.as_bytes())),
-            DenialRule::SecretBesideModule { module, path } => write!(f, "the module `{module}` may write `{}`, and so could get the secret; choose another path, or let that module read the secret", escape_bytes(path)),
+            DenialRule::SecretBesideModule { module, path } => write!(f, "the module `{module}` may write `{}` or a directory above it, and so could get the secret; choose another path or a narrower mode, or let that module read the secret", escape_bytes(path)),
             DenialRule::AssetNotListed => f.write_str("the module's `validate` did not list this asset"),
             DenialRule::SensitiveAsset => f.write_str("the asset is sensitive"),
             DenialRule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),

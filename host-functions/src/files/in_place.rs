@@ -125,7 +125,8 @@ impl HostContext {
             reserve_space(&resolved, file.as_fd(), length)?;
         }
         self.copy_to_backup(&object.path, &resolved, &stat)?;
-        self.mark_if_secret(request, &object.path, &resolved, file.as_fd(), content)?;
+        let mode = desired.mode.or(Some(stat.st_mode));
+        self.mark_if_secret(request, &object.path, &resolved, file.as_fd(), content, mode)?;
         Ok(InPlaceTarget { resolved, file, stat, capabilities, length })
     }
 

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use host_access::{
-    Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, PathPattern, SecretLimit,
-    is_beneath, split,
+    Access, AccessRequest, AssetName, Attributes, DenialRule, ForeignWriter, NodePath, PathPattern,
+    SecretLimit, is_beneath, split,
 };
 use host_base::error::HostCallError;
 use host_base::files::labels::Label;
@@ -180,6 +180,10 @@ impl HostContext {
             return Ok(());
         };
         self.refuse_secret_of_other(request, resolved)?;
+        if gained & 0o004 != 0 && !self.is_of_host {
+            let real = self.node().real_entry(&path).unwrap_or_else(|| path.clone());
+            self.refuse_foreign_writer(request, &real, gained)?;
+        }
         // Any module can get a sensitive value. That lets it take readers away from a file, but add none.
         let permissions = self.permissions();
         let adds_readers = gained != 0 || ownership(stat, desired).is_some();
@@ -431,6 +435,7 @@ impl HostContext {
         resolved: &ResolvedPath,
         file: BorrowedFd<'_>,
         content: &FileContent,
+        mode: Option<u32>,
     ) -> Result<(), HostCallError> {
         if !self.is_secret(content) {
             return Ok(());
@@ -446,7 +451,7 @@ impl HostContext {
             return Err(self.deny(request, DenialRule::SecretPath { path: real }));
         }
         if self.is_new_secret(content) {
-            self.refuse_foreign_writer(request, &real)?;
+            self.refuse_foreign_writer(request, &real, mode.unwrap_or_default())?;
         }
 
         let (root, marks) = (self.node().root(), self.node().secret_files());
@@ -477,21 +482,25 @@ impl HostContext {
         })
     }
 
-    /// Fails if a foreign module that may not read a secret at the real `path` could change that file.
+    /// Fails if a foreign module that may not read a secret at the real `path` could change that file. If `mode` lets
+    /// every user read the file, only its directories protect the secret. The module must then not be able to open one.
     fn refuse_foreign_writer(
         &mut self,
         request: &AccessRequest,
         path: &[u8],
+        mode: u32,
     ) -> Result<(), HostCallError> {
         let grant = Arc::clone(&self.permissions().grant);
+        let upwards = std::iter::successors(Some(path), |path| Some(split(path)?.0));
+        let protecting: Vec<&[u8]> = if mode & 0o004 == 0 { vec![path] } else { upwards.collect() };
         let covers =
-            |patterns: &[PathPattern]| patterns.iter().any(|pattern| pattern.matches(path));
-        match grant
-            .files
-            .foreign_writers
-            .iter()
-            .find(|writer| covers(&writer.write) && !covers(&writer.secrets))
-        {
+            |patterns: &[PathPattern], path| patterns.iter().any(|pattern| pattern.matches(path));
+        let could_get_secret = |writer: &&ForeignWriter| {
+            protecting.iter().any(|path| covers(&writer.write, path))
+                && !covers(&writer.secrets, path)
+        };
+
+        match grant.files.foreign_writers.iter().find(could_get_secret) {
             Some(writer) => {
                 let rule = DenialRule::SecretBesideModule {
                     module: writer.module.clone(),

@@ -165,7 +165,14 @@ impl HostContext {
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (file, staging) = self.create_staged(resolved)?;
         self.warn_of_unreadable_keys(&object.path, &file);
-        self.mark_if_secret(request, &object.path, &staging.resolved, file.as_fd(), content)?;
+        self.mark_if_secret(
+            request,
+            &object.path,
+            &staging.resolved,
+            file.as_fd(),
+            content,
+            attributes.mode,
+        )?;
         copy_content(
             &staging.resolved,
             file.as_fd(),

@@ -866,3 +866,23 @@ fn undo_uses_no_secret_that_policy_has_withdrawn() {
         assert_contains(&world.runtime("undo --dry-run"), "no longer gives it the secret `token`");
     }
 }
+
+#[test]
+fn secret_depends_on_no_directory_of_module() {
+    let world = World::of(&case(Mounts::None, []));
+    let policy = world.machine.read(POLICY);
+    let only_directory =
+        policy.replacen(r#"write = ["/data/*/app/**", "#, r#"write = ["/data/*/app/own/dir", "#, 1);
+    world
+        .machine
+        .write(POLICY, only_directory.replace(r#"writes = ["/data/*/app/own/dir/**"]"#, ""));
+    let secret = |mode: &str| {
+        file("own/dir/token", &format!(r#"content = sensitive("hunter2-word"); mode = "{mode}""#))
+    };
+
+    assert_contains(&world.apply(&secret("0644"), "").exits_with(1), "a directory above it");
+    assert!(!world.machine.has("/data/0/app/own/dir/token"));
+
+    let _ = world.apply(&secret("0640"), "").success();
+    assert_contains(&world.apply(&secret("0644"), "").exits_with(1), "a directory above it");
+}
