@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use runtime_language::literal::quoted;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use testkit::machine::MachineOutput;
@@ -797,9 +798,9 @@ fn undo_step_of_module_writes_only_where_its_run_may() {
     let policy = world.machine.read(POLICY).replace("/data/*/app/own/dir/**", "/data/*/app/own/**");
     world.machine.write(POLICY, policy);
     let await_rollback = || {
-        world.machine.shell(
-            "timeout 100 sh -c 'until rm /var/lib/runtime/undo/undone; do sleep 0.2; done'",
-        )
+        world
+            .machine
+            .shell("timeout 100 sh -c 'until rm /var/lib/runtime/undo/undone; do sleep 0.2; done'")
     };
 
     let _ = world.apply(&honest.manifest(0), "--confirm 5s").success();
@@ -885,4 +886,44 @@ fn secret_depends_on_no_directory_of_module() {
 
     let _ = world.apply(&secret("0640"), "").success();
     assert_contains(&world.apply(&secret("0644"), "").exits_with(1), "a directory above it");
+}
+
+#[test]
+fn claim_of_module_gives_it_no_right() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.shell("useradd -m -p '*' ada");
+    let state = "grep ^ada /etc/shadow; stat -c %U /home/ada; systemctl show victim -p MainPID -p UnitFileState";
+    let before = world.machine.shell(state);
+    let manifest = |domain: &str, key: &str, ensure: &str, calls: &Value| {
+        let key = format!("bytes:{key}");
+        let read = json!({ "domain": domain, "key": key, "actions": ["read"], "qualifier": null });
+        let claim = json!({ "domain": domain, "key": key, "part": null });
+        let footprint = if domain == "thing" { json!([claim]) } else { json!([claim, read]) };
+        let [footprint, calls] = [&footprint, calls].map(|list| quoted(&list.to_string()));
+        format!(
+            r#"module "scripted" {{ source = "./scripted.wasm" }}
+resource "scripted" "a" {{
+  effects = {footprint}
+  calls   = {calls}
+  ensure  = "{ensure}"
+  meta {{ removed = "delete" }}
+}}
+"#
+        )
+    };
+
+    let (nothing, failure) = (json!([]), json!([["apply", "no-such-function", [], 1]]));
+    for (domain, key) in [
+        ("user", "ada"),
+        ("unit", "victim.service"),
+        ("thing", "/etc/systemd/system/victim.service"),
+    ] {
+        for (ensure, calls) in [("absent", &failure), ("absent", &nothing), ("present", &nothing)] {
+            let declared = world.apply(&manifest(domain, key, ensure, calls), "");
+            assert_contains(&declared, "scripted.a");
+            let dropped = world.apply("", "--allow-removals");
+            assert_eq!(world.machine.shell(state), before, "{declared}\n{dropped}");
+            world.machine.shell("rm -r /var/lib/runtime");
+        }
+    }
 }

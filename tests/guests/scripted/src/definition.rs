@@ -67,11 +67,15 @@ fn parse(text: &str) -> Value {
     serde_json::from_str(text).expect("the text is JSON")
 }
 
+/// An entry without `actions` is a claim.
 fn footprint(effects: &Value) -> Footprint {
-    let effects = with_bytes(parse(effects.as_str().expect("`effects` is a string")));
+    let entries = with_bytes(parse(effects.as_str().expect("`effects` is a string")));
+    let entries = entries.as_array().expect("a list").iter().cloned();
+    let (effects, claims): (Vec<Value>, Vec<Value>) =
+        entries.partition(|entry| entry.get("actions").is_some());
     Footprint {
-        claims: Vec::new(),
-        effects: serde_json::from_value(effects).expect("a list of effects"),
+        claims: serde_json::from_value(claims.into()).expect("a list of claims"),
+        effects: serde_json::from_value(effects.into()).expect("a list of effects"),
         affected_paths: Vec::new(),
     }
 }
@@ -111,15 +115,20 @@ impl definition::Guest for Scripted {
                     AttributeFlags::REQUIRED | AttributeFlags::IDENTITY,
                     "The effects, as JSON.",
                 ),
-                attribute("calls", AttributeFlags::REQUIRED, "The calls, as JSON."),
+                attribute("calls", AttributeFlags::NULLABLE, "The calls, as JSON."),
+                attribute(
+                    "ensure",
+                    AttributeFlags::NULLABLE,
+                    "Whether the change creates or deletes.",
+                ),
                 attribute(
                     "archive",
-                    AttributeFlags::REQUIRED | AttributeFlags::SOURCE,
+                    AttributeFlags::NULLABLE | AttributeFlags::SOURCE,
                     "The file that becomes the asset.",
                 ),
                 attribute(
                     "digests",
-                    AttributeFlags::REQUIRED,
+                    AttributeFlags::NULLABLE,
                     "Digests of files that the module must not learn.",
                 ),
                 attribute(
@@ -130,7 +139,14 @@ impl definition::Guest for Scripted {
             ],
             blocks: Vec::new(),
             outputs: Vec::new(),
-            ensure: None,
+            ensure: Some(definition::EnsureVocabulary {
+                values: vec![
+                    ("present".into(), "It exists.".into()),
+                    ("absent".into(), "It is gone.".into()),
+                ],
+                aliases: Vec::new(),
+                default_value: None,
+            }),
             capabilities: capabilities.collect(),
             selectors: RecordSelectors {
                 equality: Vec::new(),
@@ -151,15 +167,23 @@ impl definition::Guest for Scripted {
     }
 
     fn compile(_: ResourceId) -> Result<Compiled, DefinitionError> {
-        let desired = json!({ "effects": read("effects")?, "calls": read("calls")?, "digests": read("digests")?, "secret": read("secret")? });
-        let archive = AssetRequest {
+        let mut desired = json!({});
+        for attribute in ["effects", "calls", "digests", "secret", "ensure"] {
+            desired[attribute] = read(attribute)?;
+        }
+
+        let archive = read("archive")?.as_str().map(|path| AssetRequest {
             slot: "asset".into(),
-            source: AssetSource::Local(read("archive")?.as_str().unwrap_or_default().into()),
+            source: AssetSource::Local(path.into()),
             checksum: None,
             checksum_error: None,
             attribute: "archive".into(),
-        };
-        Ok(Compiled { desired: desired.to_string(), assets: vec![archive], warnings: Vec::new() })
+        });
+        Ok(Compiled {
+            desired: desired.to_string(),
+            assets: archive.into_iter().collect(),
+            warnings: Vec::new(),
+        })
     }
 
     fn validate(desired: String) -> Result<Semantics, DefinitionError> {

@@ -73,7 +73,11 @@ impl lifecycle::Guest for Scripted {
             content: None,
         };
         Ok(CheckResult::NeedsApply(Needed {
-            action: Action::Update,
+            action: match script.attribute("ensure") {
+                "present" => Action::Create,
+                "absent" => Action::Delete,
+                _ => Action::Update,
+            },
             changes: vec![change],
             work: Work::new(script),
             observed: None,

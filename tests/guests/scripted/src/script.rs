@@ -95,17 +95,21 @@ impl Script {
         }
     }
 
-    fn attribute(&self, name: &str) -> &str {
+    pub(crate) fn attribute(&self, name: &str) -> &str {
         self.desired[name].as_str().unwrap_or_default()
     }
 
     /// Returns the phase, the function, the arguments and the number of repetitions of each call.
     fn calls(&self) -> Vec<(String, String, Value, u32)> {
-        serde_json::from_str(self.attribute("calls")).expect("a list of calls")
+        match self.attribute("calls") {
+            "" => Vec::new(),
+            calls => serde_json::from_str(calls).expect("a list of calls"),
+        }
     }
 
     pub(crate) fn has_only(&self, phase: &str) -> bool {
-        self.calls().iter().all(|(own, ..)| own == phase)
+        let calls = self.calls();
+        !calls.is_empty() && calls.iter().all(|(own, ..)| own == phase)
     }
 
     pub(crate) fn run(&self, phase: &str) {

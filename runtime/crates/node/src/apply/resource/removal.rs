@@ -64,10 +64,22 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns the user that this resource manages. It also has claims on the memberships.
+    ///
+    /// The run locks this account and takes its files with the rights of root. A claim is only the module's word, so the
+    /// policy must let a foreign module delete the account.
     fn user_name(&self) -> Option<String> {
         let is_account =
             |claim: &&Claim| claim.domain == Domain::User.as_str() && claim.qualifier.is_empty();
-        self.resolved.claims().find(is_account).map(|claim| claim.key.to_string())
+        let name = self.resolved.claims().find(is_account)?.key.to_string();
+        let grant = &self.resolved.permissions().grant;
+        (grant.builtin || grant.objects.grants(Domain::User, "delete", &name)).then_some(name)
+    }
+
+    /// Returns true if the run may stop the units whose files this deletion removes. No policy is asked for that
+    /// step, so a module gets it only if it is built in, or is as powerful as root anyway.
+    fn may_stop_units(&self) -> bool {
+        let grant = &self.resolved.permissions().grant;
+        self.is_undeclared() && (grant.builtin || grant.files.code)
     }
 
     /// Returns the user that this turn deletes.
@@ -280,7 +292,7 @@ impl ResourceTurn<'_> {
 
     /// Returns the units that lose their file with this deletion, and that no resource controls.
     pub(super) fn units_to_stop(&self) -> Vec<String> {
-        if !self.is_undeclared() {
+        if !self.may_stop_units() {
             return Vec::new();
         }
         let created =
@@ -288,7 +300,7 @@ impl ResourceTurn<'_> {
         let whole = self
             .resolved
             .claims()
-            .filter(|claim| claim.qualifier.is_empty())
+            .filter(|claim| claim.domain == PATH && claim.qualifier.is_empty())
             .map(|claim| &claim.key);
         let paths: BTreeSet<&Key> =
             whole
@@ -327,8 +339,9 @@ impl ResourceTurn<'_> {
                 return false;
             }
         }
+        let paths = self.resolved.claims().filter(|claim| claim.domain == PATH);
         let directories: Vec<Vec<u8>> =
-            self.resolved.claims().map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
+            paths.map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
         // In reverse order, so that each directory comes after those in it.
         let inner = self
             .run
