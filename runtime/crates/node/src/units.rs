@@ -102,10 +102,12 @@ pub(crate) fn failure_notes(
 }
 
 /// Returns the unit that a refresh of the resource restarts or reloads.
+///
+/// The effects of providers do not count, because the catalog also lists providers that the policy has refused.
 pub(crate) fn refreshed_unit(resource: &Resource) -> Option<&Key> {
     let is_refreshed = |effect: &&Effect| {
         effect.domain == Domain::Unit.as_str()
             && effect.actions.iter().any(|action| action == "restart")
     };
-    resource.all_effects().find(is_refreshed).map(|effect| &effect.key)
+    resource.effects.iter().find(is_refreshed).map(|effect| &effect.key)
 }
