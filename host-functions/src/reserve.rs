@@ -33,11 +33,11 @@ fn usage_of(directory: impl AsFd) -> Result<StatVfs, HostCallError> {
         .map_err(|errno| HostCallError::system(errno, "reading the free space"))
 }
 
-/// Returns true if the file system of `directory` has more than its reserve.
-pub(crate) fn has_room(directory: &Path) -> bool {
+/// Returns true if the file system of `directory` can take `more_bytes`, and still has its reserve.
+pub(crate) fn has_room(directory: &Path, more_bytes: u64) -> bool {
     rustix::fs::statvfs(directory).is_ok_and(|usage| {
         let (bytes, inodes) = floor(&usage);
-        free_bytes(&usage) >= bytes && usage.f_ffree >= inodes
+        free_bytes(&usage) >= bytes.saturating_add(more_bytes) && usage.f_ffree >= inodes
     })
 }
 

@@ -58,6 +58,10 @@ impl OpenLog {
         append(&self.file, entry)
     }
 
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
     pub fn has_copy(&self, digest: &str) -> bool {
         rustix::fs::stat(self.directory.join(digest)).is_ok()
     }

@@ -13,6 +13,7 @@ use super::log::UndoEntry;
 use super::share::Shares;
 use super::state::{Extent, ObjectName, ObjectState, PathKind};
 use crate::node::Node;
+use crate::reserve::has_room;
 
 type CreateLog = Box<dyn Fn() -> io::Result<LogSettings> + Send>;
 
@@ -83,7 +84,8 @@ impl Recorder {
     }
 
     /// Returns the keyed digest of the rest of `file`. With `keeps_copy`, also copies it to the
-    /// log's directory, if there is room. The copy for a `foreign` module counts towards its share.
+    /// log's directory, if there is room. The copy for a `foreign` module counts towards its share, and leaves
+    /// the reserve of the disk alone.
     pub(crate) fn digest(
         &self,
         file: &File,
@@ -92,11 +94,11 @@ impl Recorder {
         deadline: Instant,
     ) -> io::Result<String> {
         let mut log = if keeps_copy { self.log()? } else { None };
-        if let Some(module) = foreign
-            && log.is_some()
-            && !self.lock().shares.take_copy(module, file.metadata()?.len())
-        {
-            log = None;
+        if let (Some(module), Some(open)) = (foreign, &log) {
+            let bytes = file.metadata()?.len();
+            if !has_room(open.directory(), bytes) || !self.lock().shares.take_copy(module, bytes) {
+                log = None;
+            }
         }
         let is_for_login = self.lock().logins.contains(resource);
         undo_log::digest(file, &self.key(), log.as_deref(), is_for_login, deadline)

@@ -927,3 +927,20 @@ resource "scripted" "a" {{
         }
     }
 }
+
+#[test]
+fn copies_for_module_leave_room_for_rollback() {
+    let declare = |number| {
+        let path = format!("/data/0/app/own/sparse{number}");
+        call("tools#declare-path", &[path.into(), "Output".into()], 1)
+    };
+    let case = case(Mounts::None, (0..4).map(declare));
+    let world = World::of(&case);
+    world.machine.shell("cd /data/0/app/own; for number in 0 1 2 3; do echo $number > sparse$number; truncate -s 900K sparse$number; done");
+    // The reserve is a twentieth, and a little more is free.
+    world.machine.shell("mkdir /state; mount -t tmpfs -o size=80m,mode=700 none /state; head -c 73M /dev/zero > /state/full");
+
+    let _ = world.apply(&case.manifest(0), "--state-dir /state").success();
+
+    world.machine.shell("head -c 3900K /dev/zero > /state/rollback");
+}
