@@ -606,6 +606,42 @@ fn full_room_for_copies_brings_no_revoked_key_back() {
 }
 
 #[test]
+fn second_try_of_release_forgets_no_revoked_key() {
+    let agent = Agent::new();
+    agent
+        .write("policy.hcl", agent.read("policy.hcl").replace(r#"["site"]"#, r#"["site", "zoo"]"#));
+    let push = |name: &str, path: &str| {
+        let keys =
+            motd(&format!("ssh-ed25519 AAAA{name}")).replace("/etc/motd", "/etc/authorized_keys");
+        agent.write(
+            "zoo.hcl",
+            motd(name).replace("/etc/motd", path) + r#"manifest { name = "zoo" }"#,
+        );
+        let _ = agent.typed("compile zoo.hcl -o zoo.tar").success();
+        agent.push_with(&keys, "zoo.tar ./stable --key ops.key");
+    };
+    push("leaver", "/etc/motd");
+    let _ = agent.run_agent().success();
+    push("heir", "/missing/motd");
+
+    // The source stops answering for good once the key is revoked. The second manifest then fails.
+    let (keys, source, away) =
+        (agent.path("root/etc/authorized_keys"), agent.path("stable"), agent.path("away"));
+    let silence = std::thread::spawn(move || {
+        while !fs::read_to_string(&keys).unwrap().contains("heir") {
+            std::thread::yield_now();
+        }
+        fs::rename(source, away).unwrap();
+    });
+    let output = agent.run_agent();
+    silence.join().unwrap();
+
+    assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir", "{output}");
+    let output = agent.run_agent();
+    assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir", "{output}");
+}
+
+#[test]
 fn silent_source_only_delays_repair() {
     let agent = Agent::new();
     let source = agent.path("root/stable");

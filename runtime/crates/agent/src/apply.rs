@@ -42,6 +42,9 @@ impl AgentRun<'_> {
             self.state.manifests.iter_mut().for_each(|manifest| manifest.is_held = false);
             self.is_retry = true;
         }
+        for run in self.state.manifests[index].unfinished.clone() {
+            self.pause_repair_if_revoked(index, &run);
+        }
         let manifest = &mut self.state.manifests[index];
         if self.args.again {
             (manifest.is_held, manifest.is_current_undone) = (false, false);
@@ -259,6 +262,13 @@ impl AgentRun<'_> {
         if !has_undone {
             return (Some(report), false);
         }
+
+        // The next run finds the access revoked already, so its log will not show that.
+        if self.state.manifests[index].current.as_ref() != Some(revision)
+            && let Some(run) = &report.run
+        {
+            self.pause_repair_if_revoked(index, run);
+        }
         self.log.output.text(
             "the source does not answer after the undo either, so the release was not the cause\n",
         );
@@ -315,6 +325,14 @@ impl AgentRun<'_> {
     /// Assumes the worst if the log of the run cannot be read.
     fn revoked_access(&self, run: &RunId) -> Option<Revocation> {
         runtime_node::revoked_access(&self.request, run).unwrap_or(Some(Revocation::Login))
+    }
+
+    /// Notes durably that a repair towards the current revision would give back what a run of a newer one has revoked.
+    fn pause_repair_if_revoked(&mut self, index: usize, run: &RunId) {
+        if self.has_revoked_access(run) {
+            self.state.manifests[index].is_repair_paused = true;
+            self.save();
+        }
     }
 
     fn has_revoked_access(&self, run: &RunId) -> bool {
