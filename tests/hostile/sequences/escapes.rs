@@ -944,3 +944,42 @@ fn copies_for_module_leave_room_for_rollback() {
 
     world.machine.shell("head -c 3900K /dev/zero > /state/rollback");
 }
+
+#[test]
+fn unconfirmed_run_of_agent_gives_no_access_back() {
+    let world = World::of(&case(Mounts::None, []));
+    let _ = world.runtime("key new ops").success();
+    let key = world.machine.shell("sed -n 2p /root/site/ops.pub");
+    let signer = format!(
+        "signer \"ops\" {{\nkey = \"{}\"\nmay = [\"assign\"]\nowners = [\"site\"]\n}}",
+        key.trim()
+    );
+    world.machine.write(POLICY, OPEN_POLICY.to_owned() + &signer);
+    world.machine.write("/etc/runtime/agent.hcl", r#"from = "/mnt/stable""#);
+    let run_agent = |manifest: &str| {
+        world.machine.write("/root/site/site.hcl", manifest);
+        let _ = world.runtime("compile site.hcl -o site.tar").success();
+        let _ = world.runtime("bundle push site.tar /mnt/stable --key ops.key").success();
+        world.runtime("agent run")
+    };
+    let revoking = world.replaced_key("");
+    let _ = run_agent(&revoking.replace("AAAAnew", "AAAAold")).success();
+
+    let kill = r#"shell = "pkill -KILL -f '^runtime agent run'"; creates = "/never"; meta { require = [file.key, file.new] }"#;
+    let _ = run_agent(
+        &(revoking + &file("new", r#"content = "new""#) + &resource("exec", "kill", kill)),
+    );
+    world.machine.shell(
+        "timeout 100 sh -c 'until test -e /var/lib/runtime/undo/undone; do sleep 0.2; done'",
+    );
+
+    assert!(!world.machine.has("/data/0/app/new"));
+    for _ in 0..2 {
+        let output = world.runtime("agent run");
+        assert_eq!(
+            world.machine.read("/root/.ssh/authorized_keys"),
+            "ssh-ed25519 AAAAnew\n",
+            "{output}"
+        );
+    }
+}

@@ -36,6 +36,9 @@ pub struct PendingConfirmation {
     pub within: Duration,
     /// Only version 0.3.0 reads it. The process holds a lock on this file instead.
     pub process: i32,
+    /// True if no person waits for a login, as with the agent. The rollback then gives no revoked access back.
+    #[serde(default)]
+    pub is_unattended: bool,
 }
 
 /// First entry of a log.

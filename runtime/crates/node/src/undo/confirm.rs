@@ -175,11 +175,12 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         words.join("\" \"")
     );
     let process = rustix::process::getpid().as_raw_nonzero().get();
+    let is_unattended = request.confirm == ConfirmMode::IfPossible;
     let armed = || {
         fs::write(SAME_BOOT_MARKER, "").map_err(failed("write", Path::new(SAME_BOOT_MARKER)))?;
         write_json(
             &logs.file(PENDING_FILE),
-            &PendingConfirmation { run: run.clone(), within, process },
+            &PendingConfirmation { run: run.clone(), within, process, is_unattended },
         )?;
         // The lock shows the unit that this process still runs. Another user could take over its id.
         let pending = fs::File::open(logs.file(PENDING_FILE))
@@ -300,11 +301,15 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
         }
     }
     let _ = fs::rename(&pending, &expired);
-    let Some(PendingConfirmation { run, .. }) = read_json(&expired) else { return Ok(None) };
+    let Some(PendingConfirmation { run, is_unattended, .. }) = read_json(&expired) else {
+        return Ok(None);
+    };
+    // A leaver can keep the agent from confirming, for example by filling the disk for a moment.
+    let cause = if is_unattended { UndoCause::Failure } else { UndoCause::LockOut };
     let report = loop {
         match undo_in_new_session(
             request,
-            &UndoRequest { run: Some(run.to_string()), packages: false, cause: UndoCause::LockOut },
+            &UndoRequest { run: Some(run.to_string()), packages: false, cause },
         ) {
             Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL_INTERVAL),
             // The run was killed before its first change.
