@@ -97,6 +97,12 @@ impl Node {
     }
 
     pub(crate) fn key_places(&self) -> KeyPlaces {
+        let defaults = [".ssh/authorized_keys", ".ssh/authorized_keys2"].map(str::to_owned);
+        KeyPlaces(defaults.into_iter().chain(self.sshd_paths("AuthorizedKeysFile")).collect())
+    }
+
+    /// Returns the paths that a keyword has in any part of the configuration of sshd.
+    pub(crate) fn sshd_paths(&self, keyword: &str) -> Vec<String> {
         let mut files = vec![b"/etc/ssh/sshd_config".to_vec()];
         if let Ok(PathTarget::Opened { fd, path }) =
             resolve::open_directory(self.root(), b"/etc/ssh/sshd_config.d")
@@ -105,14 +111,10 @@ impl Node {
                 resolve::entries(fd, "*.conf").iter().map(|name| host_access::join(&path, name)),
             );
         }
-        let mut patterns =
-            vec![".ssh/authorized_keys".to_owned(), ".ssh/authorized_keys2".to_owned()];
+        let mut patterns = Vec::new();
         for line in files.iter().flat_map(|path| self.access_lines(path)) {
             let mut words = line.text.split([' ', '\t', '=', '"']).filter(|word| !word.is_empty());
-            if words
-                .next()
-                .is_some_and(|keyword| keyword.eq_ignore_ascii_case("AuthorizedKeysFile"))
-            {
+            if words.next().is_some_and(|first| first.eq_ignore_ascii_case(keyword)) {
                 patterns.extend(
                     words
                         .take_while(|word| !word.starts_with('#') && *word != "none")
@@ -120,7 +122,7 @@ impl Node {
                 );
             }
         }
-        KeyPlaces(patterns)
+        patterns
     }
 
     /// Returns the real paths of the files with the SSH keys of root, of this run's login, and of each user with a rule of sudo.

@@ -99,8 +99,7 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
     };
     match (name, before) {
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Absent) => {
-            (is_of_sshd(path) && narrows_logins("", &present(path)))
-                || (lists_revoked_keys(path) && has_lost_line(path, &present(path), ""))
+            path.starts_with(b"/etc/") && revokes_by_gain(context.node(), path, "", &present(path))
         }
         (_, ObjectState::Absent) => false,
         (ObjectName::User(_) | ObjectName::Memberships(_), _) => context
@@ -123,11 +122,9 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
                     return lists_access(path) || earlier.copy_in(&log.directory).is_none();
                 };
                 let (earlier, present) = (String::from_utf8_lossy(&earlier), present(path));
-                if lists_revoked_keys(path) {
-                    return has_lost_line(path, &present, &earlier);
-                }
-                has_lost_line(path, &earlier, &present)
-                    || (is_of_sshd(path) && narrows_logins(&earlier, &present))
+                (has_lost_line(path, &earlier, &present)
+                    && !lists_revoked_keys(context.node(), path))
+                    || revokes_by_gain(context.node(), path, &earlier, &present)
             }
             _ => false,
         },
@@ -172,38 +169,53 @@ impl Log {
 }
 
 fn lists_access(path: &[u8]) -> bool {
-    lists_keys_or_rules(path) || path.ends_with(b"htpasswd") || is_of_ssh_with(path, b"principals")
+    lists_keys_or_rules(path) || path.ends_with(b"htpasswd") || is_of_ssh_with(path, "principals")
 }
 
-/// Such a file revokes access by gaining a line.
-fn lists_revoked_keys(path: &[u8]) -> bool {
-    is_of_ssh_with(path, b"revoked")
+fn lists_revoked_keys(node: &Node, path: &[u8]) -> bool {
+    is_of_ssh_with(path, "revoked")
+        || node.sshd_paths("RevokedKeys").iter().any(|listed| listed.as_bytes() == path)
 }
 
-fn is_of_ssh_with(path: &[u8], word: &[u8]) -> bool {
-    path.strip_prefix(b"/etc/ssh/").is_some_and(|name| memchr::memmem::find(name, word).is_some())
+/// Returns true for a path in `/etc/ssh` or in a directory `.ssh` whose rest contains `word`.
+fn is_of_ssh_with(path: &[u8], word: &str) -> bool {
+    let path = String::from_utf8_lossy(path);
+    let rest = path.strip_prefix("/etc/ssh/").or_else(|| Some(path.split_once("/.ssh/")?.1));
+    rest.is_some_and(|rest| rest.contains(word))
 }
 
-fn is_of_sshd(path: &[u8]) -> bool {
-    path.starts_with(b"/etc/ssh/sshd_config")
+/// Returns true if the present text keeps somebody out with a new line. sshd can include its settings from any file.
+fn revokes_by_gain(node: &Node, path: &[u8], earlier: &str, present: &str) -> bool {
+    let known: BTreeSet<&str> = earlier.lines().collect();
+    let has_new_line = present.lines().any(|line| !known.contains(line) && !is_remark(line.trim()));
+    narrows_logins(earlier, present) || (has_new_line && lists_revoked_keys(node, path))
+}
+
+/// Returns the names that `keyword` lists in settings of sshd, each with the condition of its `Match` block.
+fn listed_names<'t>(text: &'t str, keyword: &str) -> BTreeSet<(&'t str, &'t str)> {
+    let (mut condition, mut names) = ("", BTreeSet::new());
+    for (name, value) in text.lines().filter_map(|line| line.trim().split_once([' ', '\t', '='])) {
+        if name.eq_ignore_ascii_case("Match") {
+            condition = value;
+        } else if name.eq_ignore_ascii_case(keyword) {
+            names.extend(value.split_whitespace().map(|name| (condition, name)));
+        }
+    }
+    names
 }
 
 /// Returns true if the present settings of sshd keep out a user or a group that the earlier settings let in.
 fn narrows_logins(earlier: &str, present: &str) -> bool {
-    let names = |keyword: &str| {
-        [earlier, present].map(|text| {
-            let settings = text.lines().filter_map(|line| line.trim().split_once([' ', '\t', '=']));
-            let lists = settings.filter(|(name, _)| name.eq_ignore_ascii_case(keyword));
-            BTreeSet::from_iter(lists.flat_map(|(_, list)| list.split_whitespace()))
-        })
-    };
+    let names = |keyword: &str| [earlier, present].map(|text| listed_names(text, keyword));
     ["DenyUsers", "DenyGroups"]
         .map(names)
         .iter()
         .any(|[earlier, present]| !present.is_subset(earlier))
         || ["AllowUsers", "AllowGroups"].map(names).iter().any(|[earlier, present]| {
             // sshd adds up the lists of all its files. So a file that loses its whole list may end logins too.
-            !earlier.is_subset(present) || (earlier.is_empty() && !present.is_empty())
+            let is_first_list =
+                |(condition, _): &(&str, &str)| earlier.iter().all(|(other, _)| other != condition);
+            !earlier.is_subset(present) || present.iter().any(is_first_list)
         })
 }
 
@@ -298,6 +310,7 @@ mod tests {
             ("/etc/sudoers", "bob ALL= /bin/ls", "bob  ALL= /bin/ls, /bin/df # more", false),
             ("/etc/sudoers", "bob ALL= ALL", "bob ALL= ALL, !/bin/sh", true),
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
+            ("/home/ops/.ssh/authorized_principals", "ada\nbob", "ada", true),
             ("/etc/ssh/principals/root", "ada\nbob", "ada", true),
             ("/etc/dovecot/users", "bob:$6$salt$hash", "", true),
             ("/etc/sudoers.d/a", "#1501 ALL=(ALL) ALL", "", true),
@@ -325,6 +338,11 @@ mod tests {
             ("AllowGroups ops", "", true),
             ("AllowUsers ada bob", "allowusers ada", true),
             ("AllowUsers ada", "AllowUsers ada bob", false),
+            (
+                "AllowUsers ada bob\nMatch Host a\nAllowUsers bob",
+                "AllowUsers ada\nMatch Host a\nAllowUsers bob",
+                true,
+            ),
         ] {
             assert_eq!(narrows_logins(earlier, present), is_narrower, "{earlier} to {present}");
         }
