@@ -747,6 +747,40 @@ mod root {
 
     #[test]
     #[ignore = "needs git"]
+    fn repository_without_name_deletes_only_its_own_objects() {
+        let agent = Agent::new();
+        agent.write("policy.hcl", ALLOW_BUILTINS);
+        let follow = |repository: &str, names: &str| {
+            let file = |name| {
+                let meta = "meta { removed = \"delete\" }";
+                format!(
+                    "resource \"file\" \"{name}\" {{\npath = \"/etc/{name}\"\ncontent = \"\"\n{meta}\n}}\n"
+                )
+            };
+            let manifest: String = names.split(' ').map(file).collect();
+            agent.write(&format!("{repository}/site.hcl"), manifest);
+
+            let path = agent.path(repository);
+            let git =
+                "git init -qb main; git add -A; git -c user.name=a -c user.email=a@b commit -qm a";
+            let mut shell = std::process::Command::new("sh");
+            assert!(shell.args(["-ec", git]).current_dir(&path).status().unwrap().success());
+
+            let source = format!("from = \"git+file://{}#main:site.hcl\"", path.display());
+            agent.write("agent.hcl", source);
+            agent.run_agent()
+        };
+
+        let _ = follow("shop", "a b c").success();
+        let _ = follow("shop", "a b").success();
+        assert!(!agent.path("root/etc/c").exists());
+
+        assert!(follow("blog", "a d").exits_with(4).stderr.contains("has no name"));
+        assert!(agent.path("root/etc/b").exists());
+    }
+
+    #[test]
+    #[ignore = "needs git"]
     fn commit_is_refused_unless_it_is_whole_and_pinned() {
         let agent = Agent::new();
         agent.write("policy.hcl", ALLOW_BUILTINS);

@@ -31,7 +31,7 @@ pub(super) const PODMAN_SETTINGS: &str = "printf '[containers]\\npids_limit = 0\
     printf '[storage]\\ndriver = \"vfs\"\\nrunroot = \"/run/containers/storage\"\\ngraphroot = \"/var/lib/containers/storage\"\\n' > /etc/containers/storage.conf";
 
 fn undo(node: &ServiceTestMachine) {
-    let _ = node.run(&["undo", "--yes"]).success();
+    node.machine.shell("cd /root/site; runtime undo --yes");
 }
 
 fn container_follows_its_declaration(node: &ServiceTestMachine, engine: &str) {

@@ -47,6 +47,8 @@ fn request() -> NodeRequest {
         checks_other_manifests: false,
         allow_older: false,
         allow_removals: false,
+        origin: None,
+        is_signed_release: false,
         full: false,
         save_plan: None,
         approved: None,

@@ -40,6 +40,7 @@ mod openrc;
 mod package;
 mod pages;
 mod policies;
+mod projects;
 mod publishing;
 mod queries;
 mod readers;

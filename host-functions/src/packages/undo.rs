@@ -13,7 +13,7 @@ use host_drivers::packages::{
 use super::host::tools;
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
-use crate::undo::{ObjectName, ObjectState};
+use crate::undo::{ObjectName, ObjectState, UndoAction};
 
 impl HostContext {
     /// Returns the installed version of a package, and true if it is held.
@@ -64,12 +64,31 @@ impl HostContext {
                 package.before.clone().map_or(ObjectState::Absent, ObjectState::Value),
             )?;
         }
+        if let Ok(changed) = &changed {
+            self.record_purged_leftovers(changes, changed)?;
+        }
         if changed.is_ok()
             || (self.changes() == count && !matches!(changed, Err(HostCallError::StillAtWork(_))))
         {
             self.record_transaction(false)?;
         }
         changed
+    }
+
+    /// Records the purge of packages that had only their configuration files left. No version shows that change.
+    fn record_purged_leftovers(
+        &self,
+        changes: &[PackageChange],
+        changed: &[packages::Changed],
+    ) -> Result<(), HostCallError> {
+        for change in changes.iter().filter(|change| change.verb == PackageVerb::Purge) {
+            let name = &change.subject.name;
+            if !changed.iter().any(|package| package.name == *name && package.before.is_some()) {
+                let what = format!("it has deleted the configuration files of `{name}`");
+                self.record_action(UndoAction::Irreversible(what))?;
+            }
+        }
+        Ok(())
     }
 
     /// Makes exactly these changes. Fails before the first if the manager would remove another

@@ -398,7 +398,7 @@ impl Log {
 }
 
 impl ChangedObject {
-    fn may_differ(&self) -> bool {
+    pub(super) fn may_differ(&self) -> bool {
         !self.after.as_ref().is_some_and(|after| after.matches(&self.before))
     }
 

@@ -1,6 +1,8 @@
 //! Compares the log of a run with the node, and decides what an undo does.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -278,6 +280,27 @@ impl Undo {
     pub fn revoked_access(node: &Arc<Node>, log: &Log) -> Option<Revocation> {
         let deadline = Instant::now() + std::time::Duration::from_secs(30);
         access::strongest(&HostContext::of_host(node, &[], deadline), log)
+    }
+
+    /// Returns false if this undo, whose own log is in `directory`, has certainly left the node as it was.
+    /// A refresh does not count, since the service has read the same files again.
+    pub fn has_begun(&mut self, directory: &Path) -> bool {
+        let own = match Log::read(directory) {
+            Ok(own) => own,
+            Err(error) => return error.kind() != ErrorKind::NotFound,
+        };
+        if own.actions.iter().any(|(.., action)| matches!(action, UndoAction::Irreversible(_))) {
+            return true;
+        }
+
+        // On a full disk, the log may lack the state after a step. So the node is asked.
+        self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
+        own.objects.iter().filter(|object| object.may_differ()).any(|object| {
+            let ChangedObject { name, before, after, .. } = object;
+            after.is_some()
+                || !(self.context.state_of(name, before.extent(), ContentCopy::Nothing))
+                    .is_ok_and(|present| present.matches(before))
+        })
     }
 
     /// Returns true if only refreshes have failed, or nothing. Another undo of the run could do no more.

@@ -9,7 +9,7 @@ use std::time::Instant;
 use host_base::error::HostCallError;
 use host_base::undo_log::{self, LogSettings, OpenLog};
 
-use super::log::UndoEntry;
+use super::log::{UndoAction, UndoEntry};
 use super::share::Shares;
 use super::state::{Extent, ObjectName, ObjectState, PathKind};
 use crate::node::Node;
@@ -52,6 +52,12 @@ impl Recorder {
     /// Creates the log now.
     pub fn open_now(&self) -> io::Result<()> {
         self.log().map(drop)
+    }
+
+    /// Records a change of `resource` for which the log has no step. `what` begins the sentence "…, which cannot be undone".
+    pub fn record_irreversible(&self, resource: &str, what: &str) -> Result<(), HostCallError> {
+        let action = UndoAction::Irreversible(what.to_owned());
+        self.append(&UndoEntry::Action { resource: resource.to_owned(), action })
     }
 
     /// Ends the record, and makes it durable.

@@ -17,9 +17,11 @@ use runtime_controller::{
 use runtime_distribution::{Address, Registry};
 use runtime_model::author::RunAuthor;
 use runtime_model::digest::ComponentDigest;
+use runtime_model::project::{OriginDigest, WorkingDirectory};
 
 use super::args::{
     Color, CompileArgs, CompileOptions, GlobalOptions, InputOptions, RegistryOptions, RunArgs,
+    UndoArgs,
 };
 use super::stdin::{self, PipedSubject};
 
@@ -194,6 +196,27 @@ pub fn author(subject: &Path, environment: &Environment) -> RunAuthor {
 pub fn checkout(subject: &Path) -> Option<Checkout> {
     let has_files = is_manifest(subject) && subject != Path::new("-");
     has_files.then(|| Checkout::around(&manifest_directory(subject))).flatten()
+}
+
+/// Returns the origin of a manifest. That of a bundle is known only where `compile` has left it, beside its manifest: a directory
+/// such as `/tmp` gets the bundles of all projects.
+pub fn origin(subject: &Path) -> Option<OriginDigest> {
+    if subject == Path::new("-") {
+        return None;
+    }
+    if !is_manifest(subject) {
+        let stem = subject.file_name()?.to_str()?.strip_suffix(".wasm.tar")?;
+        if !subject.with_file_name(format!("{stem}.hcl")).is_file() {
+            return None;
+        }
+    }
+    runtime_controller::origin_of_directory(&manifest_directory(subject))
+}
+
+/// Returns the directory whose newest run an undo takes.
+pub fn working_directory(undo: &UndoArgs) -> WorkingDirectory {
+    let manifest = undo.manifest.as_deref().unwrap_or(Path::new(super::args::DEFAULT_MANIFEST));
+    undo.directory.clone().unwrap_or_else(|| runtime_controller::working_directory(manifest))
 }
 
 /// Returns the error for a bundle with options that apply only to manifests.

@@ -301,7 +301,7 @@ fn module_gets_only_its_share_of_undo() {
     world.machine.write(POLICY, world.machine.read(POLICY).replace("\"4s\"", "\"100s\""));
     let later = file("large", r#"content = "new"; meta { require = [scripted.cell0] }"#);
     let _ = world.apply(&(case.manifest(0) + &later), "").success();
-    let _ = world.runtime("undo --yes");
+    let _ = world.runtime("undo --yes --owner site");
 
     world.machine.shell(
         "cmp /root/large /data/0/app/large; test $(du -sm /var/lib/runtime/undo | cut -f1) -le 16",
@@ -625,7 +625,10 @@ fn undo_starts_no_container_behind_moved_link() {
     let _ = world.apply(&container(":ro"), "").success();
     world.machine.shell("ln -sfn ../private /data/0/app/current");
 
-    assert_contains(&world.runtime("undo --yes").exits_with(1), "leads to another path");
+    assert_contains(
+        &world.runtime("undo --yes --owner site").exits_with(1),
+        "leads to another path",
+    );
 
     assert!(!world.machine.shell("docker exec shop cat /mounted/key || true").contains("canary"));
 }

@@ -116,7 +116,7 @@ impl<'a> Judge<'a> {
     }
 
     pub fn undo(&mut self) -> Result<(), Violation> {
-        self.run(&["undo", "--yes"], &["GET", "POST"])
+        self.run(&["undo", "--yes", "--owner=site"], &["GET", "POST"])
     }
 
     /// Restarts each container as its engine would after a reboot, and lets it try its mount.

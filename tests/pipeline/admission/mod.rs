@@ -93,6 +93,7 @@ fn sample() -> Catalog {
     Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
+        is_nameless: false,
         skipped_roles: Vec::new(),
         systems: Default::default(),
         language_version: LANGUAGE_VERSION,

@@ -160,7 +160,7 @@ fn first_firewall_closes_no_declared_port() {
             &(resource("firewall_rule", "other", "port = 82") + "manifest { name = \"other\" }"),
         );
         assert_eq!(node.neighbour("10.0.0.2:82"), "open");
-        let _ = node.run(&["undo"]).success();
+        let _ = node.run(&["undo", "--owner", "other"]).success();
         assert_eq!(node.neighbour("10.0.0.2:82"), "", "{provider}");
     }
 }
@@ -262,7 +262,7 @@ fn apply_changes_neither_this_computer_nor_another_project_by_surprise() {
     assert_contains(&node.manifest("apply", &project("shop")).exits_with(64), "pass `--local`");
     assert!(!node.machine.has("/srv/shop"));
     let _ = node.run(&["apply", "/root/site/site.hcl", "--local"]).success();
-    node.compile(&project("blog"));
-    assert_contains(&node.site("apply").exits_with(4), "no object in common");
+    node.machine.write("/root/b/site.hcl", project("blog"));
+    assert_contains(&node.run(&["apply", "/root/b/site.hcl"]).exits_with(4), "has no name");
     assert!(node.machine.has("/srv/shop"));
 }

@@ -269,6 +269,8 @@ impl InProcessNode {
             checks_other_manifests: false,
             allow_older: false,
             allow_removals: false,
+            origin: Some(runtime_model::project::OriginDigest::of(b"site")),
+            is_signed_release: false,
             full: false,
             save_plan: None,
             approved: None,

@@ -19,6 +19,7 @@ use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, Revocation, UndoCause, UndoRequest};
 use runtime_state::journal::random_run_id;
 
+use crate::git::GitSource;
 use crate::run::{AgentRun, AgentRunRequest, LOCK_RETRY_INTERVAL, LOCK_TIMEOUT};
 use crate::source::authorize;
 use crate::state::{ManifestState, Revision, RunRecord, UnsettledRun};
@@ -596,8 +597,10 @@ impl AgentRun<'_> {
                 author.user = format!("agent (release {})", release.number);
                 request.released_builtins.clone_from(builtins);
                 request.bundle = Some(path.into());
+                request.is_signed_release = true;
             }
-            Revision::Commit { id, manifest, .. } => {
+            Revision::Commit { id, manifest, source, .. } => {
+                request.origin = source.parse().ok().map(|git: GitSource| git.origin(&path));
                 author.commit = Some(Commit { id: id.clone(), is_modified: false });
                 let mut compile = (self.args.compile)(&path.join(manifest))?;
                 // Without its entry, the node would silently get the default of each variable.

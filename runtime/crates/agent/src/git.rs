@@ -13,6 +13,7 @@ use runtime_controller::git::is_commit_id;
 use runtime_controller::manifest::LOCK_FILE;
 use runtime_controller::{export_commit, git_command, manifest_directory};
 use runtime_distribution::DistributionError;
+use runtime_model::project::OriginDigest;
 use serde_json::Value as Json;
 
 use crate::run::AgentRun;
@@ -74,6 +75,13 @@ fn lfs_pointer(root: &Path, directory: &Path) -> Option<String> {
 }
 
 impl GitSource {
+    /// Returns the origin that the manifest also has in a person's clone. `tree` has the files of a commit.
+    pub(crate) fn origin(&self, tree: &Path) -> OriginDigest {
+        let directory = manifest_directory(&tree.join(&self.manifest));
+        let inner = directory.strip_prefix(tree).unwrap_or(Path::new(""));
+        runtime_controller::origin_in_repository(&self.url, inner)
+    }
+
     fn failed(&self, reason: &str) -> CommandError {
         DistributionError::Transfer {
             message: format!("cannot fetch `{}`: {}", self.url, reason.trim()),

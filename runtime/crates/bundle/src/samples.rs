@@ -90,6 +90,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
     Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
+        is_nameless: false,
         skipped_roles: Vec::new(),
         systems: Default::default(),
         language_version: LANGUAGE_VERSION,

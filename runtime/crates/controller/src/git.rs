@@ -54,6 +54,17 @@ impl Checkout {
         is_commit_id(id).then(|| Commit { id: id.to_owned(), is_modified })
     }
 
+    /// Returns the path of the directory in the repository.
+    pub(crate) fn path(&self) -> &Path {
+        self.directory.strip_prefix(&self.root).unwrap_or(&self.directory)
+    }
+
+    /// Returns the URL of the remote `origin`, or else of the first remote. It may contain a password.
+    pub(crate) fn remote(&self) -> Option<String> {
+        let url = |name: &str| output(self.git().args(["remote", "get-url", "--", name])).ok();
+        url("origin").or_else(|| url(output(self.git().arg("remote")).ok()?.lines().next()?))
+    }
+
     /// Returns the author and the subject of `HEAD`: `Ann: Add a job`.
     pub fn head_summary(&self) -> Option<String> {
         output(self.git().args(["log", "-1", "--no-show-signature", "--format=%an: %s"])).ok()
@@ -73,9 +84,8 @@ impl Checkout {
 
     /// Returns true if git has committed this file of the directory as it is, or if `git add` would take it.
     pub(crate) fn may_commit_plain(&self, name: &OsStr) -> Result<bool, String> {
-        let directory = self.directory.strip_prefix(&self.root).unwrap_or(&self.directory);
         let ask =
-            |words: &[&str]| output(self.git().args(words).arg("--").arg(directory.join(name)));
+            |words: &[&str]| output(self.git().args(words).arg("--").arg(self.path().join(name)));
         Ok(!ask(&["ls-files", "--cached", "--others", "--exclude-standard"])?.is_empty()
             // Tools such as git-crypt encrypt with a filter.
             && ask(&["check-attr", "filter"])?.ends_with(": unspecified"))

@@ -194,6 +194,14 @@ impl Preparation {
         })
     }
 
+    /// Prepares bundles for a signed release, which says what project they belong to. Nodes with version 0.3.0 could not read
+    /// the mark of a manifest without a name.
+    #[must_use]
+    pub fn for_release(mut self) -> Self {
+        Arc::make_mut(&mut self.manifest).is_nameless = false;
+        self
+    }
+
     /// Returns the hosts that the manifest is for. Empty for any.
     pub fn audience(&self) -> &[String] {
         &self.manifest.audience

@@ -50,6 +50,9 @@ pub struct Catalog {
     /// Host of `--host`, whose variables the catalog has. `--on` sends it to no other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
+    /// True if the manifest declares no `name`, so that another project may have the same `owner`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_nameless: bool,
     /// Always [`LANGUAGE_VERSION`].
     pub language_version: u32,
     /// Module of each resource type in the catalog.

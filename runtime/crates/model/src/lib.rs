@@ -23,6 +23,7 @@ pub mod key;
 pub mod kind;
 pub mod node_query;
 pub mod parallel;
+pub mod project;
 pub mod properties;
 pub mod provider;
 pub mod rehearsal;

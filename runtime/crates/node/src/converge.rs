@@ -16,6 +16,7 @@ use runtime_model::error::ErrorKind;
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::parallel::join;
+use runtime_model::project::{ProjectId, RunProject};
 use runtime_model::report::{
     Action, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
 };
@@ -168,14 +169,16 @@ impl Work for Convergence<'_> {
     ) -> Result<PreparedWalk, NodeError> {
         let (request, context) = (self.request, &session.context);
         if let Some((store, id)) = session.state.store().zip(id) {
-            let (owner, began, release) =
-                (self.owner().clone(), self.started.clone(), self.release.to_string());
-            undo::start_log(
-                store,
-                context,
-                request,
-                LogHeader { run: id.clone(), owner, began, release, undo: None },
-            )?;
+            let header = LogHeader {
+                run: id.clone(),
+                owner: self.owner().clone(),
+                began: self.started.clone(),
+                release: self.release.to_string(),
+                undo: None,
+                origin: request.origin,
+                is_named: self.project().id == Some(ProjectId::Named),
+            };
+            undo::start_log(store, context, request, header)?;
         }
         let view = session.state.view();
         // A plan creates no key. Without one, no run has recorded a fingerprint either.
@@ -355,8 +358,19 @@ fn undo_note(message: &str, undo: &Report) -> Note {
 }
 
 impl<'r> Convergence<'r> {
-    fn is_hotfix(&self) -> bool {
-        self.request.manifests_of_agent.contains(self.owner())
+    fn project(&self) -> RunProject {
+        let request = self.request;
+        let is_named = !self.admitted.catalog.is_nameless || request.is_signed_release;
+
+        RunProject {
+            id: if is_named {
+                Some(ProjectId::Named)
+            } else {
+                request.origin.map(ProjectId::Origin)
+            },
+            takes_over: request.allow_removals,
+            is_hotfix: request.manifests_of_agent.contains(self.owner()),
+        }
     }
 
     /// Returns the SSH keys and other entries that have given access through the resources which this run deletes.
@@ -563,12 +577,15 @@ impl<'r> Convergence<'r> {
         self.admitted.signed.check_versions(self.request, &context.policy)
     }
 
-    /// Refuses an apply whose removals need the operator's consent. A plan only warns of a lock-out.
+    /// Refuses an apply whose removals need the operator's consent. A plan only warns of a lock-out, and of another project's objects.
     fn limit_removals(&mut self, kept: &mut KeptObjects, is_apply: bool) -> Result<(), NodeError> {
         if self.request.allow_removals {
             return Ok(());
         }
-        match (kept.last_way_in.take(), kept.too_many.take()) {
+
+        // This refusal comes first, because the hints of the others would lead to the loss of another project's objects.
+        let of_others = removals::projects::refusal(&self.admitted, self.project(), &kept.deleted);
+        match (of_others.or(kept.last_way_in.take()), kept.too_many.take()) {
             (Some(error), _) if is_apply => return Err(error),
             (Some(error), _) => self.admitted.notes.push(Note {
                 kind: None,
@@ -783,7 +800,7 @@ impl<'r> Convergence<'r> {
             outputs: resolved.outputs.clone(),
             preview: PlannedFiles::default(),
             subscriptions: Subscriptions::new(&catalog.edges, &joined.obligations),
-            is_hotfix: self.is_hotfix(),
+            project: self.project(),
             is_for_system: request.is_for_system(),
             approval: request
                 .approved

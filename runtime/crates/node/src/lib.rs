@@ -63,6 +63,7 @@ use runtime_state::journal::JournalObserver;
 pub use saved_plans::read as read_plan;
 pub use time::unix_ms_to_rfc3339;
 pub use undo::confirm::{confirm_run, undo_unconfirmed};
+pub use undo::newest::newest_run;
 pub use undo::{UndoRequest, forget_old_contents, revoked_access, undo_run};
 
 pub use crate::apply::{RunObserver, UnresolvedIntent};

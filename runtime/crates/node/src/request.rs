@@ -17,6 +17,7 @@ use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, TypeName};
+use runtime_model::project::OriginDigest;
 use runtime_model::report::RunMode;
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
@@ -85,8 +86,12 @@ pub struct NodeRequest {
     pub allow_older: bool,
     /// True to read all files, also those that have not changed since the last run.
     pub full: bool,
-    /// True to delete more than half of a manifest's objects, if they are no longer declared.
+    /// True to delete more than half of a manifest's objects, or those of another origin, if they are no longer declared.
     pub allow_removals: bool,
+    /// Place of the manifest. `None` if it is unknown.
+    pub origin: Option<OriginDigest>,
+    /// True for the bundle of a signed release, whose signer may use the bundle's name.
+    pub is_signed_release: bool,
     /// File for the plan. Only with [`RunMode::Noop`].
     pub save_plan: Option<PathBuf>,
     /// Saved plan that limits the run to its changes.

@@ -107,6 +107,7 @@ fn run_arguments(request: &NodeRequest) -> Vec<String> {
     flags
         .chain(only)
         .chain(skip)
+        .chain(request.origin.map(|origin| format!("--origin={origin}")))
         .chain([format!("--set=parallelism={}", request.parallelism)])
         .collect()
 }

@@ -12,6 +12,7 @@ use host_functions::undo::Log;
 pub use host_functions::undo::UndoCause;
 use private_directory::DirectoryError;
 use runtime_model::ids::{OwnerName, RunId};
+use runtime_model::project::OriginDigest;
 use runtime_model::undo_limits::UndoLimits;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ use super::error::StoreError;
 /// File in the directory of a log that says that its undo has ended: `true` if no step failed.
 const UNDO_ENDED_FILE: &str = "ended";
 
-/// Exists in the log of a run that has only repaired drift, or has only run commands that failed.
+/// Exists in the log of a run that has only repaired drift, or has failed without a certain change.
 const REPAIR_FILE: &str = "repair";
 
 /// Names of the file while a run awaits its confirmation, and once the time is over.
@@ -54,6 +55,12 @@ pub struct LogHeader {
     pub release: String,
     /// `None` for an apply.
     pub undo: Option<UndoHeader>,
+    /// Place of the manifest. `None` if it is unknown.
+    #[serde(default)]
+    pub origin: Option<OriginDigest>,
+    /// True if `owner` alone says which project the run belongs to.
+    #[serde(default)]
+    pub is_named: bool,
 }
 
 /// Target and options of an undo.
@@ -94,6 +101,13 @@ impl StoredLog {
 
     pub fn is_interrupted_undo(&self) -> bool {
         self.header.undo.is_some() && self.has_succeeded.is_none()
+    }
+
+    /// Returns true for a manual undo that was killed before its first change. The operator may choose another way now.
+    fn is_cancelled_undo(&self) -> bool {
+        self.is_interrupted_undo()
+            && self.header.undo.as_ref().is_some_and(|undo| undo.cause == UndoCause::Operator)
+            && self.read().is_ok_and(|log| log.is_empty())
     }
 }
 
@@ -137,7 +151,7 @@ impl UndoLogs {
         numbered
     }
 
-    /// Returns the logs, oldest first.
+    /// Returns the logs, oldest first, without those of cancelled undos.
     pub fn list(&self) -> Vec<StoredLog> {
         let stored = |(_, directory): (u64, PathBuf)| {
             Some(StoredLog {
@@ -146,7 +160,8 @@ impl UndoLogs {
                 directory,
             })
         };
-        self.directories().into_iter().filter_map(stored).collect()
+        let logs = self.directories().into_iter().filter_map(stored);
+        logs.filter(|log| !log.is_cancelled_undo()).collect()
     }
 
     /// Creates the directory for a new log.
@@ -168,7 +183,7 @@ impl UndoLogs {
         write_json(&directory.join(UNDO_ENDED_FILE), &has_succeeded)
     }
 
-    /// Notes that the run with the log in `directory` has only repaired drift, or has only run commands that failed.
+    /// Notes that the run with the log in `directory` has only repaired drift, or has failed without a certain change.
     pub fn mark_repair(directory: &Path) -> Result<(), StoreError> {
         write_json(&directory.join(REPAIR_FILE), &true)
     }

@@ -48,7 +48,7 @@ mod publish;
 mod record;
 
 /// Manifest of a command that names none.
-const DEFAULT_MANIFEST: &str = "site.hcl";
+pub(super) const DEFAULT_MANIFEST: &str = "site.hcl";
 
 /// Version of the program, with those of the contract that it serves.
 static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
@@ -272,9 +272,10 @@ impl NodeCommand {
                     ("--reveal", args.reveal),
                     ("--forget", args.forget),
                 ];
+                let owner = args.owner.iter().map(|owner| format!("--owner={owner}"));
                 (
                     &args.hosts,
-                    args.node.arguments().chain(set_flags(flags)).collect(),
+                    args.node.arguments().chain(set_flags(flags)).chain(owner).collect(),
                     args.run.iter().cloned().collect(),
                 )
             }

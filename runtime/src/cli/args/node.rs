@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::Args;
 use runtime_command::settings::Settings;
 use runtime_model::author::RunAuthor;
-use runtime_model::ids::ResourceId;
+use runtime_model::ids::{OwnerName, ResourceId};
+use runtime_model::project::{OriginDigest, WorkingDirectory};
 use runtime_model::selection::Selection;
 
 use super::{InputOptions, parse};
@@ -202,6 +203,8 @@ impl RehearsalOptions {
 
 /// Roll back the changes of a run
 ///
+/// Takes the newest run of the project in this directory that has changed something, or may have.
+///
 /// Files, accounts, services, mounts, kernel parameters and firewall tables get the state that they
 /// had before the run, and packages that it installed are removed. An object that somebody has
 /// changed since stays, and is named.
@@ -219,9 +222,15 @@ pub struct UndoArgs {
     /// User and commit of the controller, as JSON
     #[arg(long, hide = true, value_parser = super::parse::author)]
     pub author: Option<RunAuthor>,
-    /// Id of the run, or its beginning, also that of an undo [default: the newest apply that is not
-    /// undone]
+    /// Id of the run, or its beginning, also that of an undo [default: the newest apply of this
+    /// project that is not undone]
     pub run: Option<String>,
+    /// Take the newest run of the manifest with this name
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["run", "forget"])]
+    pub owner: Option<OwnerName>,
+    /// Working directory of the controller, as JSON
+    #[arg(long, hide = true, value_parser = parse::working_directory)]
+    pub directory: Option<WorkingDirectory>,
     /// Report the changes without making them
     #[arg(long = "dry-run")]
     pub noop: bool,
@@ -240,7 +249,7 @@ pub struct UndoArgs {
     /// afterwards
     #[arg(long, conflicts_with_all = ["run", "noop", "packages"])]
     pub forget: bool,
-    /// Manifest whose `rollout` steps drain each host [default: site.hcl]
+    /// Manifest of the project, whose `rollout` steps drain each host [default: site.hcl]
     #[arg(long, value_name = "FILE", requires = "on")]
     pub manifest: Option<PathBuf>,
     /// Wait for the confirmation of a run, and roll it back if none comes
@@ -291,6 +300,9 @@ pub struct RunArgs {
     /// User and commit of the controller, as JSON
     #[arg(long, hide = true, value_parser = parse::author)]
     pub author: Option<RunAuthor>,
+    /// Origin of the manifest that a controller has compiled
+    #[arg(long, hide = true)]
+    pub origin: Option<OriginDigest>,
     /// Id that the run has on all hosts
     #[arg(long, hide = true)]
     pub run_id: Option<runtime_model::ids::RunId>,
@@ -310,7 +322,8 @@ pub struct RunArgs {
     /// Allow a run that deletes much, or your own access
     ///
     /// Without this option, a run may delete neither more than half of the manifest's objects, nor your last SSH key
-    /// or rule of sudo. This only concerns resources with `removed = "delete"`.
+    /// or rule of sudo. A manifest without a name may not delete what came from another directory or repository.
+    /// This only concerns resources with `removed = "delete"`.
     #[arg(long)]
     pub allow_removals: bool,
     /// Read all files, also those that have not changed since the last run

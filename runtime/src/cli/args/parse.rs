@@ -11,6 +11,7 @@ use runtime_model::catalog::ClaimedObject;
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
+use runtime_model::project::WorkingDirectory;
 use runtime_model::units;
 use runtime_module_check::ContractRule;
 
@@ -137,6 +138,10 @@ pub fn batch(text: &str) -> Result<usize, String> {
 }
 
 pub(super) fn author(json: &str) -> Result<RunAuthor, String> {
+    serde_json::from_str(json).map_err(|error| error.to_string())
+}
+
+pub(super) fn working_directory(json: &str) -> Result<WorkingDirectory, String> {
     serde_json::from_str(json).map_err(|error| error.to_string())
 }
 

@@ -42,6 +42,7 @@ pub fn run_request(
     Ok(NodeRequest {
         allow_older: run.allow_older,
         allow_removals: run.allow_removals,
+        origin: run.origin.or_else(|| context::origin(&run.subject)),
         full: run.full,
         again: run.again,
         revealed: run.reveal.then(Default::default),
@@ -94,6 +95,8 @@ pub fn node_request(
         checks_other_manifests: false,
         allow_older: false,
         allow_removals: false,
+        origin: None,
+        is_signed_release: false,
         full: false,
         save_plan: None,
         approved: None,

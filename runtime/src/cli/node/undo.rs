@@ -56,6 +56,11 @@ pub(super) fn run(
         packages: args.packages,
         cause: runtime_node::UndoCause::Operator,
     };
+    if undo.run.is_none() {
+        let directory = crate::cli::context::working_directory(args);
+        let newest = runtime_node::newest_run(&request, &directory, args.owner.as_ref())?;
+        undo.run = newest.map(|run| run.to_string());
+    }
     if !args.noop && !args.yes && question::can_ask(environment, output) {
         let (run, plan) =
             runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &undo)?;

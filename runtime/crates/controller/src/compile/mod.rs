@@ -281,6 +281,7 @@ impl Compiler {
         Catalog {
             catalog_version: CATALOG_VERSION,
             has_rollout: !manifest.rollouts.is_empty(),
+            is_nameless: manifest.is_nameless,
             language_version: LANGUAGE_VERSION,
             owner: manifest.name.clone(),
             serial: manifest.serial,

@@ -66,6 +66,8 @@ pub struct Manifest {
     pub errors: Vec<Diagnostic>,
     /// Name of the manifest, which owns the objects that its bundles manage.
     pub name: OwnerName,
+    /// True if `name` is only the default.
+    pub is_nameless: bool,
     /// Release number that the author increases, or 0 if not set.
     pub serial: u64,
     /// Nodes that the manifest is for, as free text by the author.

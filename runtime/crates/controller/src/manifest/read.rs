@@ -660,6 +660,7 @@ impl<'s> ManifestReader<'s> {
         Manifest {
             errors: Vec::new(),
             name,
+            is_nameless: !found.attributes.contains_key("name"),
             serial,
             audience,
             systems,

@@ -9,6 +9,7 @@ use host_functions::{HostContext, Node};
 use runtime_engine::{Attempt, AttemptError, LifecycleContext};
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId};
+use runtime_model::project::RunProject;
 use runtime_model::properties::Properties;
 use runtime_model::report::{Outcome, ResourceReport, RunMode};
 use runtime_model::saved_plan::Premises;
@@ -59,8 +60,7 @@ pub struct WalkState {
     /// Planned files of the resources that have not ended yet.
     pub preview: PlannedFiles,
     pub subscriptions: Subscriptions,
-    /// True if a person applies a manifest that an agent will revert.
-    pub is_hotfix: bool,
+    pub project: RunProject,
     /// False for another root than `/`, which needs no reboot.
     pub is_for_system: bool,
     /// Shared actions that the run has performed.

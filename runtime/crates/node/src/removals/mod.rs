@@ -11,6 +11,7 @@ mod gather;
 pub(crate) mod history;
 mod old_objects;
 mod order;
+pub(crate) mod projects;
 mod secrets;
 pub(crate) mod stored_modules;
 pub(crate) mod undeclared;
@@ -24,10 +25,11 @@ use host_access::{Domain, PATH};
 use host_functions::retire::Retirement;
 use host_functions::retire::unit_at;
 use runtime_engine::on_large_stack;
-use runtime_model::catalog::{BUILTIN_ROLE_PREFIX, Catalog, CatalogModule, Claim, Resource};
+use runtime_model::catalog::{Catalog, CatalogModule, Claim, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
+use runtime_model::project::ProjectId;
 use runtime_model::properties::Properties;
 use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
 use runtime_state::journal::ResourceRecord;
@@ -70,6 +72,8 @@ pub(crate) struct KeptObjects {
     pub(crate) old: OldObjects,
     /// Result of [`history::outdated_claims`].
     pub(crate) outdated: ClaimsOf,
+    /// Objects that the run deletes, each with its project.
+    pub(crate) deleted: Vec<(ResourceId, Option<ProjectId>)>,
     /// Reasons to refuse the run, unless the operator allows its removals.
     pub(crate) too_many: Option<NodeError>,
     pub(crate) last_way_in: Option<NodeError>,
@@ -336,6 +340,10 @@ impl Planner<'_> {
             ..0,
             leaving.filter_map(|id| self.last_refresh(id, inventory.recorded.get(id)?)),
         );
+        kept.deleted = deleted
+            .iter()
+            .map(|object| (object.id.clone(), object.recorded.removal.project))
+            .collect();
         kept.too_many = self.limit_count(inventory, &kept.old.parts, &deleted).err();
         kept.last_way_in = access::keep_way_in(admitted, node, &inventory.recorded, &deleted).err();
         Ok((deletions, notes))
@@ -376,7 +384,7 @@ impl Planner<'_> {
         Ok(true)
     }
 
-    /// Fails if more than half of the manifest's objects would go without a successor, or if they belong to another project.
+    /// Fails if more than half of the manifest's objects would go without a successor.
     fn limit_count(
         &self,
         inventory: &Inventory,
@@ -412,39 +420,7 @@ impl Planner<'_> {
                 "check the plan, and then",
             ));
         }
-        if removals > 0 && !self.is_same_project(inventory, deleted) {
-            return Err(NodeError::needs_option(
-                "--allow-removals",
-                format!(
-                    "this manifest has no object in common with the last manifest named `{owner}`, and would delete {removals} of its objects"
-                ),
-                "give each project its own `name` in the `manifest` block; if this is the same project,",
-            ));
-        }
         Ok(())
-    }
-
-    /// Returns true if the manifest still declares an object that shows it to be the same project, or only closes ports.
-    fn is_same_project(&self, inventory: &Inventory, deleted: &[Undeclared<'_>]) -> bool {
-        let held = BTreeSet::from_iter(inventory.own.values().flatten());
-        let is_shared = |resource: &Resource| {
-            let mut claims = resource.claims.clone();
-            drop_exclusions(&mut claims);
-            match own_claim(&resource.id, &claims) {
-                Some(claim) => held.contains(claim),
-                None => inventory.recorded.contains_key(&resource.id),
-            }
-        };
-        let resources = &self.admitted.catalog.resources;
-        let is_firewall_rule = |object: &Undeclared<'_>| {
-            resources.iter().any(|resource| {
-                resource.id.type_name == object.id.type_name
-                    && has_domain(resource, Domain::Firewall)
-            })
-        };
-
-        resources.iter().any(|resource| !is_commonplace(resource) && is_shared(resource))
-            || (deleted.iter().all(is_firewall_rule) && resources.iter().all(is_shared))
     }
 
     /// Returns the modules of a resource: those of the bundle, or else the built-in ones.
@@ -547,19 +523,6 @@ impl Planner<'_> {
         denial(module, &resource)
             .map_or(Ok(Deletion { module: module.clone(), providers, resource }), Err)
     }
-}
-
-/// Returns true for a resource that unrelated projects have in common: a package, a service, or a fixed part of a built-in
-/// role. What a user lists for a role has a key, but so do the role's own ports.
-fn is_commonplace(resource: &Resource) -> bool {
-    let has_domain = |domain| has_domain(resource, domain);
-    let is_fixed = resource.id.split_key().is_none() || has_domain(Domain::Firewall);
-    (resource.providers.is_some() && (has_domain(Domain::Package) || has_domain(Domain::Unit)))
-        || (resource.source.file.starts_with(BUILTIN_ROLE_PREFIX) && is_fixed)
-}
-
-fn has_domain(resource: &Resource, domain: Domain) -> bool {
-    resource.effects.iter().any(|effect| effect.domain == domain.as_str())
 }
 
 /// Notes that the objects which `stuck` has required must stay too. Otherwise a run would delete a user,

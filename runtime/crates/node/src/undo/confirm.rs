@@ -45,7 +45,10 @@ const SAME_BOOT_MARKER: &str = "/run/runtime-confirm";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-const FULL_DISK_INTERVAL: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Limit for a rollback that fails before its first change. The node refuses applies until the last attempt has ended.
+const MAX_CANCELLED_ATTEMPTS: u32 = 40;
 
 /// Confirmation that an apply awaits, once its request or a resource asks for one.
 #[derive(Default)]
@@ -169,7 +172,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         ));
     }
     let unit = format!(
-        "[Unit]\nDescription=Undo of a run that nobody confirms\nRequiresMountsFor=\"{}\"\n\n\
+        "[Unit]\nDescription=Undo of a run that nobody confirms\nStartLimitIntervalSec=0\nRequiresMountsFor=\"{}\"\n\n\
          [Service]\nType=exec\nExecStart=\"{}\"\nRestart=on-failure\nRestartSec=2\nKillMode=process\n\n[Install]\nWantedBy=multi-user.target\n",
         state.display(),
         words.join("\" \"")
@@ -306,6 +309,7 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     };
     // A leaver can keep the agent from confirming, for example by filling the disk for a moment.
     let cause = if is_unattended { UndoCause::Failure } else { UndoCause::LockOut };
+    let mut cancelled_attempts = 0;
     let report = loop {
         match undo_in_new_session(
             request,
@@ -315,7 +319,11 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
             // The run was killed before its first change.
             Err(NodeError::NoLog { .. }) => break None,
             // A user can fill the disk. Giving up would keep the operator out for good.
-            Ok(undone) if undone.has_lacked_space => std::thread::sleep(FULL_DISK_INTERVAL),
+            Ok(undone) if undone.has_lacked_space => std::thread::sleep(RETRY_INTERVAL),
+            Ok(undone) if undone.is_cancelled && cancelled_attempts < MAX_CANCELLED_ATTEMPTS => {
+                cancelled_attempts += 1;
+                std::thread::sleep(RETRY_INTERVAL);
+            }
             undone => break Some(undone?.report),
         }
     };

@@ -6,6 +6,7 @@
 
 pub(crate) mod confirm;
 mod drift;
+pub(crate) mod newest;
 mod policy;
 
 use std::cell::Cell;
@@ -42,8 +43,7 @@ use crate::time::now;
 /// Selects the run that an undo rolls back.
 #[derive(Debug, Clone, Default)]
 pub struct UndoRequest {
-    /// Beginning of the id of the run. `None` is the newest apply that has changed something, and
-    /// is not undone.
+    /// Beginning of the id of the run. `None` only completes an interrupted undo: see [`newest_run`](crate::newest_run).
     pub run: Option<String>,
     /// True to install the earlier version of upgraded and removed packages.
     pub packages: bool,
@@ -65,6 +65,8 @@ pub(crate) struct Undone {
     pub(crate) report: Report,
     /// True if another attempt can restore more, once the disk has space.
     has_lacked_space: bool,
+    /// True if the undo has failed before its first change, and has left no log.
+    is_cancelled: bool,
 }
 
 fn undo_in_new_session(request: &NodeRequest, what: &UndoRequest) -> Result<Undone, NodeError> {
@@ -92,11 +94,28 @@ pub(crate) fn undo_in_session(
         selection.newer = None;
     }
     let target = selection.target.header.run.clone();
+    let mut notes = Vec::new();
+    if selection.cause == UndoCause::Operator && selection.target.header.undo.is_none() {
+        notes = newest::passed_over(session.state.view(), &logs, &selection.target.header)?;
+    }
+
     let has_lacked_space = Cell::new(false);
-    let work =
-        Undoing { directory, selection, started: now(), has_lacked_space: &has_lacked_space };
+    let is_cancelled = Cell::new(false);
+    let work = Undoing {
+        directory,
+        selection,
+        started: now(),
+        notes,
+        has_lacked_space: &has_lacked_space,
+        is_cancelled: &is_cancelled,
+    };
     let report = run(session, work)?;
-    Ok(Undone { run: target, report, has_lacked_space: has_lacked_space.get() })
+    Ok(Undone {
+        run: target,
+        report,
+        has_lacked_space: has_lacked_space.get(),
+        is_cancelled: is_cancelled.get(),
+    })
 }
 
 /// The work of an undo.
@@ -104,7 +123,10 @@ struct Undoing<'l> {
     directory: UndoLogs,
     selection: Selection<'l>,
     started: String,
+    /// Notes about the newer runs that the undo passes over.
+    notes: Vec<Note>,
     has_lacked_space: &'l Cell<bool>,
+    is_cancelled: &'l Cell<bool>,
 }
 
 /// The steps of an undo, with the key for the digests in its log.
@@ -168,12 +190,18 @@ impl Work for Undoing<'_> {
         id: Option<&RunId>,
         PreparedUndo { mut undo, key }: PreparedUndo,
     ) -> Result<Report, NodeError> {
-        let Self { directory, selection, started, has_lacked_space } = self;
+        let Self { directory, selection, started, notes, has_lacked_space, is_cancelled } = self;
         let record =
             session.state.view().runs_with_prefix(selection.target.header.run.as_str(), 1)?.pop();
         let author = record.and_then(|record| record.author);
+        let report_of = |steps: &[UndoStep]| {
+            let mut report = selection.report(id.cloned(), steps, started.clone(), author.clone());
+            report.notes.extend(notes.iter().cloned());
+            report.notes.extend(selection.note_without_steps(steps));
+            report
+        };
         let Some((store, id)) = session.state.store().zip(id) else {
-            return Ok(selection.report(None, &undo.steps, started.clone(), author));
+            return Ok(report_of(&undo.steps));
         };
         let LogHeader { run: target, owner, release, .. } = &selection.target.header;
         // Rolling an undo back lifts the hold on its release.
@@ -190,16 +218,13 @@ impl Work for Undoing<'_> {
                 let created = directory
                     .create()
                     .map_err(failed("create a log in", &session.request.state_dir))?;
-                (
-                    created,
-                    LogHeader {
-                        run: id.clone(),
-                        owner: owner.clone(),
-                        began: started.clone(),
-                        release: release.clone(),
-                        undo,
-                    },
-                )
+                let header = LogHeader {
+                    run: id.clone(),
+                    began: started.clone(),
+                    undo,
+                    ..selection.target.header.clone()
+                };
+                (created, header)
             }
         };
         let (limits, keeps_logs) =
@@ -207,13 +232,9 @@ impl Work for Undoing<'_> {
         let (recorder, logged_run, path) =
             (session.context.node.recorder(), header.run.clone(), log_directory.clone());
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
-        let held = directory.held(owner);
         let mut begin = || {
-            // The log and the hold are on disk before the first change, so the next run completes a
-            // killed undo.
+            // The log is on disk before the first change, so the next run completes a killed undo.
             recorder.open_now().map_err(failed("write", &log_directory))?;
-            let others = held.iter().filter(|other| *other != release).cloned();
-            directory.set_held(owner, &others.chain(holds.then(|| release.clone())).collect())?;
             undo.apply();
             if selection.cause == UndoCause::LockOut {
                 let rest = selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
@@ -222,14 +243,19 @@ impl Work for Undoing<'_> {
                 has_lacked_space.set(login.has_lacked_space || undo.has_lacked_space);
                 undo.prepend(login);
             }
-            recorder.finish().map_err(failed("write", &log_directory))
+            Ok::<_, StoreError>(())
         };
+        let made = begin();
+
+        // This compares digests, so it comes before the recorder forgets their key.
+        let has_begun = undo.has_begun(&log_directory);
+        let made = made.and(recorder.finish().map_err(failed("write", &log_directory)));
+        // The operator may choose another way now, which no later run must cross with this undo.
+        let cancel = || !has_begun && UndoLogs::remove(&log_directory).is_ok();
         let unfinished = |error: StoreError| {
-            // The operator may choose another way now, which no later run must cross with this undo.
-            let has_begun = Log::read(&log_directory).is_ok_and(|log| !log.is_empty());
-            if !has_begun && UndoLogs::remove(&log_directory).is_ok() {
-                let _ = directory.set_held(owner, &held);
-                return error.into();
+            if cancel() {
+                let error = ErrorKind::Io.error(cancellation(target)).cause(error);
+                return NodeError::from(error.hint(AFTER_CANCELLATION));
             }
             let hint = "remove the cause, and run `runtime undo`; an `apply` also completes this undo first";
             NodeError::from(
@@ -239,7 +265,28 @@ impl Work for Undoing<'_> {
                     .hint(hint),
             )
         };
-        begin().map_err(unfinished)?;
+        made.map_err(unfinished)?;
+
+        // After a failed run, the hold must keep a timer from applying the same release again.
+        let may_cancel = matches!(selection.cause, UndoCause::Operator | UndoCause::LockOut);
+        if may_cancel && !undo.has_restored_all() && cancel() {
+            is_cancelled.set(true);
+            let mut report = report_of(&undo.steps);
+            report.notes.push(Note {
+                kind: None,
+                severity: Severity::Warning,
+                message: cancellation(target),
+                hint: Some(AFTER_CANCELLATION.to_owned()),
+            });
+            return Ok(report);
+        }
+
+        // The hold comes after the changes, so that a cancelled undo needs no space to take it back.
+        let mut held = directory.held(owner);
+        held.remove(release);
+        held.extend(holds.then(|| release.clone()));
+        directory.set_held(owner, &held).map_err(unfinished)?;
+
         let restored: BTreeSet<&String> =
             undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
         // A resource keeps its record if an object stays, or if a program has made all its changes.
@@ -260,13 +307,19 @@ impl Work for Undoing<'_> {
                 UndoLogs::end_undo(&log_directory, undo.has_restored_all() && !keeps_access)
             })
             .map_err(unfinished)?;
-        let report = selection.report(Some(id.clone()), &undo.steps, started.clone(), author);
+        let report = report_of(&undo.steps);
         // Only the log of the run says which access stays revoked, and the agent is about to ask.
         if !keeps_logs && !keeps_access {
             store.keep_inverse_of(&directory.prune(limits)?)?;
         }
         Ok(report)
     }
+}
+
+const AFTER_CANCELLATION: &str = "remove the cause, and run `runtime undo` again";
+
+fn cancellation(run: &RunId) -> String {
+    format!("the undo of run {run} has failed before its first change, and is cancelled")
 }
 
 /// Completes an undo that was killed, if there is one. Returns its report.
@@ -390,37 +443,52 @@ pub(crate) fn start_log(
     Ok(())
 }
 
-/// Ends the log of an apply, and removes the oldest ones. Returns true if the run has changed
-/// something.
+/// Ends the log of an apply, and removes the oldest ones. Returns true if the run has certainly changed something.
+///
+/// A run keeps its log exactly if it has changed something, or may have. An undo then stops at this run, and does not take
+/// the run before instead.
 pub(crate) fn end_log(
     store: &mut Store,
     context: &RunContext,
     request: &NodeRequest,
     report: &Report,
 ) -> Result<bool, NodeError> {
-    context.node.recorder().finish().map_err(failed("write the log in", &request.state_dir))?;
     let logs = UndoLogs::of(&request.state_dir)?;
-    let own = logs.list().pop().filter(|log| Some(&log.header.run) == report.run.as_ref());
-    let has_changes = match &own {
-        Some(log) => report.summary().changed > 0 || log.read()?.has_changes(),
-        None => false,
-    };
-    let mut changed =
-        report.resources.iter().filter(|resource| resource.outcome == Outcome::Changed).peekable();
-    let is_repair = changed.peek().is_some() && changed.all(|resource| resource.drift);
-    match own {
-        // A command that has failed may have changed something. An undo must say so, and not take the run before instead.
-        Some(log)
-            if !has_changes
-                && report.resources.iter().any(may_have_changed)
-                && !log.read()?.is_without_effect() =>
-        {
-            UndoLogs::mark_repair(&log.directory)?
+    let own_log = || logs.list().pop().filter(|log| Some(&log.header.run) == report.run.as_ref());
+    let entries = own_log().as_ref().map(StoredLog::read).transpose()?;
+    let changed: Vec<_> =
+        report.resources.iter().filter(|resource| resource.outcome == Outcome::Changed).collect();
+    let uncertain: Vec<_> =
+        report.resources.iter().filter(|resource| may_have_changed(resource)).collect();
+
+    let recorder = context.node.recorder();
+    if entries.as_ref().is_none_or(Log::is_without_effect) {
+        // A full disk must not cost the report. An undo names a run whose changes have no record.
+        for resource in &changed {
+            let _ = recorder.record_irreversible(&resource.id.to_string(), "it has made a change");
         }
-        Some(log) if !has_changes => UndoLogs::remove(&log.directory)?,
-        Some(log) if is_repair => UndoLogs::mark_repair(&log.directory)?,
-        _ => {}
+        for resource in &uncertain {
+            let what = "it has failed, and may have made a change";
+            let _ = recorder.record_irreversible(&resource.id.to_string(), what);
+        }
     }
+    recorder.finish().map_err(failed("write the log in", &request.state_dir))?;
+
+    // A package manager that has outlived its deadline is still at work.
+    let is_at_work = report.summary().unresolved > 0
+        && entries.as_ref().is_some_and(|entries| !entries.is_without_effect());
+    let has_changes = entries.is_some_and(|entries| !changed.is_empty() || entries.has_changes());
+    let is_certain = has_changes || !changed.is_empty();
+    let is_repair = !changed.is_empty() && changed.iter().all(|resource| resource.drift);
+
+    if let Some(log) = own_log() {
+        if !is_certain && !is_at_work && uncertain.is_empty() {
+            UndoLogs::remove(&log.directory)?;
+        } else if !is_certain || is_repair {
+            UndoLogs::mark_repair(&log.directory)?;
+        }
+    }
+
     if !request.keeps_undo_logs {
         store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;
     }
@@ -497,11 +565,7 @@ impl<'l> Selection<'l> {
             return Err(interrupted_error(&undo.of));
         }
         let target = match unfinished.map(|undo| undo.of.as_str()).or(what.run.as_deref()) {
-            None => logs
-                .iter()
-                .filter(|log| log.header.undo.is_none() && !is_undone(logs, log))
-                .rfind(|log| !log.read().is_ok_and(|log| log.is_without_effect()))
-                .ok_or_else(nothing_to_undo)?,
+            None => return Err(nothing_to_undo()),
             Some(start) => match logs
                 .iter()
                 .filter(|log| log.header.run.as_str().starts_with(start))
@@ -616,6 +680,28 @@ impl<'l> Selection<'l> {
             }
         }
         Ok(undo)
+    }
+
+    /// Returns a note for an operator whose undo has no step to make.
+    fn note_without_steps(&self, steps: &[UndoStep]) -> Option<Note> {
+        let is_kept = |step: &UndoStep| matches!(step.effect, StepEffect::Keep(_));
+        if self.cause != UndoCause::Operator
+            || self.interrupted.is_some()
+            || self.target.header.undo.is_some()
+            || !steps.iter().all(is_kept)
+        {
+            return None;
+        }
+
+        let run = &self.target.header.run;
+        Some(Note {
+            kind: None,
+            severity: Severity::Warning,
+            message: "nothing of this run can be restored, so the undo stops here".to_owned(),
+            hint: Some(format!(
+                "after this undo, the next `runtime undo` takes the run before; `runtime undo {run}` tries this run again"
+            )),
+        })
     }
 
     /// Returns the report of the undo with the id `run`, or that of its plan.

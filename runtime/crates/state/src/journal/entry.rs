@@ -11,6 +11,7 @@ use runtime_model::catalog::Claim;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::key::Key;
+use runtime_model::project::ProjectId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
@@ -199,6 +200,9 @@ pub struct Removal {
     /// True if the manifest wants the object deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletes: bool,
+    /// Project that may delete the object. `None` if its origin is unknown, as before format 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<ProjectId>,
     /// Resource that names another object now, instead of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<ResourceId>,

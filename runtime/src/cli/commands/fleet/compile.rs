@@ -97,7 +97,7 @@ impl ReleaseCompiler<'_> {
         let bundles = if context::is_manifest(path) {
             let request = context::inputs_request(path, &args.inputs(file.path()), environment)?;
             let (preparation, bundles) =
-                self.compile(Preparation::new(&request)?, &hosts, &inventory)?;
+                self.compile(Preparation::new(&request)?.for_release(), &hosts, &inventory)?;
             self.preparations.push(preparation);
             bundles
         } else {

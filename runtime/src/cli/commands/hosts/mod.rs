@@ -129,7 +129,8 @@ fn host_arguments(args: &RunArgs, environment: &Environment) -> Vec<String> {
     let parallelism =
         environment.settings.parallelism.map(|count| format!("--set=parallelism={count}"));
     let wait = args.wait.map(|time| format!("--wait={}ms", time.as_millis()));
-    flags.chain(parallelism).chain(wait).collect()
+    let origin = context::origin(&args.subject).map(|origin| format!("--origin={origin}"));
+    flags.chain(parallelism).chain(wait).chain(origin).collect()
 }
 
 /// Returns the facts for `host_facts`. A host that the run has not selected is asked on demand.

@@ -117,6 +117,9 @@ pub(in crate::cli::commands) fn run(
     if let NodeCommand::Undo(args) = command
         && !args.forget
     {
+        let directory = crate::cli::context::working_directory(args);
+        arguments.insert(1, format!("--directory={}", json!(directory)));
+
         let asks = !args.noop && !args.yes && question::can_ask(environment, output);
         if asks || hosts.len() > 1 {
             let noop = (!args.noop).then(|| "--dry-run".to_owned());
@@ -135,6 +138,7 @@ pub(in crate::cli::commands) fn run(
                 }
                 hosts = changed.into_iter().map(|(host, _)| host).collect();
                 if args.run.is_none() {
+                    arguments.retain(|argument| !argument.starts_with("--owner="));
                     arguments.extend(["--".to_owned(), run]);
                 }
             }

@@ -11,6 +11,7 @@ use runtime_model::catalog::Removed;
 use runtime_model::description::{ABSENT, Description};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::key::Key;
+use runtime_model::project::ProjectId;
 use runtime_model::report::{Action, Outcome, RunMode};
 use runtime_state::journal::{JournalError, Removal, ResourceRecord};
 use serde_json::Value as Json;
@@ -81,6 +82,7 @@ impl ResourceTurn<'_> {
         };
         let mut removal = Removal {
             is_created,
+            project: self.project(),
             created_parts: self.created_parts(is_created),
             access: self.resolved.access().cloned().map(Box::new),
             command_effect: self.resolved.semantics().command_effect.clone(),
@@ -109,7 +111,7 @@ impl ResourceTurn<'_> {
             .unwrap_or_default();
         self.complete_user_record(&mut removal);
         // Otherwise a key that somebody has added for one night would outlive the hotfix.
-        let is_of_hotfix = self.run.is_hotfix
+        let is_of_hotfix = self.run.project.is_hotfix
             && (self.report.action != Action::Unchanged && !self.report.drift
                 || self.recorded().is_some_and(|recorded| recorded.removal.deletes));
         if self.resolved.removed() == Removed::Delete || is_of_hotfix {
@@ -128,6 +130,18 @@ impl ResourceTurn<'_> {
                 self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
         }
         removal
+    }
+
+    /// Returns the project that may delete the object after this run.
+    fn project(&self) -> Option<ProjectId> {
+        let project = &self.run.project;
+        let Some(recorded) = self.recorded() else { return project.of_new_object() };
+
+        let is_edited = recorded.inputs != self.resolved.desired_with_provider;
+        if is_edited && !self.names_object_of(recorded) {
+            return project.of_new_object();
+        }
+        project.of_known_object(recorded.removal.project, is_edited)
     }
 
     /// Returns true if the resource still manages the object of `recorded`, and not its absence.
