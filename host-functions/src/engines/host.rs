@@ -223,8 +223,10 @@ impl wit::Host for HostContext {
         if action == Action::Restart {
             self.record_action(UndoAction::Refresh { service: object, is_reload: false })?;
         }
+        let changed_before = self.may_have_changed();
         self.mark_change();
         let api = self.engine_api(settings.engine);
+        let serving = if action == Action::Replace { api.sole_process(name) } else { None };
         let require_ready = |name: &str| {
             declaration.require_health(self, &api, name, Duration::from_secs(start_timeout.into()))
         };
@@ -259,6 +261,11 @@ impl wit::Host for HostContext {
             Action::Recover => api.recover(name).and_then(|()| api.recover_after_upgrade(name)),
         };
         let changed = change();
+
+        // A deploy whose stand-in has failed has never touched the old container.
+        if changed.is_err() && serving.is_some() && serving == api.sole_process(name) {
+            self.clear_change_mark(changed_before);
+        }
         changed.and(self.node().note_containers())
     }
 

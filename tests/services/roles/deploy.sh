@@ -49,7 +49,8 @@ eventually 'grep -q one /root/answers'
 
 choose two; exits 2 plan; grep 'uploads:/uploads" at once' output; exits 2 apply; serves two
 runtime undo --yes; serves one
-choose broken; exits 1 apply; grep 'with 500' output; serves one
+choose broken; exits 1 apply -v; grep 'with 500' output; grep 'state: nothing was changed' output; serves one
+runtime undo --dry-run > output || true; grep 'have failed without a change' output
 choose crashing null; exits 1 apply; serves one
 
 # Kills a deploy once the condition holds.

@@ -132,6 +132,21 @@ impl EngineApi<'_> {
         }))
     }
 
+    /// Returns the id and the start time of a container that runs, and that has no second container from a replacement.
+    /// `None` also if the engine does not answer.
+    pub fn sole_process(&self, name: &str) -> Option<(String, String)> {
+        for second in [stand_in(name), successor(name), previous(name)] {
+            if self.container(&second).ok()?.is_some() {
+                return None;
+            }
+        }
+
+        let container = self.container(name).ok()??;
+        let state = &container["State"];
+        (state["Status"] == "running")
+            .then(|| (text(&container["Id"]).to_owned(), text(&state["StartedAt"]).to_owned()))
+    }
+
     pub(super) fn pause(&self, time: Duration) -> Result<(), HostCallError> {
         std::thread::sleep(time);
         host_base::error::check_deadline(self.deadline)
