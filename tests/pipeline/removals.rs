@@ -395,3 +395,44 @@ fn object_below_moving_link_stays() {
     );
     assert!(node.rooted("/srv/old/x").exists() && node.rooted("/srv/new/x").exists());
 }
+
+#[test]
+fn refusal_comes_before_deletions() {
+    let sudoers = "resource \"file\" \"rule\" {\n  path = \"/etc/sudoers.d/ann\"\n  parents = true\n  content = \"\"\n}\n";
+    let others = ["a", "b", "c", "d"].map(|name| file(name, "")).concat();
+    let new =
+        |more: &str| format!("resource \"file\" \"new\" {{\n  content = \"\"\n  {more}\n}}\n");
+    let refused = [
+        new("path = \"/srv/missing/new\""),
+        new("path = \"/srv/directory\""),
+        new("path = \"/srv/new\"\nmeta {\nprecondition {\n\
+             condition = facts.hostname == \"\"\nerror_message = \"no\"\n}\n}"),
+    ];
+
+    for refused in refused {
+        let node = InProcessNode::new();
+        std::fs::create_dir_all(node.rooted("/srv/directory")).unwrap();
+        node.write("root/srv/unwanted", "");
+        node.compile("site", &manifest(&[others.clone(), file("old", ""), sudoers.to_owned()]));
+        let _ = node.apply("site");
+
+        let rest = others.clone() + &file("unwanted", "ensure = \"absent\"");
+        node.compile("site", &manifest(&[rest.clone(), refused.clone()]));
+        for report in [node.noop("site"), node.apply("site")] {
+            for id in ["file.old", "file.unwanted"] {
+                let reason = of(&report, id).reason.as_deref();
+                assert_eq!(
+                    reason,
+                    Some("its deletion waits until `file.new` succeeds"),
+                    "{refused}"
+                );
+            }
+        }
+        assert!(node.rooted("/srv/old").exists() && node.rooted("/srv/unwanted").exists());
+        assert!(!node.rooted("/etc/sudoers.d/ann").exists(), "{refused}");
+
+        node.compile("site", &manifest(&[rest, file("new", "")]));
+        let _ = node.apply("site");
+        assert!(!node.rooted("/srv/old").exists() && !node.rooted("/srv/unwanted").exists());
+    }
+}

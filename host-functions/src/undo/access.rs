@@ -168,6 +168,14 @@ impl Log {
     }
 }
 
+impl Node {
+    /// Returns true if a line of the file lets somebody in, such as an SSH key or a peer of WireGuard.
+    pub fn lists_credentials(&self, path: &[u8]) -> bool {
+        let content = self.root().read_file(path, MAX_FILE_BYTES).ok().flatten();
+        content.is_some_and(|content| has_lost_line(path, &String::from_utf8_lossy(&content), ""))
+    }
+}
+
 fn lists_access(path: &[u8]) -> bool {
     lists_keys_or_rules(path) || path.ends_with(b"htpasswd") || is_of_ssh_with(path, "principals")
 }

@@ -154,12 +154,14 @@ for program in "crontab", "sysctl":
 os.environ["PATH"] = f"{os.getcwd()}:{os.environ['PATH']}"
 counts = {line: 200, replace: 40, block: 60, cron: 30, sysctl: 30, ssh_key: 30, file: 150, permissions: 30}
 cases = {f"{kind.__name__}{index}": kind(f"{kind.__name__}{index}") for kind, count in counts.items() for index in range(count)}
-with open("site.hcl", "w") as manifest:
-    for name, case in cases.items():
-        attributes = "".join(f"{key} = {json.dumps(value)}\n" for key, value in case.attributes.items() if value is not None)
+# Some cases are refused, and would hold back the deletions of the same run.
+for name, case in cases.items():
+    attributes = "".join(f"{key} = {json.dumps(value)}\n" for key, value in case.attributes.items() if value is not None)
+    with open("absent.hcl" if case.attributes.get("ensure") == "absent" else "site.hcl", "a") as manifest:
         manifest.write(f'resource "{case.type}" "{name}" {{\n{attributes}}}\n')
-run = subprocess.run([sys.argv[1], "apply", "site.hcl", "--root", OURS, "--state-dir", "state"], capture_output=True, text=True)
-assert run.returncode in (0, 1), run.stderr + run.stdout[-2000:]
+for manifest in "site.hcl", "absent.hcl":
+    run = subprocess.run([sys.argv[1], "apply", manifest, "--root", OURS, "--state-dir", "state"], capture_output=True, text=True)
+    assert run.returncode in (0, 1), run.stderr + run.stdout[-2000:]
 results = [(case, case.read(OURS / case.path), case.read(THEIRS / case.path)) for case in cases.values()]
 wrong = [f"{case.attributes}: {ours!r}, not {theirs!r}" for case, ours, theirs in results if ours != theirs and f"| {case.difference} |" not in sys.argv[2]]
 assert not wrong, f"{len(wrong)} cases differ:\n" + "\n".join(wrong[:20])

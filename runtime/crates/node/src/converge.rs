@@ -33,7 +33,7 @@ use runtime_state::{
 use crate::admission::AdmittedBundle;
 use crate::apply::{
     PlanApproval, PlannedFiles, RunObserver, SecretFingerprints, SettledIntents, SharedActions,
-    Subscriptions, WalkOptions, WalkState, walk,
+    Subscriptions, WalkOptions, WalkState, hold_back_deletions, may_replace_objects, walk,
 };
 use crate::apply::{Row, RowJoin};
 use crate::cache_files::CacheFile;
@@ -773,9 +773,11 @@ impl<'r> Convergence<'r> {
             (self.request, &self.admitted.catalog, context.runtime.handle());
         leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
         context.node.set_firewall_declarations(firewall_declarations(&resolved));
-        let traces = CacheFile::Traces.read(&request.location(), self.owner());
-        let traces = Traces::new(traces, fingerprints.key.as_ref());
-        let mut run = WalkState {
+        context.node.worker_permits().add(request.parallelism.max(1));
+        let options =
+            WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
+        let fingerprints = Arc::new(fingerprints);
+        let new_state = |rows: Vec<Row>, journal| WalkState {
             mode: request.mode,
             health_only: request.health_only,
             builds_image: request.builds_image,
@@ -783,12 +785,12 @@ impl<'r> Convergence<'r> {
             owner: catalog.owner.clone(),
             node: Arc::clone(&context.node),
             assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,
-            fingerprints,
+            fingerprints: Arc::clone(&fingerprints),
             journal,
-            removed_paths: removals::removed_paths(catalog, &joined.rows),
+            removed_paths: removals::removed_paths(catalog, &rows),
             controlled_units: removals::controlled_units(catalog),
-            rows: joined.rows,
-            created_parts: joined.created_parts,
+            rows,
+            created_parts: joined.created_parts.clone(),
             written_files: Default::default(),
             modules: self
                 .admitted
@@ -807,24 +809,41 @@ impl<'r> Convergence<'r> {
                 .as_ref()
                 .map(|plan| PlanApproval::new(plan, catalog, &context.node)),
             premises: request.save_plan.as_ref().map(|_| Mutex::default()),
-            claims_of_others,
+            claims_of_others: claims_of_others.clone(),
             confirmation: Arc::clone(&self.confirmation),
             postponed_validations: Mutex::default(),
             plans_reboot: Arc::clone(&self.plans_reboot),
             exposed_digests: Arc::clone(&self.exposed_digests),
             shared_actions: SharedActions::default(),
-            traces,
+            traces: Traces::new(
+                CacheFile::Traces.read(&request.location(), self.owner()),
+                fingerprints.key.as_ref(),
+            ),
             // A saved plan may come from `plan --full`.
             full: request.full || request.approved.is_some() || context.policy.reads_all_files(),
         };
+
+        let mut rows = joined.rows;
+        if !request.health_only && may_replace_objects(&resolved, &rows) {
+            let dry_run = WalkState {
+                mode: RunMode::Noop,
+                outputs: Default::default(),
+                premises: None,
+                confirmation: Arc::default(),
+                plans_reboot: Arc::default(),
+                exposed_digests: Arc::default(),
+                ..new_state(rows.clone(), None)
+            };
+            hold_back_deletions(&mut rows, dry_run, &self.admitted, &resolved, options, runtime)?;
+        }
+
+        let mut run = new_state(rows, journal);
         if run.full {
             run.node.read_all_files();
         }
         run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
         let mut left_over = self.stuck.clone();
         self.observer.run_started(resolved.resources.len() + left_over.len());
-        let options =
-            WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
         let are_valid = runtime.block_on(crate::apply::validate_postponed(&run, &mut resources));

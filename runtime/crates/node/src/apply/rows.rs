@@ -13,7 +13,7 @@ use runtime_state::journal::ResourceRecord;
 use crate::admission::AdmittedBundle;
 
 /// A row has the position of its resource in the catalog. A plan and an apply make the same rows.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Row {
     /// Record of the last run, also if the resource had another address then.
     pub record: Option<ResourceRecord>,
@@ -41,6 +41,8 @@ pub struct Row {
     pub needed_by_stuck: Option<ResourceId>,
     /// True for a deletion whose files only runs have changed.
     pub is_untouched: bool,
+    /// True for a deletion that waits for the resources which the run expects to refuse.
+    pub is_held_back: bool,
 }
 
 impl Row {

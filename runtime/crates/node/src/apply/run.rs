@@ -39,7 +39,7 @@ pub struct WalkState {
     /// Content of the assets that resources name.
     pub assets: Arc<dyn AssetSource>,
     /// Detects secrets that changed since the last run.
-    pub fingerprints: SecretFingerprints,
+    pub fingerprints: Arc<SecretFingerprints>,
     /// Journal for the intents; `None` in a dry run (noop).
     pub journal: Option<JournalHandle>,
     pub rows: Vec<super::Row>,

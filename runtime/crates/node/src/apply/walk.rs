@@ -38,7 +38,7 @@ pub struct WalkOptions {
 }
 
 /// Processes every resource of `plan` on worker threads that use `runtime`. Returns one report for
-/// each resource, in catalog order.
+/// each resource, in catalog order. The node must have a worker permit for each place of `parallelism`.
 ///
 /// # Errors
 /// If the journal cannot be written. Resources in progress finish first.
@@ -93,7 +93,6 @@ pub fn walk(
     };
     let shared = SharedWalk { walk: Mutex::new(walk), resource_ended: Condvar::new() };
     let places = options.parallelism.max(1);
-    run.node.worker_permits().add(places);
     // A resource that waits for a package transaction lends its permit, but still blocks its thread.
     let waiters = if run.mode == RunMode::Apply { run.node.package_waiters() } else { 0 };
     thread::scope(|scope| {
@@ -366,7 +365,14 @@ impl Walk<'_> {
                     && !(runs_command && runs_alone(&catalog.resources[index]))
                     && (self.active_count == 0 || !self.exclusive.contains(&index))
             };
-            let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
+            let Some(index) = self.schedule.next(is_free) else {
+                let job = self.next_postponed();
+                // The end of a postponed resource can let others start.
+                if job.is_none() && self.active_count == 0 && self.schedule.has_ready() {
+                    continue;
+                }
+                return job;
+            };
             let planned = self.planned[index].take().expect("each resource starts once");
             let input = match planned {
                 NodeResource::Ended(mut report) => {
@@ -529,7 +535,7 @@ impl Walk<'_> {
                 }
                 self.store_report(index, report);
                 for unmet in self.schedule.end(index, outcome) {
-                    self.report_unmet(&unmet, outcome);
+                    self.report_unmet(&unmet, index, outcome);
                 }
             }
             Err(error) => {
@@ -723,14 +729,18 @@ impl Walk<'_> {
         (0..self.reports.len()).filter(would_change).any(is_provider)
     }
 
-    /// `cause` is the outcome at the start of the chain of prerequisites.
-    fn report_unmet(&mut self, unmet: &UnmetResource, cause: Outcome) {
+    /// `first` is the resource at the start of the chain of prerequisites, and `cause` is its outcome.
+    fn report_unmet(&mut self, unmet: &UnmetResource, first: usize, cause: Outcome) {
         let prerequisite = &self.catalog.resources[unmet.prerequisite].id;
         let (outcome, of_prerequisite) = match cause {
             Outcome::NotRehearsed => (cause, cause),
             _ => (Outcome::Unmet, unmet.outcome),
         };
-        let reason = format!("requires `{prerequisite}` ({})", of_prerequisite.class().as_str());
+        let reason = if self.run.rows[unmet.index].is_held_back {
+            format!("its deletion waits until `{}` succeeds", self.catalog.resources[first].id)
+        } else {
+            format!("requires `{prerequisite}` ({})", of_prerequisite.class().as_str())
+        };
         let report = self.unstarted_report(unmet.index, outcome, reason);
         self.store_report(unmet.index, report);
     }

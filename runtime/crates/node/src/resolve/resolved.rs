@@ -31,6 +31,7 @@ use super::sources::ResolveInputs;
 use crate::admission::{AdmittedModule, AdmittedProvider};
 
 /// A resource with its desired state on this node.
+#[derive(Clone)]
 pub struct ResolvedResource {
     catalog: Arc<Catalog>,
     /// Index in the catalog.
@@ -57,7 +58,7 @@ pub struct ResolvedResource {
 }
 
 /// Attributes that the node has evaluated for a resource.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct EvaluatedInputs {
     /// Digest of each known value, by the path of its attribute. It covers the slot of a sensitive
     /// value, not the value.
