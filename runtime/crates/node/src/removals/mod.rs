@@ -7,6 +7,7 @@
 mod access;
 pub(crate) mod commands;
 pub(crate) mod decide;
+mod dropped_roles;
 mod gather;
 pub(crate) mod history;
 mod old_objects;
@@ -59,6 +60,8 @@ use crate::resolve::{TypeModules, denial, drop_exclusions, last_refresh, removal
 pub(crate) struct KeptObjects {
     /// Resources with a note or a report of their own.
     pub(crate) noted: BTreeSet<ResourceId>,
+    /// Objects of dropped roles that stay for a special reason, each with its name.
+    pub(crate) of_dropped_roles: BTreeMap<ResourceId, String>,
     /// Resources that stay on record, so that a later run can delete their objects.
     pub(crate) retained: BTreeSet<ResourceId>,
     /// Resources of other manifests that declare such an object too.
@@ -282,7 +285,15 @@ impl Planner<'_> {
                     let is_news = last_apply.outcome(id).is_some()
                         || kept.old.moved.iter().any(|(_, old)| old == id);
                     if self.leave_in_place(object, &departure, kept)? || is_news {
-                        notes.push(left_in_place_note(id, &why));
+                        if dropped_roles::dropped_role(&admitted.catalog, id).is_some() {
+                            let name = match claim.map(dropped_roles::object_name) {
+                                Some(name) if departure.heir.is_none() => name,
+                                _ => why,
+                            };
+                            kept.of_dropped_roles.insert(id.clone(), name);
+                        } else {
+                            notes.push(left_in_place_note(id, &why));
+                        }
                     }
                 }
                 Fate::Stuck { why, way_out } => {
@@ -747,11 +758,25 @@ pub(crate) fn forget(
         matches!(report.outcome, Outcome::Changed | Outcome::Unchanged | Outcome::Skipped)
             && removals.contains(&report.id)
     };
-    let deleted: Vec<ResourceId> =
+    let mut deleted: Vec<ResourceId> =
         reports.iter().filter(is_deleted).map(|report| report.id.clone()).collect();
     if deleted.is_empty() {
         return Ok(Vec::new());
     }
+
+    // The note of its role has named such a service, so the next run must not name it again.
+    if deleted.len() == removals.len() {
+        let catalog = &admitted.catalog;
+        for (resource, report) in catalog.resources.iter().zip(reports) {
+            if dropped_roles::is_last_refresh(resource)
+                && report.outcome.meets_requirement()
+                && dropped_roles::dropped_role(catalog, &resource.id).is_some()
+            {
+                deleted.push(resource.id.clone());
+            }
+        }
+    }
+
     // The records list the created paths, so they are read before they are forgotten.
     let recorded = store.view().recorded_of(&admitted.catalog.owner)?;
     store.forget_deleted(&admitted.catalog.owner, &deleted)?;

@@ -14,7 +14,8 @@ use crate::admission::AdmittedBundle;
 use crate::apply::UnresolvedIntent;
 use crate::error::NodeError;
 use crate::removals::KeptObjects;
-use crate::removals::history::claim_rank;
+use crate::removals::dropped_roles::{self, dropped_role, is_last_refresh, object_name};
+use crate::removals::history::{claim_rank, own_claim};
 use crate::removals::old_objects::content_claims;
 
 /// Maximum number of resources that have their own note.
@@ -77,7 +78,7 @@ pub(crate) fn notes(
     view: &StateView,
     admitted: &AdmittedBundle,
     unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
-    KeptObjects { noted, outdated, .. }: &KeptObjects,
+    KeptObjects { noted, outdated, of_dropped_roles, .. }: &KeptObjects,
 ) -> Result<Vec<Note>, NodeError> {
     let resources = &admitted.catalog.resources;
     let claims = LazyCell::new(|| {
@@ -111,6 +112,13 @@ pub(crate) fn notes(
     let by_id = LazyCell::new(|| {
         BTreeMap::from_iter(resources.iter().map(|resource| (&resource.id, resource)))
     });
+    let mut of_roles = of_dropped_roles.clone();
+    let is_of_dropped_role = |id: &ResourceId| dropped_role(&admitted.catalog, id).is_some();
+    for resource in resources.iter().filter(|resource| is_last_refresh(resource)) {
+        if let Some(unit) = crate::units::refreshed_unit(resource) {
+            of_roles.insert(resource.id.clone(), unit.to_string());
+        }
+    }
     let held = outdated
         .iter()
         .filter(|(_, held)| !keeps_a_name(held))
@@ -179,6 +187,22 @@ pub(crate) fn notes(
             });
         }
     }
+
+    // Other resources may use the object, as the rules of other roles use a firewall. It is left all the same.
+    for (id, held) in outdated {
+        let is_reported =
+            declared.contains(id) || unresolved.contains_key(id) || noted.contains(id);
+        if !is_reported
+            && is_of_dropped_role(id)
+            && let Some(claim) = own_claim(id, held)
+            && !claims.contains(claim)
+        {
+            of_roles.insert(id.clone(), object_name(claim));
+        }
+    }
+    objects.retain(|id, _| !is_of_dropped_role(id));
+    parts.retain(|(id, _), _| !is_of_dropped_role(id));
+
     let parts = parts
         .iter()
         .map(|((resource, part), claim)| format!("{resource} (`{part}` in {})", claim.key))
@@ -204,13 +228,14 @@ pub(crate) fn notes(
         })
     };
     let commands = unclaimed
-        .filter(|(_, inputs)| !is_declared(inputs))
+        .filter(|(id, inputs)| !is_declared(inputs) && !is_of_dropped_role(id))
         .map(|(id, _)| format!("{id} (what its command has done)"))
         .collect();
     Ok([
         kept_notes(parts, Some(by_hand)),
         kept_notes(objects, deletion),
         kept_notes(commands, None),
+        dropped_roles::notes(&admitted.catalog, &of_roles),
         of_access,
     ]
     .concat())
