@@ -434,6 +434,18 @@ impl Planner<'_> {
         let present = match self.context.state_of(name, before.extent(), ContentCopy::Nothing) {
             Ok(present) => present,
             Err(_) if self.is_below_own_link(name) => ObjectState::Absent,
+            // Without its program, nobody can have changed the object since.
+            Err(error)
+                if self.may_lack_package(name)
+                    && let Some(after) = after =>
+            {
+                if !self.packages {
+                    let reason =
+                        format!("{error}; `--packages` installs the removed packages first");
+                    return Some(step(StepEffect::Keep(reason)));
+                }
+                after.clone()
+            }
             Err(error) => {
                 return Some(step(StepEffect::Keep(format!("its state cannot be read: {error}"))));
             }
@@ -511,6 +523,17 @@ impl Planner<'_> {
             secret_limit,
             ..step(effect)
         })
+    }
+
+    /// Returns true if only a program can read the object, and the run has removed a package.
+    fn may_lack_package(&self, name: &ObjectName) -> bool {
+        let is_removed_package = |object: &ChangedObject| {
+            matches!(object.name, ObjectName::Package(..))
+                && object.before != ObjectState::Absent
+                && object.after == Some(ObjectState::Absent)
+        };
+        matches!(name, ObjectName::Firewall(_) | ObjectName::Container(..))
+            && self.log.objects.iter().any(is_removed_package)
     }
 
     /// Returns true if the run has replaced a directory above the object with a link. The directory returns first.

@@ -37,6 +37,24 @@ enum UndoStage {
     Refreshes,
 }
 
+const TIMED_OUT: &str = "the command timed out";
+
+/// The steps that have failed so far. Such a step may need an object that returns later.
+#[derive(Default)]
+struct Progress {
+    /// Number of objects that have returned, and of services that run again.
+    returned_count: usize,
+    failed: Vec<FailedStep>,
+}
+
+struct FailedStep {
+    position: usize,
+    stage: UndoStage,
+    planned: StepEffect,
+    /// Value of [`Progress::returned_count`] at the failure.
+    returned_count: usize,
+}
+
 impl Undo {
     /// Makes all steps. One that fails gets [`StepEffect::Failed`], and the others go on.
     ///
@@ -47,16 +65,37 @@ impl Undo {
             self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
             self.context.discard_staged_by_undo(path);
         }
-        self.run_stage(UndoStage::UndoCommands);
+
+        let progress = &mut Progress::default();
+        self.run_stage(UndoStage::UndoCommands, progress);
         self.stop_units_that_lose_their_file();
-        self.run_stage(UndoStage::StopServices);
-        self.run_stage(UndoStage::Directories);
-        self.run_stage(UndoStage::Objects);
-        self.run_stage(UndoStage::Memberships);
-        self.restore_packages();
+        self.run_stage(UndoStage::StopServices, progress);
+        self.run_stage(UndoStage::Directories, progress);
+        self.run_stage(UndoStage::Objects, progress);
+        self.run_stage(UndoStage::Memberships, progress);
+        self.restore_packages(progress);
+
+        // A mount or a table of the firewall may need the program of a package, and a service may need the mount.
+        self.try_again(&[UndoStage::Directories, UndoStage::Objects], progress);
         self.reload_units();
-        self.run_stage(UndoStage::StartServices);
-        self.run_stage(UndoStage::Refreshes);
+        self.run_stage(UndoStage::StartServices, progress);
+
+        // A container needs its engine, and a command may need its server.
+        self.try_again(&[UndoStage::StartServices], progress);
+        self.try_again(&[UndoStage::UndoCommands], progress);
+        self.run_stage(UndoStage::Refreshes, progress);
+    }
+
+    /// Repeats each step of these stages after whose failure something has returned.
+    fn try_again(&mut self, stages: &[UndoStage], progress: &mut Progress) {
+        for failed in std::mem::take(&mut progress.failed) {
+            if stages.contains(&failed.stage) && failed.returned_count < progress.returned_count {
+                self.steps[failed.position].effect = failed.planned;
+                self.try_step(failed.position, failed.stage, progress);
+            } else {
+                progress.failed.push(failed);
+            }
+        }
     }
 
     fn step_indices(&self, stage: UndoStage) -> Vec<usize> {
@@ -121,24 +160,47 @@ impl Undo {
         matches!(self.log.objects[index].name, ObjectName::Lingering(_))
     }
 
-    fn run_stage(&mut self, stage: UndoStage) {
+    fn run_stage(&mut self, stage: UndoStage, progress: &mut Progress) {
         for position in self.step_indices(stage) {
-            match self.run_step(position, stage) {
-                Err(_) if self.has_lost_its_cause(position) => {
-                    self.steps[position].warning =
-                        Some("the command has failed, since the undo has removed what it needs");
-                }
-                Err(HostCallError::InvalidArgument(_)) if self.restores_parameter(position) => {
-                    self.steps[position].effect = StepEffect::Keep("the kernel refuses the earlier value, so the new value stays until the next boot".to_owned());
-                }
-                Err(error) => {
-                    let step = &mut self.steps[position];
-                    self.has_lacked_space |= matches!(error, HostCallError::NoSpace)
-                        && !self.log.foreign.contains_key(&step.resource);
-                    step.effect = StepEffect::Failed(error.to_string());
-                }
-                Ok(()) => {}
+            self.try_step(position, stage, progress);
+        }
+    }
+
+    fn try_step(&mut self, position: usize, stage: UndoStage, progress: &mut Progress) {
+        match self.run_step(position, stage) {
+            Err(_) if self.has_lost_its_cause(position) => {
+                self.steps[position].warning =
+                    Some("the command has failed, since the undo has removed what it needs");
             }
+            Err(HostCallError::InvalidArgument(_)) if self.restores_parameter(position) => {
+                self.steps[position].effect = StepEffect::Keep("the kernel refuses the earlier value, so the new value stays until the next boot".to_owned());
+            }
+            Err(error) => {
+                let step = &mut self.steps[position];
+                self.has_lacked_space |= matches!(error, HostCallError::NoSpace)
+                    && !self.log.foreign.contains_key(&step.resource);
+                let planned =
+                    std::mem::replace(&mut step.effect, StepEffect::Failed(error.to_string()));
+
+                // A step that hangs would hold up the rollback a second time.
+                let has_hung = self.context.remaining().is_zero()
+                    || matches!(&error, HostCallError::Other(why) if why == TIMED_OUT);
+                if !has_hung {
+                    let returned_count = progress.returned_count;
+                    progress.failed.push(FailedStep { position, stage, planned, returned_count });
+                }
+            }
+            Ok(()) if self.brings_back(position, stage) => progress.returned_count += 1,
+            Ok(()) => {}
+        }
+    }
+
+    /// Returns true for a step that creates an object, or starts a service.
+    fn brings_back(&self, position: usize, stage: UndoStage) -> bool {
+        let LogPosition::Object(index) = self.steps[position].source else { return false };
+        match &self.log.objects[index].before {
+            ObjectState::Service(state) => state.is_active && stage == UndoStage::StartServices,
+            _ => self.steps[position].effect == StepEffect::Create,
         }
     }
 
@@ -345,7 +407,7 @@ impl Undo {
     }
 
     /// Restores all packages of a manager in one transaction, since they may need each other.
-    fn restore_packages(&mut self) {
+    fn restore_packages(&mut self, progress: &mut Progress) {
         let mut transactions = BTreeMap::<(u8, PackageManager), Vec<(usize, PackageChange)>>::new();
         for position in self.step_indices(UndoStage::Packages) {
             let LogPosition::Object(index) = self.steps[position].source else { continue };
@@ -380,10 +442,16 @@ impl Undo {
             self.begin_step(positions[0]);
             let restored = self.context.restore_packages(manager, changes);
             self.context.end_change();
-            if let Err(error) = restored {
-                positions.into_iter().for_each(|position| {
-                    self.steps[position].effect = StepEffect::Failed(error.to_string())
-                });
+            for position in positions {
+                match &restored {
+                    Err(error) => {
+                        self.steps[position].effect = StepEffect::Failed(error.to_string())
+                    }
+                    Ok(()) if self.brings_back(position, UndoStage::Packages) => {
+                        progress.returned_count += 1;
+                    }
+                    Ok(()) => {}
+                }
             }
         }
     }
@@ -504,9 +572,7 @@ impl Undo {
                 self.context.reveal(&crate::processes::Command::new(program, Vec::new()), &report);
                 Err(HostCallError::Other("the command failed; its output may be sensitive: `runtime undo --reveal` tries again, and shows it".to_owned()))
             }
-            ProcessStatus::TimedOut => {
-                Err(HostCallError::Other("the command timed out".to_owned()))
-            }
+            ProcessStatus::TimedOut => Err(HostCallError::Other(TIMED_OUT.to_owned())),
             _ => {
                 let output = if report.stderr.is_empty() { &report.stdout } else { &report.stderr };
                 Err(HostCallError::Other(with_output("the command failed", output)))
