@@ -107,8 +107,9 @@ impl HostContext {
                 file: None,
                 begun: &Cell::new(false),
             };
-            let changed =
-                transaction::apply(&tools(&node, context.deadline()), &work, &mut |extras| {
+            let tools = tools(&node, context.deadline());
+            let apply = || {
+                transaction::apply(&tools, &work, &mut |extras| {
                     let other = extras.iter().find(|extra| !extra.verb.installs());
                     other.map_or(Ok(()), |other| {
                         Err(HostCallError::invalid(format!(
@@ -116,7 +117,17 @@ impl HostContext {
                             other.name
                         )))
                     })
-                });
+                })
+            };
+
+            let mut changed = apply();
+            // The undo may have restored a repository that the index lacks.
+            let installs = transaction.changes.iter().any(|change| change.verb.installs());
+            if changed.is_err() && installs && !work.begun.get() {
+                // Another source may be dead. The second attempt says what is still missing.
+                let _ = transaction::refresh(manager.driver(), &tools);
+                changed = apply();
+            }
             context.end_transaction(&work, changed)
         });
         restored.map(drop)
