@@ -51,6 +51,7 @@ fn of_packages(changes: Vec<PackageChange>) -> Transaction {
         changes,
         configuration_files: ConfigurationFiles::Keep,
         change_held: false,
+        is_undo: false,
         recommends: None,
         release: None,
         start_services: true,

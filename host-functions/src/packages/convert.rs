@@ -78,6 +78,7 @@ impl From<packages::Transaction> for Transaction {
             recommends,
             start_services,
             release,
+            is_undo: false,
         }
     }
 }

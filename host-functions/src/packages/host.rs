@@ -176,6 +176,7 @@ impl packages::Host for HostContext {
             recommends: None,
             release: None,
             start_services,
+            is_undo: false,
         };
         let work = TransactionJob {
             manager,

@@ -98,7 +98,8 @@ impl HostContext {
         manager: PackageManager,
         changes: Vec<PackageChange>,
     ) -> Result<(), HostCallError> {
-        let transaction = Transaction { changes, change_held: true, ..transaction_of([]) };
+        let transaction =
+            Transaction { changes, change_held: true, is_undo: true, ..transaction_of([]) };
         let restored = self.record_package_changes(manager, &transaction.changes, |context| {
             let node = Arc::clone(context.node());
             let work = TransactionJob {

@@ -62,6 +62,8 @@ variable "extra_config" {
 
 resource "package" "sudo" {
   name = "sudo"
+  # Accounts that the role does not name may need sudo to become root.
+  meta { removed = "keep" }
 }
 
 resource "user" "person" {

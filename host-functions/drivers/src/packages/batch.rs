@@ -277,6 +277,7 @@ mod tests {
             recommends: None,
             release: None,
             start_services: true,
+            is_undo: false,
         };
         BatchTicket::new(PackageManager::Apt, transaction, Instant::now() + Duration::from_secs(60))
     }

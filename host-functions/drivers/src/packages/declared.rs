@@ -148,6 +148,7 @@ pub fn transaction_of<'n>(
         recommends: None,
         release: None,
         start_services: true,
+        is_undo: false,
     }
 }
 

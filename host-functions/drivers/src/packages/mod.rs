@@ -174,6 +174,8 @@ pub struct Transaction {
     pub start_services: bool,
     /// Release to prefer, such as `bookworm-backports`.
     pub release: Option<String>,
+    /// True if the changes return the node to an earlier state, in which it has worked.
+    pub is_undo: bool,
 }
 
 impl Transaction {

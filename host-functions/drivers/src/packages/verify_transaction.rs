@@ -327,6 +327,7 @@ mod tests {
             recommends: None,
             release: None,
             start_services: true,
+            is_undo: false,
         }
     }
 

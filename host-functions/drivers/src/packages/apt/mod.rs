@@ -34,13 +34,19 @@ const ENVIRONMENT: &[(&str, &str)] = OFFLINE_ENVIRONMENT.split_at(1).1;
 
 /// The same, and `systemctl` ignores all requests to the running systemd. Unlike `policy-rc.d`, a
 /// crash leaves nothing behind.
-const OFFLINE_ENVIRONMENT: &[(&str, &str)] = &[
+const OFFLINE_ENVIRONMENT: &[(&str, &str)] = VARIABLES.split_at(VARIABLES.len() - 1).0;
+
+/// Like [`ENVIRONMENT`], and sudo may go although root has no password. The node has done without sudo before the run.
+const UNDO_ENVIRONMENT: &[(&str, &str)] = VARIABLES.split_at(1).1;
+
+const VARIABLES: &[(&str, &str)] = &[
     ("SYSTEMD_OFFLINE", "1"),
     ("DEBIAN_FRONTEND", "noninteractive"),
     ("DEBIAN_PRIORITY", "critical"),
     ("APT_LISTCHANGES_FRONTEND", "none"),
     ("APT_LISTBUGS_FRONTEND", "none"),
     ("NEEDRESTART_SUSPEND", "1"),
+    ("SUDO_FORCE_REMOVE", "yes"),
 ];
 
 /// Output format of dpkg-query: name, architecture, version, and dpkg's three status fields, on
@@ -254,7 +260,13 @@ impl Driver for Apt {
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         let invocation =
             ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install_options(transaction));
-        run_simulation(tools, invocation.and(package_arguments(transaction, change_argument)))
+        let steps =
+            run_simulation(tools, invocation.and(package_arguments(transaction, change_argument)))?;
+
+        if !transaction.is_undo {
+            refuse_removal_of_sudo(tools, &steps)?;
+        }
+        Ok(steps)
     }
 
     fn execute(
@@ -448,7 +460,35 @@ fn run_simulation(
 }
 
 fn environment(transaction: &Transaction) -> &'static [(&'static str, &'static str)] {
-    if transaction.start_services { ENVIRONMENT } else { OFFLINE_ENVIRONMENT }
+    if transaction.is_undo {
+        UNDO_ENVIRONMENT
+    } else if transaction.start_services {
+        ENVIRONMENT
+    } else {
+        OFFLINE_ENVIRONMENT
+    }
+}
+
+/// Fails if the script of sudo would refuse its removal, which would break the transaction off halfway.
+fn refuse_removal_of_sudo(
+    tools: &dyn Tools,
+    steps: &[TransactionStep],
+) -> Result<(), HostCallError> {
+    const MAX_SHADOW_BYTES: u64 = 64 << 20;
+
+    if !steps.iter().any(|step| step.name == "sudo" && step.after.is_none()) {
+        return Ok(());
+    }
+
+    let shadow = tools.root().read_file(b"/etc/shadow", MAX_SHADOW_BYTES)?.unwrap_or_default();
+    let is_locked_root = |line: &[u8]| line.starts_with(b"root:!") || line.starts_with(b"root:*:");
+    if shadow.split(|byte| *byte == b'\n').any(is_locked_root) {
+        return Err(HostCallError::Unsupported(
+            "the package `sudo` refuses its removal while root has no password; set one with `passwd root`"
+                .to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {

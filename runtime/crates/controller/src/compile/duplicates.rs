@@ -4,7 +4,9 @@
 use std::collections::HashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-use runtime_model::catalog::{CatalogState, Control, Edge, EdgeReason, ProviderOptions, Resource};
+use runtime_model::catalog::{
+    CatalogState, Control, Edge, EdgeReason, ProviderOptions, Removed, Resource,
+};
 use runtime_model::expression::{Expression, ExpressionKind};
 use runtime_model::ids::ResourceId;
 
@@ -43,7 +45,8 @@ impl Duplicates {
         Self(duplicates)
     }
 
-    /// Drops the duplicates. The resources that stand for them get their addresses and tags.
+    /// Drops the duplicates. The resources that stand for them get their addresses and tags, and keep their objects if
+    /// any of the declarations does.
     pub(super) fn merge(&self, compiled: Vec<CompiledResource>) -> Vec<CompiledResource> {
         if self.0.is_empty() {
             return compiled;
@@ -56,6 +59,9 @@ impl Duplicates {
         }
         for CompiledResource { resource, .. } in &mut kept {
             for duplicate in by_first.remove(&resource.id).into_iter().flatten() {
+                if duplicate.removed == Removed::Keep {
+                    resource.removed = Removed::Keep;
+                }
                 resource.tags.extend(duplicate.tags);
                 resource.duplicates.insert(duplicate.id);
             }
@@ -117,6 +123,7 @@ fn is_equal(first: &CompiledResource, second: &CompiledResource) -> bool {
         id: first.resource.id.clone(),
         source: first.resource.source.clone(),
         tags: BTreeSet::new(),
+        removed: Removed::Keep,
         control: resource.control.clone().filter(|control| !Control::is_constant(control)),
         ..resource.clone()
     };
