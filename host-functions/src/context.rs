@@ -88,7 +88,7 @@ pub struct HostContext {
     pub has_new_secrets: bool,
     pub(crate) secret_usage: SecretUsage,
     /// During a refresh, the addresses of the resources whose changes cause it.
-    pub refresh_causes: Option<Vec<String>>,
+    pub(crate) refresh_causes: Option<Vec<String>>,
     /// True once the guest has named the command that rolls its change back.
     pub(crate) has_undo_command: bool,
     /// Slots whose values are in the steps that the module has named for an undo. `None` without such steps.

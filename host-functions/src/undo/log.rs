@@ -48,6 +48,8 @@ pub(super) enum UndoEntry {
         resource: String,
         service: ObjectName,
     },
+    /// The resource is about to be refreshed, because these resources have changed.
+    Causes(String, Vec<String>),
     /// Written when the object of a third-party module has reached its desired state.
     Declared {
         resource: String,
@@ -243,6 +245,7 @@ impl Log {
         let (mut indivisible, mut declared) = (BTreeSet::new(), BTreeMap::new());
         let (mut subscribers, mut leavers) = (BTreeSet::new(), BTreeSet::new());
         let (mut logins, mut foreign) = (BTreeSet::new(), BTreeMap::new());
+        let mut causes = BTreeMap::<String, Vec<String>>::new();
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
                 Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
@@ -265,8 +268,13 @@ impl Log {
                     }
                 }
                 Ok(UndoEntry::Action { resource, action }) => {
+                    if let UndoAction::Refresh { service, .. } = &action {
+                        let causes = causes.get(&resource).into_iter().flatten();
+                        subscribers.extend(causes.map(|cause| (cause.clone(), service.clone())));
+                    }
                     actions.push((actions.len(), resource, action))
                 }
+                Ok(UndoEntry::Causes(resource, changed)) => drop(causes.insert(resource, changed)),
                 Ok(UndoEntry::Transaction { resource, is_open: true }) => {
                     open.insert(resource);
                 }
@@ -353,10 +361,11 @@ impl Log {
         let changed = BTreeSet::from_iter(
             self.objects.iter().filter(|object| object.may_differ()).map(|object| &object.resource),
         );
+        // This run may have named the wrong service, or none.
+        let subscribers =
+            self.subscribers.iter().chain(later.iter().flat_map(|log| &log.subscribers));
         let later = || later.iter().flat_map(|log| &log.actions);
-        for (resource, service) in
-            self.subscribers.iter().filter(|(resource, _)| changed.contains(resource))
-        {
+        for (resource, service) in subscribers.filter(|(resource, _)| changed.contains(resource)) {
             let is_refresh = |(.., action): &&(usize, String, UndoAction)| matches!(action, UndoAction::Refresh { service: other, .. } if other == service);
             if !self.actions.iter().any(|entry| is_refresh(&entry)) {
                 let restart = (

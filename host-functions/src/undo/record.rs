@@ -269,6 +269,15 @@ impl HostContext {
         });
     }
 
+    /// Notes the resources whose changes cause this refresh. Such a change may be of an earlier run, whose undo must then
+    /// refresh the same service.
+    pub fn begin_refresh(&mut self, causes: Vec<String>) {
+        let resource = self.permissions().resource.clone();
+        // If the log takes no entry, the refresh fails at its own entry.
+        let _ = self.node().recorder().append(&UndoEntry::Causes(resource, causes.clone()));
+        self.refresh_causes = Some(causes);
+    }
+
     /// Records that a package manager begins its work for this resource, or has succeeded.
     pub(crate) fn record_transaction(&self, is_open: bool) -> Result<(), HostCallError> {
         self.node().recorder().append(&UndoEntry::Transaction {

@@ -127,8 +127,7 @@ impl ResourceTurn<'_> {
         let token = self.run.journal().intend(self.new_intent(IntentOperation::Refresh)).await?;
         context.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
-        attempt.host().refresh_causes =
-            Some(context.changed.iter().map(ToString::to_string).collect());
+        attempt.host().begin_refresh(context.changed.iter().map(ToString::to_string).collect());
         let result = self.refresh_and_check(attempt, &context).await;
         if matches!(result, RefreshResult::Done { .. }) {
             attempt.host().record_declared_state(self.resolved.desired.text());
