@@ -32,6 +32,9 @@ const FORMAT: &str = concat!(
     r#"{{json (.Label "com.docker.compose.project.config_files")}},{{json .Names}}]"#
 );
 
+/// Length of the id of an image, as `docker images` prints it.
+const SHORT_ID_LENGTH: usize = 12;
+
 /// Events of `--dry-run` that mean a change.
 const CHANGES: [&str; 2] = ["Creating", "Recreate"];
 
@@ -447,16 +450,19 @@ impl Project {
             );
             return Ok(());
         }
-        if let Some(model) = model {
-            Self::keep_images_for_undo(model, members)?;
-        }
+        let moved_tags = Self::keep_images_for_undo(model, members)?;
         let files =
             [member.files(), Vec::from_iter(volumes.iter().map(|_| "-".to_owned()))].concat();
         let was_stopped = !members.iter().any(|member| member.status.starts_with("Up"));
         if was_stopped && removed.len() < members.len() {
             DOCKER.with(self.arguments(&[], &["stop"])).on_undo()?;
         }
-        let up = ["up", if was_stopped { "--no-start" } else { "--detach" }, "--remove-orphans"];
+        let up = [
+            "up",
+            if was_stopped { "--no-start" } else { "--detach" },
+            "--remove-orphans",
+            "--pull=missing",
+        ];
         // A service of a profile starts only if it is named.
         let services = BTreeSet::from_iter(members.iter().map(|member| member.service.as_str()));
         let call = DOCKER.with(self.arguments(
@@ -465,25 +471,42 @@ impl Project {
                 up.into_iter().chain(options.iter().copied()).chain(["--"]).chain(services),
             ),
         ));
-        call.stdin(volumes.unwrap_or_default()).after_undo()
+        call.stdin(volumes.unwrap_or_default()).after_undo()?;
+
+        // Other projects may use such a tag too, and must not go back with this one.
+        moved_tags.iter().try_for_each(Call::after_undo)
     }
 
-    /// A build moves the tag of its image. An undo moves the tag back, before Compose looks at it.
-    fn keep_images_for_undo(model: &Model, members: &[Member]) -> Result<()> {
-        for member in
-            members.iter().filter(|member| model.services[&member.service].get("build").is_some())
-        {
-            let image = DOCKER
-                .with([
-                    "container",
-                    "inspect",
-                    "--format={{.Image}} {{.Config.Image}}",
-                    &member.name,
-                ])
-                .query()?;
-            DOCKER.with(["tag"].into_iter().chain(image.split(' '))).on_undo()?;
+    /// A build or a pull moves a tag. An undo gives each tag to the image of its container, before Compose looks at it.
+    /// Returns the calls that restore the tags which had moved before this run.
+    fn keep_images_for_undo(model: Option<&Model>, members: &[Member]) -> Result<Vec<Call>> {
+        const IMAGE: &str = "--format={{.Image}} {{.Config.Image}}";
+        let mut moved_tags = Vec::new();
+
+        for member in members {
+            let image = DOCKER.with(["container", "inspect", IMAGE, &member.name]).query()?;
+            let Some((id, tag)) = image.split_once(' ') else { continue };
+            if tag.contains('@') || id.contains(tag) && tag.len() >= SHORT_ID_LENGTH {
+                continue;
+            }
+
+            let tagged = DOCKER.with(["image", "inspect", "--format={{.Id}}", tag]).try_query()?;
+            let tagged = String::from_utf8_lossy(&tagged.stdout).trim().to_owned();
+            let has_moved = !tagged.is_empty() && tagged != id;
+            if has_moved {
+                moved_tags.push(DOCKER.with(["tag", &tagged, tag]));
+            }
+
+            // An image that the project no longer names may be pruned before the undo. Compose then pulls it again.
+            let is_in_use = model.is_some_and(|model| {
+                let service = &model.services[&member.service];
+                service.get("build").is_some() || service["image"] == tag
+            });
+            if has_moved || is_in_use {
+                DOCKER.with(["tag", id, tag]).on_undo()?;
+            }
         }
-        Ok(())
+        Ok(moved_tags)
     }
 
     /// Needs no file, and keeps all volumes.
