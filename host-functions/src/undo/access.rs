@@ -42,7 +42,7 @@ pub(super) fn strongest(context: &HostContext, log: &Log) -> Option<Revocation> 
     // A module chooses the number and the size of its files. What cannot be read in time counts as revoked.
     let may_be_revoked =
         |object| context.check_deadline().is_err() || is_revoked(context, log, object);
-    log.objects.iter().any(may_be_revoked).then_some(Revocation::Line)
+    (!log.revokers.is_empty() || log.objects.iter().any(may_be_revoked)).then_some(Revocation::Line)
 }
 
 /// Returns true if the run has revoked access through an object that only administrators can change.

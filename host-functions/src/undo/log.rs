@@ -57,6 +57,8 @@ pub(super) enum UndoEntry {
     },
     /// This resource ends the access of a person, who is not the login of the run.
     Leaver(String),
+    /// The undo commands of this resource give an account or a right of a server back.
+    Revoker(String),
     /// The files of this resource make sense only together, such as a certificate and its key.
     Indivisible(String),
     /// A login needs the objects of this resource, such as the firewall or a key.
@@ -211,6 +213,8 @@ pub struct Log {
     subscribers: BTreeSet<(String, ObjectName)>,
     /// Resources that have ended the access of a person.
     pub(super) leavers: BTreeSet<String>,
+    /// Resources whose undo commands give access back.
+    pub(super) revokers: BTreeSet<String>,
     /// Resources whose files return together, or not at all.
     pub(super) indivisible: BTreeSet<String>,
     /// Resources whose objects a login needs.
@@ -244,6 +248,7 @@ impl Log {
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         let (mut indivisible, mut declared) = (BTreeSet::new(), BTreeMap::new());
         let (mut subscribers, mut leavers) = (BTreeSet::new(), BTreeSet::new());
+        let mut revokers = BTreeSet::new();
         let (mut logins, mut foreign) = (BTreeSet::new(), BTreeMap::new());
         let mut causes = BTreeMap::<String, Vec<String>>::new();
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
@@ -288,6 +293,7 @@ impl Log {
                     drop(declared.insert(resource, state))
                 }
                 Ok(UndoEntry::Leaver(resource)) => drop(leavers.insert(resource)),
+                Ok(UndoEntry::Revoker(resource)) => drop(revokers.insert(resource)),
                 Ok(UndoEntry::Indivisible(resource)) => drop(indivisible.insert(resource)),
                 Ok(UndoEntry::Login(resource)) => drop(logins.insert(resource)),
                 Ok(UndoEntry::Foreign(resource, module)) => drop(foreign.insert(resource, module)),
@@ -295,6 +301,9 @@ impl Log {
                 Err(_) => {}
             }
         }
+        revokers.retain(|revoker| {
+            actions.iter().any(|(_, resource, action)| resource == revoker && action.is_inverse())
+        });
         let mut irreversible =
             BTreeSet::from_iter(actions.iter().map(|(_, resource, _)| resource.clone()));
         for (_, resource, action) in &actions {
@@ -316,6 +325,7 @@ impl Log {
             actions,
             subscribers,
             leavers,
+            revokers,
             indivisible,
             logins,
             foreign,

@@ -201,7 +201,15 @@ impl Undo {
                 Some(reason) if action.module().is_some() => StepEffect::Keep((*reason).to_owned()),
                 _ => effect,
             };
-            let step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
+            let mut step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
+            if step.is_change() && log.revokers.contains(resource) {
+                if matches!(cause, UndoCause::Failure | UndoCause::LockOut) {
+                    step.effect =
+                        StepEffect::Keep("a rollback would give revoked access back".to_owned());
+                } else {
+                    step.warning = Some("the access that the run has revoked returns");
+                }
+            }
             let is_same = |other: &UndoStep| {
                 (&other.resource, &other.subject, &other.effect)
                     == (resource, &step.subject, &step.effect)

@@ -254,6 +254,13 @@ impl HostContext {
         self.node().recorder().append(&UndoEntry::Leaver(self.permissions().resource.clone()))
     }
 
+    /// Records that the undo commands of this resource give access back. Call it before the change.
+    pub fn record_revoker(&self) {
+        let resource = self.permissions().resource.clone();
+        // If the log takes no entry, the change fails at its own entry.
+        let _ = self.node().recorder().append(&UndoEntry::Revoker(resource));
+    }
+
     /// Records that the service of this unit subscribes to the resource. Call it before the change.
     pub fn record_subscriber(&self, unit: &str) {
         let service = match unit.strip_suffix(".service") {

@@ -2,10 +2,30 @@
 
 use std::collections::BTreeSet;
 
+use runtime_sdk::Action;
 use runtime_sdk::simple::*;
 use sql_clients::postgres::{MAINTENANCE_DATABASE, PSQL, check_name, identifier, literal, psql};
 
 const OTHER_RIGHTS: &str = " (with other rights)";
+
+/// Prints a script that gives the role `r` its login again, and first creates the role if it is gone.
+const RESTORING_SCRIPT: &str = r"SELECT concat_ws(E'\n',
+  format('SELECT count(*) = 0 AS is_gone FROM pg_roles WHERE rolname = %L \gset', rolname),
+  'BEGIN;',
+  '\if :is_gone',
+  format('CREATE ROLE %I %s CONNECTION LIMIT %s PASSWORD %L %s;', rolname,
+    concat_ws(' ', CASE WHEN rolsuper THEN 'SUPERUSER' END, CASE WHEN NOT rolinherit THEN 'NOINHERIT' END,
+      CASE WHEN rolcreatedb THEN 'CREATEDB' END, CASE WHEN rolcreaterole THEN 'CREATEROLE' END,
+      CASE WHEN rolreplication THEN 'REPLICATION' END, CASE WHEN rolbypassrls THEN 'BYPASSRLS' END),
+    rolconnlimit, rolpassword, 'VALID UNTIL ' || quote_literal(rolvaliduntil)),
+  (SELECT string_agg(format('GRANT %I TO %I %s;', pg_get_userbyid(roleid), pg_get_userbyid(member), coalesce(
+      'WITH ADMIN ' || admin_option || ', INHERIT ' || (to_jsonb(m) ->> 'inherit_option') || ', SET ' || (to_jsonb(m) ->> 'set_option'),
+      CASE WHEN admin_option THEN 'WITH ADMIN OPTION' END)), E'\n')
+    FROM pg_auth_members m WHERE r.oid IN (member, roleid)),
+  '\endif',
+  CASE WHEN rolcanlogin THEN format('ALTER ROLE %I LOGIN;', rolname) END,
+  'COMMIT;')
+FROM pg_authid r";
 
 /// A role of the local PostgreSQL server: an account, or a group of accounts.
 #[derive(Resource, Clone)]
@@ -60,7 +80,7 @@ impl Role {
 }
 
 impl Simple for Role {
-    const NEEDS: &[Need] = &[PSQL.need(), Need::hash(Scheme::ScramSha256)];
+    const NEEDS: &[Need] = &[PSQL.need(), Need::UNDO, Need::hash(Scheme::ScramSha256)];
 
     const RIGHTS: &[&str] = &[
         "superuser",
@@ -89,6 +109,11 @@ impl Simple for Role {
             Order::after("postgres_role", &[name.as_str().into(), self.port.into()])
         };
         self.member_of.iter().flatten().map(after).collect()
+    }
+
+    fn why_no_undo(&self, action: Action) -> Option<String> {
+        (action != Action::Delete)
+            .then(|| "nothing records what `/usr/bin/psql` changes".to_owned())
     }
 
     fn exists(&self) -> Result<bool> {
@@ -179,6 +204,10 @@ impl Simple for Role {
     /// Access ends first, so also for a role that owns something and cannot be dropped.
     fn delete(&self) -> Result<()> {
         let (name, text) = (identifier(&self.name), literal(&self.name));
+        let script = self.sql(format!("{RESTORING_SCRIPT} WHERE rolname = {text}")).query()?;
+        // Otherwise an error could quote the hash of the password.
+        self.sql(format!("\\set VERBOSITY terse\n{script}")).on_undo()?;
+
         self.sql(format!(
             "ALTER ROLE {name} NOLOGIN;
              SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = {text}"

@@ -55,6 +55,13 @@ impl ResourceTurn<'_> {
         for unit in &self.row.subscribed_units {
             attempt.host().record_subscriber(unit);
         }
+        let module = self.resolved.module();
+        if self.report.action == Action::Delete
+            && module.is_builtin()
+            && !module.description().rights.is_empty()
+        {
+            attempt.host().record_revoker();
+        }
         let result = self.apply_and_verify(attempt, &reason).await;
         if matches!(result, ChangeResult::Converged { .. }) {
             attempt.host().record_declared_state(self.resolved.desired.text());
