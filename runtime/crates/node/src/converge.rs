@@ -43,6 +43,7 @@ use crate::error::NodeError;
 use crate::error::quoted_list;
 use crate::linked_claims::LinkedClaims;
 use crate::migration;
+use crate::removals::decide::Departure;
 use crate::removals::{self, GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
@@ -65,6 +66,8 @@ pub(crate) struct Convergence<'r> {
     secrets: Option<RunSecrets>,
     /// Reports of the objects that are no longer declared, and cannot be deleted.
     stuck: Vec<ResourceReport>,
+    /// See [`KeptObjects::stuck_departures`].
+    stuck_departures: BTreeMap<ResourceId, Departure>,
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     /// True once a module has said that a change needs a reboot.
@@ -204,6 +207,7 @@ impl Work for Convergence<'_> {
         if request.selection.is_everything() {
             self.limit_removals(&mut kept, id.is_some())?;
             self.stuck.append(&mut kept.stuck);
+            self.stuck_departures = take(&mut kept.stuck_departures);
             self.gated_access = take(&mut kept.gated_access);
         }
         key.iter().for_each(|key| context.node.set_trace_key(key.for_traces()));
@@ -507,6 +511,7 @@ impl<'r> Convergence<'r> {
             release: ReleaseIdentity::default(),
             secrets: None,
             stuck: Vec::new(),
+            stuck_departures: BTreeMap::new(),
             gated_access: Vec::new(),
             confirmation: Arc::default(),
             plans_reboot: Arc::default(),
@@ -853,6 +858,11 @@ impl<'r> Convergence<'r> {
         {
             CacheFile::Traces.write(&request.location(), self.owner(), &file);
         }
+        // A declared resource may have ended the login or the membership. The next run then lets the object go.
+        left_over.retain(|report| {
+            let departure = self.stuck_departures.get(&report.id);
+            !departure.is_some_and(|departure| removals::has_lost_access(&context.node, departure))
+        });
         left_over.extend(GatedAccess::unmanaged(&self.gated_access, &resources));
         left_over.iter().for_each(|report| self.observer.resource_finished(report));
         resources.extend(left_over);

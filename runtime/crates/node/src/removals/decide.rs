@@ -13,8 +13,8 @@ pub(crate) struct Departure {
     /// True for SSH keys and rules of sudo.
     pub gives_access: bool,
     pub account: Option<Account>,
-    /// A membership that only this resource has declared, and that still exists.
-    pub membership: Option<Membership>,
+    /// The memberships that only this resource has declared, and that still exist.
+    pub memberships: Vec<Membership>,
     /// An attribute with which the resource has given access to a server.
     pub right: Option<String>,
     pub heir: Option<Heir>,
@@ -93,7 +93,9 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
                 "lock it with `usermod --lock --expiredate 1 {name}`, declare it with `ensure = \"absent\"`"
             ),
         },
-        (None, _) if !should_go && let Some(Membership { user, group }) = &departure.membership => {
+        (None, _)
+            if !should_go && let [Membership { user, group }, ..] = &departure.memberships[..] =>
+        {
             Fate::Stuck {
                 why: format!(
                     "the account was there before, and `{user}` is still in the group `{group}`"
@@ -153,7 +155,7 @@ mod tests {
                 "own-login" => it.account = Some(Account::OwnLogin),
                 "open" => it.account = Some(Account::Open("bob".into())),
                 "member" => {
-                    it.membership = Some(Membership { user: "bob".into(), group: "sudo".into() })
+                    it.memberships = vec![Membership { user: "bob".into(), group: "sudo".into() }]
                 }
                 "declared" => it.heir = Some(Heir::Resource),
                 "parts" => it.heir = Some(Heir::Parts),

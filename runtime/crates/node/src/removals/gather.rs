@@ -18,7 +18,7 @@ use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
 use super::commands;
-use super::decide::{Account, Departure, Heir, Membership};
+use super::decide::{Account, Departure, Fate, Heir, Membership, decide};
 use super::history::RunTimes;
 use super::history::{ClaimsOf, LastApply, own_claim};
 use super::old_objects::{content_claims, heirs, may_be_respelled, with_real_paths};
@@ -116,7 +116,7 @@ impl<'r> Survey<'r> {
             account: user
                 .is_some_and(|user| self.node.is_own_login(user.id))
                 .then_some(Account::OwnLogin),
-            membership: self.remaining_membership(object, &properties, deleted),
+            memberships: self.remaining_memberships(object, &properties, deleted),
             right: description.and_then(|description| declared_right(description, object.recorded)),
             heir: self.heir(object, &properties),
             is_permanent: description.is_some_and(|description| !description.can_delete())
@@ -132,12 +132,12 @@ impl<'r> Survey<'r> {
         }
     }
 
-    fn remaining_membership(
+    fn remaining_memberships(
         &self,
         object: Undeclared<'_>,
         properties: &Properties,
         deleted: &[Undeclared<'_>],
-    ) -> Option<Membership> {
+    ) -> Vec<Membership> {
         let is_deleted = |domain: Domain, name: &str| {
             deleted.iter().any(|other| other.name_in(domain).is_some_and(|other| other == name))
         };
@@ -150,13 +150,9 @@ impl<'r> Survey<'r> {
                 .contains(membership)
             })
         };
-        let earlier = memberships(own_claim(object.id, object.claims), properties);
-        earlier.into_iter().find(|membership| {
+        let mut remaining = memberships(own_claim(object.id, object.claims), properties);
+        remaining.retain(|membership| {
             let Membership { user, group } = membership;
-            let has_ended = match self.node.group(group) {
-                Ok(found) => found.is_none_or(|found| !found.members.contains(user)),
-                Err(_) => false,
-            };
             let is_operator = self
                 .node
                 .user(user)
@@ -164,8 +160,12 @@ impl<'r> Survey<'r> {
                 .flatten()
                 .is_some_and(|user| self.node.is_own_login(user.id));
             let will_end = is_deleted(Domain::User, user) || is_deleted(Domain::Group, group);
-            !has_ended && !will_end && !is_operator && !is_declared(membership)
-        })
+            !has_ended(self.node, membership)
+                && !will_end
+                && !is_operator
+                && !is_declared(membership)
+        });
+        remaining
     }
 
     fn heir(&self, object: Undeclared<'_>, properties: &Properties) -> Option<Heir> {
@@ -367,6 +367,21 @@ impl<'r> Survey<'r> {
         }
         false
     }
+}
+
+fn has_ended(node: &Node, Membership { user, group }: &Membership) -> bool {
+    node.group(group).is_ok_and(|found| found.is_none_or(|found| !found.members.contains(user)))
+}
+
+/// Returns true if only a login or a membership has made the object stuck, and if all of that has ended by now.
+pub(crate) fn has_lost_access(node: &Node, departure: &Departure) -> bool {
+    let mut now = departure.clone();
+    now.memberships.retain(|membership| !has_ended(node, membership));
+    now.account.take_if(
+        |account| matches!(account, Account::Open(name) if !node.person_can_log_in(name, |_| true)),
+    );
+
+    matches!(decide(&now), Fate::LeaveInPlace(_))
 }
 
 /// Returns true if `resource` has nearly the name of an object that only its module understands. A

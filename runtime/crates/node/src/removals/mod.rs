@@ -38,6 +38,7 @@ use runtime_state::{ClaimHolding, DroppedPart, OldObjects, StateView, Store};
 
 pub(crate) use self::access::GatedAccess;
 use self::decide::{Account, Departure, Fate, Heir, decide};
+pub(crate) use self::gather::has_lost_access;
 use self::gather::{Survey, Undeclared};
 use self::history::RunTimes;
 use self::history::{ClaimsOf, claims_by_holder, last_apply, own_claim};
@@ -67,6 +68,8 @@ pub(crate) struct KeptObjects {
     /// Resources of other manifests that declare such an object too.
     pub(crate) shared: Vec<(OwnerName, ResourceId)>,
     pub(crate) stuck: Vec<ResourceReport>,
+    /// The facts about each of these objects, before the first change.
+    pub(crate) stuck_departures: BTreeMap<ResourceId, Departure>,
     /// Deletions that must wait, each with the stuck resource that has required its object.
     pub(crate) needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
     /// Deletions whose files only runs have changed, so that no module needs to compare them.
@@ -300,6 +303,7 @@ impl Planner<'_> {
                     kept.noted.insert(id.clone());
                     kept.retained.insert(id.clone());
                     kept.stuck.push(stuck_report(id, &why, &way_out, owner, claim));
+                    kept.stuck_departures.insert(id.clone(), departure.clone());
                     if departure.obstacle.is_some() {
                         hold_back_required(id, &inventory.recorded, &mut kept.needed_by_stuck);
                     }
