@@ -37,6 +37,7 @@ mod local_users;
 mod machine_settings;
 mod mistakes;
 mod openrc;
+mod order;
 mod package;
 mod pages;
 mod policies;
