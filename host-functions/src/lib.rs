@@ -62,6 +62,8 @@ pub mod providers;
 mod reserve;
 #[cfg(target_os = "linux")]
 pub mod retire;
+#[cfg(target_os = "linux")]
+pub mod rights;
 
 mod secrets;
 #[cfg(target_os = "linux")]

@@ -96,13 +96,8 @@ impl Node {
         lines.map(|line| AccessLine { path: path.to_vec(), text: line.to_owned() }).collect()
     }
 
-    pub(crate) fn key_places(&self) -> KeyPlaces {
-        let defaults = [".ssh/authorized_keys", ".ssh/authorized_keys2"].map(str::to_owned);
-        KeyPlaces(defaults.into_iter().chain(self.sshd_paths("AuthorizedKeysFile")).collect())
-    }
-
-    /// Returns the paths that a keyword has in any part of the configuration of sshd.
-    pub(crate) fn sshd_paths(&self, keyword: &str) -> Vec<String> {
+    /// Returns the paths of the configuration of sshd.
+    pub(crate) fn sshd_files(&self) -> Vec<Vec<u8>> {
         let mut files = vec![b"/etc/ssh/sshd_config".to_vec()];
         if let Ok(PathTarget::Opened { fd, path }) =
             resolve::open_directory(self.root(), b"/etc/ssh/sshd_config.d")
@@ -111,6 +106,17 @@ impl Node {
                 resolve::entries(fd, "*.conf").iter().map(|name| host_access::join(&path, name)),
             );
         }
+        files
+    }
+
+    pub(crate) fn key_places(&self) -> KeyPlaces {
+        let defaults = [".ssh/authorized_keys", ".ssh/authorized_keys2"].map(str::to_owned);
+        KeyPlaces(defaults.into_iter().chain(self.sshd_paths("AuthorizedKeysFile")).collect())
+    }
+
+    /// Returns the paths that a keyword has in any part of the configuration of sshd.
+    pub(crate) fn sshd_paths(&self, keyword: &str) -> Vec<String> {
+        let files = self.sshd_files();
         let mut patterns = Vec::new();
         for line in files.iter().flat_map(|path| self.access_lines(path)) {
             let mut words = line.text.split([' ', '\t', '=', '"']).filter(|word| !word.is_empty());
@@ -127,13 +133,7 @@ impl Node {
 
     /// Returns the real paths of the files with the SSH keys of root, of this run's login, and of each user with a rule of sudo.
     pub(crate) fn key_files_of_administrators(&self) -> BTreeSet<Vec<u8>> {
-        let included = match resolve::open_directory(self.root(), b"/etc/sudoers.d") {
-            Ok(PathTarget::Opened { fd, path }) => resolve::entries(fd, "*")
-                .iter()
-                .map(|name| host_access::join(&path, name))
-                .collect(),
-            _ => Vec::new(),
-        };
+        let included = self.included_sudo_files();
         let (places, users) = (self.key_places(), self.local_users().unwrap_or_default());
         users
             .iter()
@@ -184,7 +184,7 @@ impl Node {
         found
     }
 
-    fn has_expired(&self, name: &str) -> bool {
+    pub(crate) fn has_expired(&self, name: &str) -> bool {
         let today =
             SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / 86_400;
         let login = self.accounts().login(self.root(), name).ok().flatten();

@@ -3,9 +3,11 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
-use runtime_model::report::{Action, Outcome, Report};
+use runtime_model::report::{Action, Outcome, Report, RunMode};
 use testkit::InProcessNode;
-use testkit::in_process_node::{assert_all, error_message, exit_code, of, outcomes};
+use testkit::in_process_node::{
+    Recorder, apply, assert_all, error_message, exit_code, of, outcomes,
+};
 
 use crate::accounts::node::{
     HASH, OTHER_HASH, account_files, by_hand, hash, line, members, node, passwd,
@@ -180,7 +182,9 @@ fn password_hash_is_never_reported() {
     assert_eq!(hash(&node, "web"), format!("!{HASH}"));
     assert_all(&node.apply("site"), Outcome::Unchanged);
     node.compile("site", &site());
-    let _ = node.apply("site");
+    let mut unlocking = node.request("site", RunMode::Apply);
+    unlocking.allow_older = true;
+    let _ = apply(&unlocking, &Recorder::default()).unwrap();
     assert_eq!(hash(&node, "web"), HASH);
 }
 

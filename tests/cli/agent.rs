@@ -266,6 +266,26 @@ fn leaver_in_failing_release_stays_out() {
 }
 
 #[test]
+fn only_a_newer_release_gives_back_what_a_hotfix_has_revoked() {
+    let agent = Agent::new();
+    let keys = |name: &str| {
+        motd(&format!("ssh-ed25519 AAAA{name}")).replace("/etc/motd", "/etc/authorized_keys")
+    };
+    agent.push(&keys("stolen"));
+    let _ = agent.run_agent().success();
+    agent.write("site.hcl", keys("heir"));
+    let _ = agent.typed("apply site.hcl").success();
+
+    let output = agent.run_agent().exits_with(4);
+    assert!(output.stderr.contains("`runtime agent run` with `--allow-older`"), "{output}");
+    assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir");
+
+    agent.push(&(keys("stolen") + &motd("two").replace("\"motd\"", "\"other\"")));
+    let _ = agent.run_agent().success();
+    assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAstolen");
+}
+
+#[test]
 fn failed_release_is_taken_back_and_not_tried_again() {
     let agent = Agent::new();
     let broken = motd("two")

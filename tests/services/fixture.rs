@@ -224,6 +224,16 @@ impl ServiceTestMachine {
         applied
     }
 
+    /// Like [`Self::converges`], for a manifest that gives revoked access back.
+    #[track_caller]
+    pub fn converges_with_revoked_access(&self, manifest: &str) -> MachineOutput {
+        self.compile(manifest);
+        let apply = ["apply", "/root/site/site.wasm.tar", "--detailed-exitcode", "--allow-older"];
+        let applied = self.run(&apply).exits_with(2);
+        let _ = self.site("plan").success();
+        applied
+    }
+
     /// Returns a digest over the name, mode, owner, size and time of each file in the directories
     /// of programs, settings and state.
     pub fn filesystem_digest(&self) -> String {

@@ -45,7 +45,10 @@ fn request() -> NodeRequest {
         fail_fast: false,
         health_only: false,
         checks_other_manifests: false,
-        allow_older: false,
+        // A test removes a key, and gives it back in the run that it kills next.
+        allow_older: true,
+        is_newer_revision: false,
+        contained_commits: Default::default(),
         allow_removals: false,
         origin: None,
         is_signed_release: false,

@@ -81,7 +81,7 @@ pub fn survives(
     for (number, moment) in killed_run::select(&moments) {
         reset();
         let _ = interrupt(number);
-        let _ = node.run(&["apply", killed_run::BUNDLE]).success();
+        let _ = node.run(&["apply", killed_run::BUNDLE, "--allow-older"]).success();
         assert_eq!(node.site("plan").code, Some(0), "{moment}");
     }
 

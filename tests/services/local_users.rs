@@ -395,8 +395,11 @@ fn revoked_key_cannot_log_in() {
             &node,
             "cd ~/.ssh; printf '# \\377\\n' >> authorized_keys; cp authorized_keys authorized_keys2",
         );
-        let applied =
-            node.converges(&resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}")));
+        let applied = node.converges_with_revoked_access(&resource(
+            "ssh_key",
+            "a",
+            &format!("user = \"mallory\"; {attributes}"),
+        ));
         assert!(!logs_in("mallory"), "{applied}");
     }
     plant("/srv/carol", &old);
@@ -408,10 +411,9 @@ fn revoked_key_cannot_log_in() {
         "b",
         &format!("path = \"/srv/carol/.ssh/authorized_keys\"; content = \"{old}\""),
     );
-    assert_contains(
-        &node.manifest("apply", &(revocation + &file)).exits_with(1),
-        "`file.b` manages",
-    );
+    node.machine.write("/root/site/site.hcl", revocation + &file);
+    let contradiction = node.run(&["apply", "/root/site/site.hcl", "--allow-older"]);
+    assert_contains(&contradiction.exits_with(1), "`file.b` manages");
     let _ = node.converges(
         &[
             resource("user", "c", r#"name = "dan"; home = "/srv/dan"; manage_home = true"#),

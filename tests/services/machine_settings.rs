@@ -140,7 +140,7 @@ fn keys_dropped_from_list_are_removed() {
     node.compile(&team(&[ONE, TWO]));
     assert_contains(&node.site("plan").exits_with(2), "1 to delete");
     for (number, moment) in killed_run::select(&killed_run::apply_until(&node.machine, 0)) {
-        let _ = node.converges(&team(&[ONE, TWO, &long]));
+        let _ = node.converges_with_revoked_access(&team(&[ONE, TWO, &long]));
         node.compile(&team(&[ONE, TWO]));
         let _ = killed_run::apply_until(&node.machine, number);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();

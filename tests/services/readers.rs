@@ -312,7 +312,9 @@ fn revoked_key_does_not_log_in() {
         format!(r#"keys = ["{key}"]; ensure = "absent""#),
         "keys = []; exclusive = true".to_owned(),
     ] {
-        let _ = node.converges(&at_path(&format!(r#"keys = ["cert-authority {key}", "{key}"]"#)));
+        let _ = node.converges_with_revoked_access(&at_path(&format!(
+            r#"keys = ["cert-authority {key}", "{key}"]"#
+        )));
         assert_eq!(node.machine.read(path).lines().count(), 2);
         node.machine.shell(&format!("echo '{key}' | tee -a {path} {path}2"));
         assert!(logs_in());

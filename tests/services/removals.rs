@@ -59,7 +59,7 @@ fn dropped_objects_go_and_return() {
         (user, node.machine.has("/etc/sudoers.d/nightly"), node.machine.has("/etc/cron.d/nightly"))
     };
     for _ in 0..2 {
-        let _ = node.converges(&with);
+        let _ = node.converges_with_revoked_access(&with);
         assert_eq!(exists(), (true, true, true));
         assert!(node.machine.read("/srv/site/keys").contains("alice"));
         let removed = node.converges(&without).to_string();

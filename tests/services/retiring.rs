@@ -11,7 +11,7 @@ const HEADER: &str = r#"manifest {
 
 fn apply(node: &ServiceTestMachine, manifest: &str) -> testkit::machine::MachineOutput {
     node.compile(&format!("{HEADER}{manifest}"));
-    node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"])
+    node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals", "--allow-older"])
 }
 
 /// Returns true if sshd accepts the key in `/root` for the user.

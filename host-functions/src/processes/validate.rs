@@ -72,7 +72,11 @@ impl HostContext {
         }))
     }
 
-    fn load_content(&self, content: &FileContent, room: usize) -> Option<PlannedContent> {
+    pub(crate) fn load_content(
+        &self,
+        content: &FileContent,
+        room: usize,
+    ) -> Option<PlannedContent> {
         let asset = match content {
             FileContent::Asset(asset) => asset,
             FileContent::Inline(bytes) => {

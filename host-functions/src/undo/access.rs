@@ -176,17 +176,17 @@ impl Node {
     }
 }
 
-fn lists_access(path: &[u8]) -> bool {
+pub(crate) fn lists_access(path: &[u8]) -> bool {
     lists_keys_or_rules(path) || path.ends_with(b"htpasswd") || is_of_ssh_with(path, "principals")
 }
 
-fn lists_revoked_keys(node: &Node, path: &[u8]) -> bool {
+pub(crate) fn lists_revoked_keys(node: &Node, path: &[u8]) -> bool {
     is_of_ssh_with(path, "revoked")
         || node.sshd_paths("RevokedKeys").iter().any(|listed| listed.as_bytes() == path)
 }
 
 /// Returns true for a path in `/etc/ssh` or in a directory `.ssh` whose rest contains `word`.
-fn is_of_ssh_with(path: &[u8], word: &str) -> bool {
+pub(crate) fn is_of_ssh_with(path: &[u8], word: &str) -> bool {
     let path = String::from_utf8_lossy(path);
     let rest = path.strip_prefix("/etc/ssh/").or_else(|| Some(path.split_once("/.ssh/")?.1));
     rest.is_some_and(|rest| rest.contains(word))
@@ -248,7 +248,7 @@ fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
             .any(|line| !is_remark(line) && gives_access(line) && !is_kept(normal(line)))
 }
 
-fn is_remark(line: &str) -> bool {
+pub(crate) fn is_remark(line: &str) -> bool {
     match line.strip_prefix('#') {
         // For sudo, `#1501` is a user id.
         Some(rest) => !rest.starts_with("include") && !rest.starts_with(char::is_numeric),
@@ -257,7 +257,7 @@ fn is_remark(line: &str) -> bool {
 }
 
 /// Returns true if the line contains a key, or a hash in the form `NAME:$SCHEME$…` or `NAME:{SCHEME}…`.
-fn has_credential(line: &str) -> bool {
+pub(crate) fn has_credential(line: &str) -> bool {
     let squeezed = line.split_whitespace().collect::<String>().to_ascii_lowercase();
     let schemes = |start, end| {
         line.split(start).skip(1).filter_map(move |rest| Some(rest.split_once(end)?.0))

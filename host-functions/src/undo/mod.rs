@@ -4,7 +4,7 @@
 //! nothing for an undo, and cannot avoid the record. An [`Undo`] compares one [`Log`] with the
 //! node. It records its own changes in the same way.
 
-mod access;
+pub(crate) mod access;
 mod declared_state;
 mod log;
 mod login;

@@ -9,3 +9,4 @@ mod permissions;
 pub(crate) mod programs;
 mod progress;
 mod retries;
+mod revoked_access;

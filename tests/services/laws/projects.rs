@@ -176,7 +176,7 @@ impl Life<'_> {
 
     fn apply(&mut self, step: &str, declarations: &str, removed: &str) -> Result<Report, String> {
         self.write(declarations, removed);
-        let report = self.run(step, "apply --again --allow-removals")?;
+        let report = self.run(step, "apply --again --allow-older --allow-removals")?;
         if report.summary().changed > 0 {
             self.changing_runs.extend(report.run.clone());
         }

@@ -78,7 +78,10 @@ impl Testbed for LawMachine {
     }
 
     fn converge(&mut self, command: &str, manifest: &str) -> Result<RunResult, CommandError> {
-        self.run(&format!("{command} {} --again --allow-removals", self.compiled[manifest].0))
+        self.run(&format!(
+            "{command} {} --again --allow-older --allow-removals",
+            self.compiled[manifest].0
+        ))
     }
 
     fn undo(&mut self) -> Result<RunResult, CommandError> {

@@ -13,10 +13,10 @@ status() { code=0; runtime status > output || code=$?; cat output; test $code = 
 
 eventually() { for try in $(seq 1200); do if eval "$1"; then return; fi; sleep 0.1; done 2> /dev/null; false; }
 
-# Applies the manifest on standard input, which must then change nothing any more.
+# Applies the manifest on standard input with `$options`. The manifest must then change nothing any more.
 settle() {
     { printf '%b\n' 'manifest {\nname = "site"\nremoved = "delete"\n}'; cat; } > site.hcl
-    exits 2 plan; exits 2 apply --allow-removals; exits 0 apply
+    exits 2 plan; exits 2 apply --allow-removals ${options-}; exits 0 apply
 }
 
 # Replaces a text in the manifest, and applies it.

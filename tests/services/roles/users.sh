@@ -44,7 +44,7 @@ test "$(getent passwd 2000 | cut -d: -f5)" = 'a"b;c'; getent shadow carl | grep 
 # She returns, hides her keys behind a link, and leaves again. A lock by hand stays.
 sed 1,4d site.hcl > without; sed -i 's/"eve", //' site.hcl; usermod -e 1 carl
 ssh-keygen -qt ed25519 -N '' -f /root/eve; cat /root/eve.pub >> /root/.ssh/authorized_keys
-change '^ *carl' "eve = { keys = [\"$(cat /root/eve.pub)\"] }\\n&"
+options=--allow-older; change '^ *carl' "eve = { keys = [\"$(cat /root/eve.pub)\"] }\\n&"; options=
 login -i /root/eve eve@10.0.0.2 'mv .ssh mine; ln -s mine .ssh'; grep '^carl:.*:1:$' /etc/shadow
 sed -i '5,$d' site.hcl; cat without >> site.hcl; exits 2 apply; grep 'account `root` still accepts' output
 exits 0 apply; not login -i /root/eve eve@10.0.0.2 true; not pgrep -u eve

@@ -138,6 +138,7 @@ impl AgentRun<'_> {
         let (report, is_cut_off) = self.converge_keeping_source(index, wanted, |request| {
             (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
             request.allow_older |= allow_older;
+            request.is_newer_revision = true;
             request.allow_removals |= allow_removals;
             request.again |= is_retry;
         });
@@ -553,7 +554,9 @@ impl AgentRun<'_> {
             NodeError::NeedsOption { option, .. } => option,
             _ => return self.log.error(&error),
         };
-        let command = if matches!(revision, Revision::Bundle { .. }) {
+        // The options of a release count only for its first apply.
+        let is_repair = self.state.manifests[index].current.as_ref() == Some(revision);
+        let command = if matches!(revision, Revision::Bundle { .. }) && !is_repair {
             if self.member.is_some() { "fleet publish" } else { "bundle push" }
         } else {
             "agent run"

@@ -1,9 +1,11 @@
 //! Asks the user's `git` about the repository that contains a manifest.
 #![allow(clippy::disallowed_methods, reason = "runs `git`, and looks for its repository")]
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use runtime_model::author::Commit;
 
@@ -14,6 +16,8 @@ pub struct Checkout {
     directory: PathBuf,
     /// Top of the working tree.
     root: PathBuf,
+    /// Ids of `HEAD` and its ancestors.
+    history: OnceLock<BTreeSet<String>>,
 }
 
 impl Checkout {
@@ -22,7 +26,7 @@ impl Checkout {
         let directory = directory.canonicalize().ok()?;
         let root =
             directory.ancestors().find(|ancestor| ancestor.join(".git").exists())?.to_owned();
-        Some(Self { directory, root })
+        Some(Self { directory, root, history: OnceLock::new() })
     }
 
     fn git(&self) -> Command {
@@ -74,6 +78,22 @@ impl Checkout {
     pub fn lacks(&self, id: &str) -> bool {
         is_commit_id(id)
             && output(self.git().args(["merge-base", "--is-ancestor", id, "HEAD"])).is_err()
+    }
+
+    /// Returns those of the `commits` that are certainly in the history of `HEAD`.
+    pub fn contained(&self, mut commits: BTreeSet<String>) -> BTreeSet<String> {
+        let read_history = || {
+            let ids = output(self.git().args(["rev-list", "HEAD", "--"])).unwrap_or_default();
+            ids.lines().map(str::to_owned).collect()
+        };
+        commits.retain(|id| self.history.get_or_init(read_history).contains(id));
+        commits
+    }
+
+    /// Returns true if the commit has once been checked out here, as before a rebase.
+    pub fn has_been_at(&self, id: &str) -> bool {
+        output(self.git().args(["rev-list", "--walk-reflogs", "HEAD", "--"]))
+            .is_ok_and(|ids| ids.lines().any(|earlier| earlier == id))
     }
 
     /// Returns false only if git has the whole history.

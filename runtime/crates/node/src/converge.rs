@@ -47,6 +47,7 @@ use crate::removals::decide::Departure;
 use crate::removals::{self, GatedAccess, KeptObjects, SecretSources, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
+use crate::revocations::Revocations;
 use crate::run::{Work, run_ending};
 use crate::secrets::sensitive_values;
 use crate::session::Session;
@@ -87,6 +88,7 @@ pub(crate) struct PreparedWalk {
     joined: JoinedRecords,
     claims_of_others: Vec<Claim>,
     fingerprints: SecretFingerprints,
+    revocations: Arc<Revocations>,
 }
 
 /// The records of earlier runs, joined to the catalog.
@@ -216,6 +218,7 @@ impl Work for Convergence<'_> {
         let resolve = || resolve_catalog(admitted, request, context, secrets);
         let (resolved, stored) = join(resolve, || view.declarations(self.owner()));
         let (stored, resolved) = (stored?, resolved?);
+        let revocations = self.check_revocations(context, &resolved)?;
         let fingerprints =
             SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
         let claims = RunClaims::of(&self.admitted, &resolved, &fingerprints, &context.node, stored);
@@ -241,7 +244,7 @@ impl Work for Convergence<'_> {
             }
         }
         let claims_of_others = others.into_iter().map(|other| other.held.claim).collect();
-        Ok(PreparedWalk { resolved, joined, claims_of_others, fingerprints })
+        Ok(PreparedWalk { resolved, joined, claims_of_others, fingerprints, revocations })
     }
 
     fn execute(
@@ -273,7 +276,9 @@ impl Work for Convergence<'_> {
         let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
         let began = Instant::now();
         context.node.systemd().hide_logs_of(units::followers_of_secrets(&self.admitted.catalog));
+        let revocations = Arc::clone(&prepared.revocations);
         let walked = self.walk(context, prepared, Some(journal.handle()));
+        self.admitted.notes.extend(revocations.finish(request, &context.node));
         // The journal is written to its end, also after an error.
         let finished = journal.finish();
         let ((mut resources, _), mut store) = (walked?, finished?);
@@ -607,6 +612,30 @@ impl<'r> Convergence<'r> {
         Ok(())
     }
 
+    /// Refuses an apply that would give revoked access back by accident. A plan only warns.
+    fn check_revocations(
+        &mut self,
+        context: &RunContext,
+        resolved: &ResolvedCatalog,
+    ) -> Result<Arc<Revocations>, NodeError> {
+        let request = self.request;
+        let release = self.release.to_string();
+        let revocations =
+            Revocations::open(request, &context.node, self.owner(), release, self.started.clone())?;
+
+        match revocations.refusal_of_run(request, context, &self.admitted.catalog, resolved) {
+            Some(error) if request.mode == RunMode::Apply => return Err(error),
+            Some(error) => self.admitted.notes.push(Note {
+                kind: Some(NoteKind::RevokedAccess),
+                severity: Severity::Warning,
+                message: format!("an apply is refused: {error}"),
+                hint: error.hint(),
+            }),
+            None => {}
+        }
+        Ok(Arc::new(revocations))
+    }
+
     fn check_selection(&self) -> Result<(), NodeError> {
         let catalog = &self.admitted.catalog;
         let Some(&selector) = self.request.selection.unmatched(catalog).first() else {
@@ -771,7 +800,7 @@ impl<'r> Convergence<'r> {
     fn walk(
         &self,
         context: &RunContext,
-        PreparedWalk { mut resolved, joined, claims_of_others, fingerprints }: PreparedWalk,
+        PreparedWalk { mut resolved, joined, claims_of_others, fingerprints, revocations }: PreparedWalk,
         journal: Option<JournalHandle>,
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
         let (request, catalog, runtime) =
@@ -816,6 +845,7 @@ impl<'r> Convergence<'r> {
             premises: request.save_plan.as_ref().map(|_| Mutex::default()),
             claims_of_others: claims_of_others.clone(),
             confirmation: Arc::clone(&self.confirmation),
+            revocations: Arc::clone(&revocations),
             postponed_validations: Mutex::default(),
             plans_reboot: Arc::clone(&self.plans_reboot),
             exposed_digests: Arc::clone(&self.exposed_digests),

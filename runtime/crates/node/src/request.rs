@@ -82,8 +82,12 @@ pub struct NodeRequest {
     pub health_only: bool,
     /// Also runs the health checks that other manifests have left.
     pub checks_other_manifests: bool,
-    /// True to accept an older release than the newest one that the node has accepted.
+    /// True to accept an older release than the newest one that the node has accepted, and to give revoked access back.
     pub allow_older: bool,
+    /// True if the agent applies a newer revision, which may give revoked access back.
+    pub is_newer_revision: bool,
+    /// Those of the [`revoking_commits`](crate::revoking_commits) that the checkout of the manifest contains.
+    pub contained_commits: std::collections::BTreeSet<String>,
     /// True to read all files, also those that have not changed since the last run.
     pub full: bool,
     /// True to delete more than half of a manifest's objects, or those of another origin, if they are no longer declared.

@@ -104,7 +104,9 @@ fn run_arguments(request: &NodeRequest) -> Vec<String> {
     ]);
     let only = request.selection.only.iter().map(|selector| format!("--only={selector}"));
     let skip = request.selection.skip.iter().map(|selector| format!("--skip={selector}"));
+    let commits = request.contained_commits.iter().map(|id| format!("--contains={id}"));
     flags
+        .chain(commits)
         .chain(only)
         .chain(skip)
         .chain(request.origin.map(|origin| format!("--origin={origin}")))

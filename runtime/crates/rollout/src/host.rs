@@ -82,6 +82,8 @@ pub(crate) struct HostRun<'a> {
     pub(crate) has_drift: bool,
     /// True if the plan has a change that can lock the operator out.
     pub(crate) may_end_login: bool,
+    /// The commits that have revoked access on the host, as far as the checkout contains them. `None` until the host is asked.
+    pub(crate) contained_commits: Option<BTreeSet<String>>,
 }
 
 impl HostRun<'_> {
@@ -121,6 +123,16 @@ impl HostRun<'_> {
         self.with_session(Session::status)
     }
 
+    /// Returns the options that tell the host of which revocations the checkout knows.
+    fn contains_options(&mut self) -> Result<Vec<String>, RemoteError> {
+        if let Some(checkout) = &self.settings.options.checkout
+            && self.contained_commits.is_none()
+        {
+            self.contained_commits = Some(checkout.contained(self.status()?.revoking_commits));
+        }
+        Ok(self.contained_commits.iter().flatten().map(|id| format!("--contains={id}")).collect())
+    }
+
     /// Runs `plan` or `apply` on the bundle. Also returns the plan, if `saves_plan`.
     fn converge(
         &mut self,
@@ -141,6 +153,10 @@ impl HostRun<'_> {
                 .extend(self.selection.skip.iter().map(|selector| format!("--skip={selector}")));
         }
         arguments.extend(options);
+        match self.contains_options() {
+            Ok(options) => arguments.extend(options),
+            Err(error) => return (HostResult::of_error(host, &error.into()), None),
+        }
         let invocation = Invocation { arguments, stdin: CommandInput::Bundle, ..extra };
         let (mut records, timeout) = (
             RunRecords::default(),
@@ -313,12 +329,14 @@ impl HostRun<'_> {
             return (result, None);
         };
         // The host must not leave its service for an apply that it will refuse.
-        if let Some(hold) = plan.hold()
+        let revoked = plan.notes.iter().find(|note| note.kind == Some(NoteKind::RevokedAccess));
+        let refusal = plan.hold().map(|note| (note, Exit::NotConverged));
+        if let Some((note, exit)) = refusal.or(revoked.map(|note| (note, Exit::Refused)))
             && self.settings.apply.is_some()
         {
             let mut refused = HostResult::not_run(&self.host.name, "");
-            let hint = hold.hint.as_deref().unwrap_or_default();
-            refused.fail(Exit::NotConverged, format!("{}; {hint}", hold.message));
+            let hint = note.hint.as_deref().unwrap_or_default();
+            refused.fail(exit, format!("{}; {hint}", note.message));
             return (refused, None);
         }
         self.change = HostChange::of_plan(plan);
@@ -433,8 +451,7 @@ impl HostRun<'_> {
     fn check_commit(&mut self, earlier: RunAuthor, is_grave: bool) -> Result<(), CommandError> {
         let RolloutOptions { is_manifest, checkout, author, .. } = self.settings.options;
         let RunAuthor { user, commit: Some(commit) } = earlier else { return Ok(()) };
-        // People rebase and amend their own commits, and go back to earlier ones.
-        let is_own = user == author.user;
+        let is_same_user = user == author.user;
         let (gap, is_certain) = match checkout {
             None => ("and this run is not from a checkout", true),
             Some(checkout) if checkout.lacks(&commit.id) => match checkout.may_be_shallow() {
@@ -442,16 +459,20 @@ impl HostRun<'_> {
                     "which may be newer than this shallow clone; `git fetch --unshallow` lets the run check that",
                     false,
                 ),
+                // People rebase and amend their commits. A second clone under the same login has not had them.
+                false if is_same_user && checkout.has_been_at(&commit.id) => {
+                    ("which this checkout lacks", false)
+                }
                 false => ("which this checkout lacks", true),
             },
-            Some(_) if commit.is_modified && !is_own => (
+            Some(_) if commit.is_modified && !is_same_user => (
                 "with uncommitted changes that this checkout may lack",
                 author.commit.as_ref().is_some_and(|own| own.id == commit.id),
             ),
             Some(_) => return Ok(()),
         };
         let message = format!("{user} has applied the commit {commit}, {gap}");
-        if is_own || !is_certain || !is_manifest || !is_grave {
+        if !is_certain || !is_manifest || !is_grave {
             self.notes.push(warning(message, None));
             return Ok(());
         }

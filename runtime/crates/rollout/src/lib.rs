@@ -433,6 +433,7 @@ impl<'a> EstateRun<'a> {
             is_unhealthy: false,
             has_drift: false,
             may_end_login: false,
+            contained_commits: None,
         };
         if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
             return ended(HostResult::unreachable(&host.name, &error.into()));

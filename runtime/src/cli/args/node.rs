@@ -303,6 +303,9 @@ pub struct RunArgs {
     /// Origin of the manifest that a controller has compiled
     #[arg(long, hide = true)]
     pub origin: Option<OriginDigest>,
+    /// Commit that has revoked access on this host, and that the checkout of the controller contains
+    #[arg(long, hide = true)]
+    pub contains: Vec<String>,
     /// Id that the run has on all hosts
     #[arg(long, hide = true)]
     pub run_id: Option<runtime_model::ids::RunId>,
@@ -311,7 +314,7 @@ pub struct RunArgs {
     /// Runs with failures or other problems keep their exit code.
     #[arg(long)]
     pub detailed_exitcode: bool,
-    /// Accept a manifest with a lower `serial` than the last one
+    /// Give revoked access back, or accept a manifest with a lower `serial` than the last one
     ///
     /// With `--on`, also accept a checkout that lacks the commit of the last apply.
     #[arg(long, hide_short_help = true)]

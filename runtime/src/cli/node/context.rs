@@ -1,5 +1,6 @@
 //! Combines the command line with the environment into requests for the node.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -39,8 +40,18 @@ pub fn run_request(
     environment: &Environment,
 ) -> Result<NodeRequest, CommandError> {
     let request = node_request(Some(&run.subject), &run.node, mode, environment)?;
+
+    let mut contained_commits: BTreeSet<String> = run.contains.iter().cloned().collect();
+    if let Some(checkout) = context::checkout(&run.subject) {
+        let revoking = runtime_node::revoking_commits(&request.state_dir);
+        contained_commits.extend(checkout.contained(revoking));
+    }
+    // A plan records no author, and needs its commit only to judge revoked access.
+    let needs_author = mode == RunMode::Apply || !contained_commits.is_empty();
+
     Ok(NodeRequest {
         allow_older: run.allow_older,
+        contained_commits,
         allow_removals: run.allow_removals,
         origin: run.origin.or_else(|| context::origin(&run.subject)),
         full: run.full,
@@ -48,7 +59,7 @@ pub fn run_request(
         revealed: run.reveal.then(Default::default),
         selection: run.selection(),
         run_id: run.run_id.clone(),
-        author: (mode == RunMode::Apply).then(|| {
+        author: needs_author.then(|| {
             run.author.clone().unwrap_or_else(|| context::author(&run.subject, environment))
         }),
         secrets_dir: run.secrets_dir.clone().unwrap_or(request.secrets_dir),
@@ -94,6 +105,8 @@ pub fn node_request(
         health_only: false,
         checks_other_manifests: false,
         allow_older: false,
+        is_newer_revision: false,
+        contained_commits: Default::default(),
         allow_removals: false,
         origin: None,
         is_signed_release: false,

@@ -46,7 +46,7 @@ pub(super) fn run(
         NodeCommand::Discover(args) => discover::run(args, environment),
         NodeCommand::Run(args) => run::run(args, environment, output),
         NodeCommand::Agent(command) => agent::run(command, environment, output),
-        NodeCommand::Serve => serve::run(),
+        NodeCommand::Serve => serve::run(environment),
         NodeCommand::Facts(args) => facts::run(args),
         NodeCommand::Policy(PolicyCommand::Suggest(args)) => {
             policy::suggest(args, environment, output)

@@ -318,9 +318,14 @@ impl Trial<'_> {
         manifest: &str,
     ) -> Result<Option<RunResult>, CommandError> {
         let bundle = &self.compiled[manifest].bundle;
-        let arguments =
-            [&format!("--policy={POLICY_PATH}"), "--allow-removals", "--again", "--full"]
-                .map(str::to_owned);
+        let arguments = [
+            &format!("--policy={POLICY_PATH}"),
+            "--allow-older",
+            "--allow-removals",
+            "--again",
+            "--full",
+        ]
+        .map(str::to_owned);
         let progress = RunProgress::new(self.output, command).without_records();
         let (records, end) = self.copy.try_converge(
             &["RUNTIME_LOG=json"],

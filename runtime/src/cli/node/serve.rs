@@ -16,6 +16,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread::{self, Scope};
 
 use private_directory::Durability;
+use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
 use runtime_controller::remote::protocol::{
@@ -43,14 +44,16 @@ const MAX_STDERR_BYTES: u64 = 64 << 10;
 /// The command that runs, until it is reaped.
 type RunningCommand = Mutex<Option<Pid>>;
 
-pub(super) fn run() -> Result<CommandResult, CommandError> {
+pub(super) fn run(environment: &Environment) -> Result<CommandResult, CommandError> {
     let (mut stdin, mut bundle, running) = (io::stdin().lock(), None, RunningCommand::default());
     send(&Reply::Done);
     thread::scope(|scope| {
         let mut line = String::new();
         while let Ok(1..) = stdin.read_line(&mut line) {
             let reply = match serde_json::from_str(&std::mem::take(&mut line)) {
-                Ok(request) => answer(request, &mut stdin, &mut bundle, &running, scope),
+                Ok(request) => {
+                    answer(request, &mut stdin, &mut bundle, &running, scope, environment)
+                }
                 Err(_) => {
                     Err(io::Error::other("the controller has another version of the program"))
                 }
@@ -71,10 +74,11 @@ fn answer<'s>(
     bundle: &mut Option<ReceivedBundle>,
     running: &'s RunningCommand,
     scope: &'s Scope<'s, '_>,
+    environment: &Environment,
 ) -> io::Result<Option<Reply>> {
     let lock = || running.lock().unwrap_or_else(PoisonError::into_inner);
     match request {
-        Request::Status => return Ok(Some(Reply::Status(status()?))),
+        Request::Status => return Ok(Some(Reply::Status(status(environment)?))),
         Request::Lock { holder } => return lock_rollout(&holder).map(Some),
         Request::Bundle { owner, digest, size } => {
             *bundle = Some(ReceivedBundle::receive(&owner, digest, size, stdin)?);
@@ -242,7 +246,7 @@ fn lock_rollout(holder: &str) -> io::Result<Reply> {
     Ok(Reply::Done)
 }
 
-fn status() -> io::Result<HostStatus> {
+fn status(environment: &Environment) -> io::Result<HostStatus> {
     let markers = match std::fs::read_dir(OPEN_STEPS_DIRECTORY) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         markers => markers?.collect::<io::Result<_>>()?,
@@ -260,6 +264,11 @@ fn status() -> io::Result<HostStatus> {
         phase: boot_phase(),
         has_systemd: has_systemd(),
         ssh_ports: ssh_ports(),
+        revoking_commits: environment
+            .state_dir()
+            .as_deref()
+            .map(runtime_node::revoking_commits)
+            .unwrap_or_default(),
     })
 }
 

@@ -102,6 +102,9 @@ pub struct HostStatus {
     pub has_systemd: bool,
     /// Ports in the configuration of its `sshd`.
     pub ssh_ports: BTreeSet<u16>,
+    /// Ids of the commits from which runs have revoked access.
+    #[serde(default)]
+    pub revoking_commits: BTreeSet<String>,
 }
 
 /// The parts of a manifest that keep a reboot from causing an outage.

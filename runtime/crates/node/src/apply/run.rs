@@ -75,6 +75,7 @@ pub struct WalkState {
     pub postponed_validations:
         Mutex<BTreeMap<ResourceId, (Arc<ResolvedResource>, runtime_engine::ValidationCommand)>>,
     pub confirmation: Arc<crate::undo::confirm::Confirmation>,
+    pub revocations: Arc<crate::revocations::Revocations>,
     /// Set in a plan if a module says that a change needs a reboot.
     pub plans_reboot: Arc<std::sync::atomic::AtomicBool>,
     /// Digests that earlier runs have stored of a content that is sensitive now.

@@ -44,7 +44,7 @@ pub trait Testbed {
 
     fn compile(&mut self, manifest: &str) -> Result<Rc<Catalog>, CommandError>;
 
-    /// Runs `plan` or `apply`, with `--again` and `--allow-removals`, on a manifest that is compiled.
+    /// Runs `plan` or `apply`, with `--again`, `--allow-older` and `--allow-removals`, on a manifest that is compiled.
     fn converge(&mut self, command: &str, manifest: &str) -> Result<RunResult, CommandError>;
 
     fn undo(&mut self) -> Result<RunResult, CommandError>;

@@ -512,7 +512,7 @@ impl<'a> ResourceTurn<'a> {
         self.report
             .prerequisites
             .extend(self.units_to_stop().iter().map(|unit| format!("stop and disable {unit}")));
-        match (needed.prerequisite, self.run.mode) {
+        match (needed.prerequisite.clone(), self.run.mode) {
             (Some(action), mode) => self.prerequisite(attempt, action, mode, reason).await,
             (None, RunMode::Noop) => {
                 self.report.outcome = Outcome::WouldChange;
@@ -520,10 +520,30 @@ impl<'a> ResourceTurn<'a> {
                 Ok(AfterCheck::Finished)
             }
             (None, RunMode::Apply) => {
-                self.change(attempt, reason).await?;
+                if self.guard_revocations(attempt, &needed) {
+                    self.change(attempt, reason).await?;
+                }
                 Ok(AfterCheck::Finished)
             }
         }
+    }
+
+    /// Returns false after refusing a change that gives revoked access back. Otherwise notes what the change could revoke.
+    fn guard_revocations(&mut self, attempt: &mut Attempt, needed: &RequiredChanges) -> bool {
+        let WalkState { revocations, node, .. } = &**self.run;
+        if let Some(error) =
+            revocations.refusal_of_change(self.resolved, needed, attempt.host(), node)
+        {
+            self.fail(self.check_refusal(error.to_string(), error.hint()));
+            return false;
+        }
+
+        let planned =
+            needed.planned.iter().map(|object| object.path.as_os_str().as_encoded_bytes());
+        let files = self.written_files.iter().map(|path| path.0.as_slice()).chain(planned);
+        let declared = self.recorded().and_then(|record| record.removal.access.as_deref());
+        revocations.note_rights_at_stake(node, self.resolved, needed, files, declared);
+        true
     }
 
     /// Returns the verdict on a change that the host would have to deny halfway.

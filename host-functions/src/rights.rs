@@ -1,0 +1,398 @@
+//! Splits the access to a node into single rights, such as one SSH key of one account. A run can then tell which
+//! rights it revokes, and which it gives back.
+
+use std::collections::BTreeSet;
+
+use host_access::text::{escape, escape_bytes, truncate};
+use host_access::{AssetName, join};
+use host_base::tree::resolve::{self, PathTarget};
+use host_drivers::accounts::{Password, files};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use crate::context::HostContext;
+use crate::files::FileContent;
+use crate::logins::lists_keys_or_rules;
+use crate::node::Node;
+use crate::undo::access::{
+    MAX_FILE_BYTES, has_credential, is_of_ssh_with, is_remark, lists_access, lists_revoked_keys,
+};
+
+/// The owner of a file with keys chooses its length.
+const MAX_RIGHTS_OF_FILE: usize = 5_000;
+
+const MAX_NAME_BYTES: usize = 60;
+
+const SUDOERS: &str = "/etc/sudoers";
+
+/// The place where a right is written down.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RightSource {
+    /// `authorized_keys` also stands for `authorized_keys2`.
+    File(String),
+    /// All files of sudo, so that a rule can move between them.
+    Sudo,
+    /// The lists of allowed users and groups in all files of sshd, which add up.
+    Sshd,
+    /// The entries of the user with this name, and its memberships.
+    Account(String),
+}
+
+impl RightSource {
+    /// Returns the source to which the file at `path` belongs.
+    pub fn of_path(path: &[u8]) -> Self {
+        if path.starts_with(SUDOERS.as_bytes()) {
+            return Self::Sudo;
+        }
+        if path.starts_with(b"/etc/ssh/sshd_config") {
+            return Self::Sshd;
+        }
+
+        let first_file = path.strip_suffix(b"2").filter(|path| lists_keys_or_rules(path));
+        Self::File(String::from_utf8_lossy(first_file.unwrap_or(path)).into_owned())
+    }
+
+    /// Returns true if everybody gets in while this source lists nobody.
+    pub fn is_open_if_empty(&self) -> bool {
+        *self == Self::Sshd
+    }
+
+    /// Returns true if a claim on the path `key` may cover this source.
+    pub fn is_claimed_by(&self, key: &[u8]) -> bool {
+        match (self, key.strip_suffix(b"**")) {
+            (Self::File(path), Some(tree)) => path.as_bytes().starts_with(tree),
+            _ => *self == Self::of_path(key),
+        }
+    }
+}
+
+/// Returns true for a file that is worth reading for its rights.
+pub fn may_list_rights(path: &[u8]) -> bool {
+    path.starts_with(b"/etc/") || lists_access(path)
+}
+
+/// One thing that lets somebody in, or lets them do more. It may contain a password hash, so this type has no `Debug`.
+#[derive(Clone)]
+pub struct Right {
+    /// Where the right is written down.
+    pub source: RightSource,
+    /// Equal for the same right of a source.
+    pub identity: Zeroizing<String>,
+    /// Names the right for people, without a secret.
+    pub description: String,
+    /// True for a state of an account, such as not being locked. No declaration lists such a right.
+    pub is_state: bool,
+}
+
+impl Right {
+    fn new(source: &RightSource, identity: String, description: String) -> Self {
+        Self { source: source.clone(), identity: identity.into(), description, is_state: false }
+    }
+
+    fn of_account(name: &str, identity: String, what: &str) -> Self {
+        let source = RightSource::Account(name.to_owned());
+        Self::new(&source, identity, format!("{what} of {}", quoted(name)))
+    }
+
+    pub(crate) fn membership(name: &str, group: &str) -> Self {
+        Self::of_account(name, format!("group {group}"), &format!("the group {}", quoted(group)))
+    }
+
+    pub(crate) fn account(name: &str) -> Self {
+        Self::of_account(name, "account".to_owned(), "the account")
+    }
+
+    fn password(name: &str, hash: &str) -> Self {
+        Self::of_account(name, format!("password {hash}"), "an earlier password")
+    }
+
+    /// Returns the right that stands for a value of an account's attribute.
+    pub fn setting(name: &str, attribute: &str, value: &str) -> Self {
+        Self::of_account(name, format!("setting {attribute} {value}"), "the login")
+    }
+}
+
+fn quoted(name: &str) -> String {
+    format!("`{}`", escape(&truncate(name, MAX_NAME_BYTES)))
+}
+
+/// Returns the rights that `text` gives as the content of the file at `path`.
+pub(crate) fn rights_in_file(path: &[u8], text: &str) -> Vec<Right> {
+    let is_copy_of_own_key = path.ends_with(b".pub") && !path.starts_with(b"/etc/ssh/");
+    let names_servers = memchr::memmem::find(path, b"known_hosts").is_some();
+    if is_copy_of_own_key || names_servers || is_of_ssh_with(path, "revoked") {
+        return Vec::new();
+    }
+
+    let source = RightSource::of_path(path);
+    let place = escape_bytes(path);
+    let text = Zeroizing::new(text.replace("\\\n", " "));
+    let mut rights = Vec::new();
+    for line in text.lines().map(str::trim) {
+        // Only sudo has rules that begin with `#`.
+        if line.starts_with('#') && (source != RightSource::Sudo || is_remark(line)) {
+            continue;
+        }
+
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let mut add = |identity, description| {
+            rights.push(Right::new(&source, identity, description));
+        };
+
+        if source == RightSource::Sudo {
+            for (subject, command) in sudo_commands(line) {
+                let description = format!("a sudo rule of {}", quoted(&subject));
+                add(format!("{subject} {command}"), description);
+            }
+        } else if let Some(position) = key_position(path, line, &words) {
+            let data = words[position];
+            let comment = words[position + 1..].join(" ");
+            let end = data.get(data.len().saturating_sub(12)..).unwrap_or_default();
+            let name = if comment.is_empty() { format!("…{end}") } else { comment };
+            let description = format!("the SSH key {} in {place}", quoted(&name));
+
+            // Only the type precedes the data. Options such as `from=` take this second right away.
+            if position == 1 {
+                add(format!("without options {data}"), description.clone());
+            }
+            add(data.to_owned(), description);
+        } else if source == RightSource::Sshd {
+            let is_list = |word: &&str| {
+                ["AllowUsers", "AllowGroups"].iter().any(|list| word.eq_ignore_ascii_case(list))
+            };
+            if let Some(list) = words.first().copied().filter(is_list) {
+                for name in &words[1..] {
+                    let identity = format!("{} {name}", list.to_lowercase());
+                    add(identity, format!("the login of {} in {place}", quoted(name)));
+                }
+            }
+        } else if is_credential(path, line) {
+            add(words.join(" "), format!("a credential in {place}"));
+        }
+
+        if rights.len() >= MAX_RIGHTS_OF_FILE {
+            break;
+        }
+    }
+    rights
+}
+
+/// Returns the rights of an entry that a resource has declared for the file at `path`: a line, or the data of a key.
+pub fn declared_rights(path: &[u8], entry: &str) -> Vec<Right> {
+    if entry.contains(char::is_whitespace) {
+        return rights_in_file(path, entry);
+    }
+    vec![Right::new(&RightSource::of_path(path), entry.to_owned(), String::new())]
+}
+
+/// Returns the position of the Base64 data of an SSH key.
+fn key_position(path: &[u8], line: &str, words: &[&str]) -> Option<usize> {
+    if !lists_keys_or_rules(path) && !has_credential(line) {
+        return None;
+    }
+    words.iter().position(|word| word.starts_with("AAAA"))
+}
+
+fn is_credential(path: &[u8], line: &str) -> bool {
+    let lists_other_credentials = lists_access(path) && !lists_keys_or_rules(path);
+    has_credential(line) || (lists_other_credentials && !line.is_empty())
+}
+
+/// Returns each user of a line of sudoers with each of its commands, or an alias with each of its members.
+fn sudo_commands(line: &str) -> Vec<(String, String)> {
+    let line = line.split(" #").next().unwrap_or_default();
+    let Some((head, commands)) = line.split_once('=') else { return Vec::new() };
+    if line.starts_with("Defaults") {
+        return Vec::new();
+    }
+
+    // The last word before `=` lists the hosts, or is the name of the alias.
+    let words: Vec<&str> = head.split([' ', '\t', ',']).filter(|word| !word.is_empty()).collect();
+    let subjects = match &words[..] {
+        [kind, alias] if kind.ends_with("_Alias") => std::slice::from_ref(alias),
+        [subjects @ .., _hosts] => subjects,
+        [] => &[],
+    };
+
+    // `(ALL)` and `(ALL:ALL)` are the same to most people, so the target does not count.
+    let commands = match commands.trim_start().strip_prefix('(') {
+        Some(rest) => rest.split_once(')').map_or(rest, |(_, commands)| commands),
+        None => commands,
+    };
+    let mut allowed = Vec::new();
+    for command in commands.split(',') {
+        let (tags, words): (Vec<&str>, Vec<&str>) = command
+            .split_inclusive(':')
+            .flat_map(str::split_whitespace)
+            .partition(|word| word.ends_with(':') && !word.contains(char::is_lowercase));
+        let command = words.join(" ");
+        if command.is_empty() || command.starts_with('!') {
+            continue;
+        }
+        if tags.contains(&"NOPASSWD:") {
+            allowed.push(format!("NOPASSWD: {command}"));
+        }
+        allowed.push(command);
+    }
+
+    let mut pairs = Vec::new();
+    for subject in subjects {
+        pairs.extend(allowed.iter().map(|command| ((*subject).to_owned(), command.clone())));
+    }
+    pairs
+}
+
+impl Node {
+    /// Returns the rights that `source` gives now. What cannot be read gives none.
+    pub fn rights(&self, source: &RightSource) -> Vec<Right> {
+        let paths = match source {
+            RightSource::Account(name) => return self.rights_of_account(name),
+            RightSource::Sudo => [vec![SUDOERS.into()], self.included_sudo_files()].concat(),
+            RightSource::Sshd => self.sshd_files(),
+            RightSource::File(path) if lists_keys_or_rules(path.as_bytes()) => {
+                vec![path.clone().into_bytes(), format!("{path}2").into_bytes()]
+            }
+            RightSource::File(path) => vec![path.clone().into_bytes()],
+        };
+
+        let mut rights = Vec::new();
+        for path in paths {
+            if let Ok(Some(bytes)) = self.root().read_file(&path, MAX_FILE_BYTES) {
+                let bytes = Zeroizing::new(bytes);
+                let listed = rights_in_file(&path, &String::from_utf8_lossy(&bytes));
+                // Otherwise the node would refuse to put a key on that list again.
+                if !listed.is_empty() && !lists_revoked_keys(self, &path) {
+                    rights.extend(listed);
+                }
+            }
+        }
+        rights
+    }
+
+    /// Returns the paths in `/etc/sudoers.d`.
+    pub(crate) fn included_sudo_files(&self) -> Vec<Vec<u8>> {
+        match resolve::open_directory(self.root(), b"/etc/sudoers.d") {
+            Ok(PathTarget::Opened { fd, path }) => {
+                resolve::entries(fd, "*").iter().map(|name| join(&path, name)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the sources that a change of the account can affect: the account, and its files with keys.
+    pub fn sources_of_account(&self, name: &str) -> BTreeSet<RightSource> {
+        let Ok(Some(user)) = self.user(name) else { return BTreeSet::new() };
+        let key_files = self.key_places().of(name, user.id, &user.home);
+        let key_files = key_files.iter().map(|path| RightSource::of_path(path.as_bytes()));
+        key_files.chain([RightSource::Account(name.to_owned())]).collect()
+    }
+
+    fn rights_of_account(&self, name: &str) -> Vec<Right> {
+        let Ok(Some(user)) = self.user(name) else { return Vec::new() };
+        let groups = user.groups.iter().chain(&user.group_name);
+        let mut rights: Vec<Right> = groups.map(|group| Right::membership(name, group)).collect();
+
+        let login = self.accounts().login(self.root(), name).ok().flatten();
+        let has_hash = login.as_ref().is_some_and(|login| login.password == Password::Hash);
+        if has_hash {
+            let shadow = files::read(self.root(), b"/etc/shadow").unwrap_or_default();
+            let shadow = Zeroizing::new(shadow);
+            let text = String::from_utf8_lossy(&shadow);
+            let fields = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+            let hash = fields.and_then(|fields| fields.trim_start_matches('!').split(':').next());
+            rights.extend(hash.map(|hash| Right::password(name, hash)));
+        }
+
+        // The account of a service lets nobody in, so it may go and return freely.
+        if has_hash || !self.ssh_keys(name).is_empty() {
+            rights.push(Right::account(name));
+        }
+
+        let states = [
+            ("unexpired", !self.has_expired(name)),
+            ("unlocked", login.is_some_and(|login| !login.locked)),
+            ("shell", user.shell.ends_with("sh")),
+        ];
+        for (state, _) in states.into_iter().filter(|(_, holds)| *holds) {
+            let right = Right::of_account(name, state.to_owned(), "the login");
+            rights.push(Right { is_state: true, ..right });
+        }
+        rights
+    }
+}
+
+impl HostContext {
+    /// Returns the rights that the file at `path` would give with this content.
+    pub fn planned_rights_of_file(&self, path: &[u8], content: &FileContent) -> Vec<Right> {
+        let Some(content) = self.load_content(content, MAX_FILE_BYTES as usize) else {
+            return Vec::new();
+        };
+        let mut rights = rights_in_file(path, &String::from_utf8_lossy(&content.bytes));
+        if content.is_secret {
+            for right in &mut rights {
+                right.description = format!("a credential in {}", escape_bytes(path));
+            }
+        }
+        rights
+    }
+
+    /// Returns the rights of an account that this resource declares, and puts into `groups`.
+    pub fn planned_rights_of_account(&self, name: &str, groups: &[String]) -> Vec<Right> {
+        let mut rights = match self.node().user(name) {
+            Ok(Some(_)) => groups.iter().map(|group| Right::membership(name, group)).collect(),
+            // Its groups are of no use to a new account without a key or a password.
+            _ => vec![Right::account(name)],
+        };
+
+        // A password hash is the only secret that the host takes for an account.
+        for asset in self.permissions().assets.keys() {
+            if let AssetName::Secret(slot) = asset
+                && let Some(hash) = self.assets().secret(slot)
+            {
+                rights.push(Right::password(name, &String::from_utf8_lossy(&hash)));
+            }
+        }
+        rights
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edit_of_file_revokes_only_what_somebody_loses() {
+        let (keys, sudo) = ("/root/.ssh/authorized_keys", "/etc/sudoers.d/a");
+        let ada = "ssh-ed25519 AAAAa ada";
+        for (path, earlier, later, revokes) in [
+            (keys, ada, "ssh-ed25519 AAAAb ada", true),
+            (keys, ada, "# ssh-ed25519 AAAAa ada", true),
+            (keys, ada, "restrict ssh-ed25519 AAAAa ada", true),
+            (keys, "restrict ssh-ed25519 AAAAa ada", ada, false),
+            (keys, ada, "ssh-ed25519  AAAAa laptop", false),
+            ("/etc/ssh/keys/ada", ada, "", true),
+            ("/root/.ssh/known_hosts", ada, "", false),
+            ("/etc/ssh/revoked_keys", ada, "", false),
+            (sudo, "ada, bob ALL=(ALL) ALL", "ada ALL=(ALL) ALL", true),
+            (sudo, "bob ALL=(ALL) NOPASSWD: ALL", "bob ALL=(ALL) ALL", true),
+            (sudo, "bob ALL=(ALL) ALL", "bob ALL = (ALL:ALL) NOPASSWD:ALL # new", false),
+            (sudo, "bob ALL= /bin/ls", "bob ALL= /bin/df, \\\n /bin/ls", false),
+            (sudo, "User_Alias OPS = ada, bob", "User_Alias OPS = ada", true),
+            (sudo, "#1501 ALL=(ALL) ALL", "", true),
+            (sudo, "Defaults umask=077", "", false),
+            ("/etc/ssh/sshd_config", "AllowUsers ada bob", "allowusers ada", true),
+            ("/etc/ssh/sshd_config", "Port 22", "Port 23", false),
+            ("/etc/nginx/htpasswd", "bob:{SHA}a", "bob:{SHA}b", true),
+            ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
+            ("/etc/motd", "bob ALL=(ALL) ALL", "", false),
+        ] {
+            let [earlier_rights, later_rights] = [earlier, later].map(|text| {
+                let rights = rights_in_file(path.as_bytes(), text);
+                rights.iter().map(|right| right.identity.to_string()).collect::<BTreeSet<_>>()
+            });
+
+            assert_eq!(!earlier_rights.is_subset(&later_rights), revokes, "{path}: {later}");
+        }
+    }
+}
