@@ -10,9 +10,13 @@ use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::context::HostContext;
 use crate::logins::{key_data, lists_keys_or_rules};
 use crate::node::Node;
+use crate::rights::{Right, RightSource, rights_in_file};
 
 /// A larger file is no list of keys or rules.
-const MAX_FILE_BYTES: u64 = 16 << 20;
+pub(crate) const MAX_FILE_BYTES: u64 = 16 << 20;
+
+/// The owner of a file with keys must not flood a report.
+const MAX_NAMED_RIGHTS: usize = 20;
 
 /// Parts of a line with an SSH key or a peer of WireGuard, in lower case and without white space. sshd can be told to
 /// read its keys from any path.
@@ -130,6 +134,41 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
         },
         _ => false,
     }
+}
+
+/// Names the rights that return with the earlier state of a revoked `object`, as far as they have names.
+pub(super) fn returning_rights(
+    context: &HostContext,
+    log: &Log,
+    object: &ChangedObject,
+    present: &ObjectState,
+) -> Vec<String> {
+    let rights = match (&object.name, &object.before, present) {
+        (ObjectName::User(name), ..) => vec![Right::account(name)],
+        (ObjectName::Memberships(name), ObjectState::Groups(earlier), ObjectState::Groups(now)) => {
+            earlier.difference(now).map(|group| Right::membership(name, group)).collect()
+        }
+        (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier), _)
+            if earlier.secret.is_none() =>
+        {
+            let content = log.old_content(earlier, MAX_FILE_BYTES).unwrap_or_default();
+            let now = context.node().rights(&RightSource::of_path(path));
+            let now: BTreeSet<&str> = now.iter().map(|right| right.identity.as_str()).collect();
+
+            let mut rights = rights_in_file(path, &String::from_utf8_lossy(&content));
+            rights.retain(|right| !now.contains(right.identity.as_str()));
+            rights
+        }
+        _ => Vec::new(),
+    };
+
+    let mut names: Vec<String> = rights.into_iter().map(|right| right.description).collect();
+    names.dedup();
+    if names.len() > MAX_NAMED_RIGHTS {
+        let more = names.split_off(MAX_NAMED_RIGHTS).len();
+        names.push(format!("the rest of `{}` ({more} more)", object.name));
+    }
+    names
 }
 
 impl Log {

@@ -63,6 +63,8 @@ pub(super) enum UndoEntry {
     Indivisible(String),
     /// A login needs the objects of this resource, such as the firewall or a key.
     Login(String),
+    /// The accounts through which the run was started.
+    OwnLogin(BTreeSet<String>),
     /// A foreign module changes objects or names steps for this resource.
     Foreign(String, ForeignResource),
     /// An undo has made the action with this index.
@@ -219,6 +221,8 @@ pub struct Log {
     pub(super) indivisible: BTreeSet<String>,
     /// Resources whose objects a login needs.
     pub(super) logins: BTreeSet<String>,
+    /// The accounts through which the run was started. `None` if they are unknown, or if no access was at stake.
+    pub(super) own_login: Option<BTreeSet<String>>,
     /// By resource.
     pub(super) foreign: BTreeMap<String, ForeignResource>,
     /// By resource.
@@ -251,6 +255,7 @@ impl Log {
         let mut revokers = BTreeSet::new();
         let (mut logins, mut foreign) = (BTreeSet::new(), BTreeMap::new());
         let mut causes = BTreeMap::<String, Vec<String>>::new();
+        let mut own_login = None;
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
                 Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
@@ -296,6 +301,7 @@ impl Log {
                 Ok(UndoEntry::Revoker(resource)) => drop(revokers.insert(resource)),
                 Ok(UndoEntry::Indivisible(resource)) => drop(indivisible.insert(resource)),
                 Ok(UndoEntry::Login(resource)) => drop(logins.insert(resource)),
+                Ok(UndoEntry::OwnLogin(names)) => own_login = Some(names),
                 Ok(UndoEntry::Foreign(resource, module)) => drop(foreign.insert(resource, module)),
                 Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
@@ -328,6 +334,7 @@ impl Log {
             revokers,
             indivisible,
             logins,
+            own_login,
             foreign,
             declared,
             irreversible,

@@ -11,6 +11,7 @@ use host_access::{Grant, ObjectGrant, SecretLimit, join};
 
 use super::access::{self, Revocation};
 use super::log::{ChangedObject, Log, RecordedCommand, UndoAction};
+use super::other_accounts::LostLogin;
 use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use super::time::{STEP_TIMEOUT, UsedTime};
@@ -19,6 +20,8 @@ use crate::node::Node;
 
 const NOT_COMPARED: &str = "the undo cannot find out whether somebody has changed it since; apply the earlier manifest instead";
 const CHANGED_SINCE: &str = "somebody has changed it since";
+const STAYS_REVOKED: &str = "a rollback would give revoked access back";
+const NOT_FOR_LOGIN: &str = "the run has revoked this access, and the lost login does not need it";
 
 /// The reason for an undo. It decides which access returns, and what returns first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -29,7 +32,7 @@ pub enum UndoCause {
     Operator,
     /// The program withdraws a whole run. The accounts of leavers stay disabled.
     Release,
-    /// The same, because the run has cut the node off. What a login needs returns first.
+    /// The same, because the run has cut the node off. What its login needs returns first, and other accounts get no access back.
     LockOut,
     /// The run has failed. No revoked access returns.
     Failure,
@@ -54,6 +57,8 @@ pub struct UndoStep {
     pub diff: Option<String>,
     /// Warning for the operator, such as about a password that the step gives back.
     pub warning: Option<&'static str>,
+    /// Names of the revoked rights that the step gives back. `None` if it gives no access back.
+    pub returned_access: Option<Vec<String>>,
     /// Limit of today's policy for a file that holds a secret.
     pub(super) secret_limit: Option<SecretLimit>,
     pub(super) source: LogPosition,
@@ -126,6 +131,9 @@ impl Undo {
         let half_restored: BTreeSet<&ObjectName> =
             half_restored.map(|object| &object.name).collect();
         let (mut steps, mut used_time) = (Vec::new(), UsedTime::default());
+        context.set_deadline(Instant::now() + STEP_TIMEOUT);
+        let lost_login =
+            if cause == UndoCause::LockOut { LostLogin::of(&context, &log) } else { None };
         for (index, object) in log.objects.iter().enumerate().rev() {
             let (source, began) = (LogPosition::Object(index), Instant::now());
             match used_time.left(&log, source, None) {
@@ -148,6 +156,7 @@ impl Undo {
                 policy,
                 packages,
                 cause,
+                lost_login: lost_login.as_ref(),
                 is_resumed: interrupted.is_some(),
             };
             steps.extend(planner.step(index, object, half_restored.contains(&object.name)));
@@ -156,7 +165,15 @@ impl Undo {
         context.foreign_module = None;
         context.set_deadline(Instant::now() + STEP_TIMEOUT);
 
-        let kept = kept_resources(&context, &log, cause);
+        let mut kept = kept_resources(&context, &log, cause);
+        // The home and the group of an account must fit that account.
+        for step in steps.iter().filter(|step| step.is_kept_for_others()) {
+            if let LogPosition::Object(index) = step.source
+                && matches!(log.objects[index].name, ObjectName::User(_))
+            {
+                kept.entry(step.resource.clone()).or_insert(NOT_FOR_LOGIN);
+            }
+        }
         for step in steps.iter_mut().filter(|step| step.is_change()) {
             if let Some(reason) = kept.get(&step.resource) {
                 (step.effect, step.warning) = (StepEffect::Keep((*reason).to_owned()), None);
@@ -203,11 +220,12 @@ impl Undo {
             };
             let mut step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
             if step.is_change() && log.revokers.contains(resource) {
-                if matches!(cause, UndoCause::Failure | UndoCause::LockOut) {
-                    step.effect =
-                        StepEffect::Keep("a rollback would give revoked access back".to_owned());
-                } else {
-                    step.warning = Some("the access that the run has revoked returns");
+                match cause {
+                    UndoCause::Failure => step.effect = StepEffect::Keep(STAYS_REVOKED.to_owned()),
+                    UndoCause::LockOut => step.effect = StepEffect::Keep(NOT_FOR_LOGIN.to_owned()),
+                    UndoCause::Operator | UndoCause::Release => {
+                        step.returned_access = Some(vec![format!("the access of `{resource}`")]);
+                    }
                 }
             }
             let is_same = |other: &UndoStep| {
@@ -334,9 +352,15 @@ impl UndoStep {
             earlier: None,
             diff: None,
             warning: None,
+            returned_access: None,
             secret_limit: None,
             source,
         }
+    }
+
+    /// Returns true if the rollback after a lock-out leaves this access of another account revoked.
+    pub fn is_kept_for_others(&self) -> bool {
+        matches!(&self.effect, StepEffect::Keep(reason) if reason == NOT_FOR_LOGIN)
     }
 
     /// Returns true if the step changes the node.
@@ -419,6 +443,8 @@ struct Planner<'p> {
     policy: &'p dyn UndoPolicy,
     packages: bool,
     cause: UndoCause,
+    /// `None` unless the cause is a lock-out, and the log names the login.
+    lost_login: Option<&'p LostLogin>,
     /// True if a killed undo may have unmounted what the run had mounted.
     is_resumed: bool,
 }
@@ -508,9 +534,13 @@ impl Planner<'_> {
         };
         let is_revoked = access::is_revoked(self.context, self.log, object);
         if is_revoked && self.cause == UndoCause::Failure {
-            return Some(step(StepEffect::Keep(
-                "a rollback would give revoked access back".to_owned(),
-            )));
+            return Some(step(StepEffect::Keep(STAYS_REVOKED.to_owned())));
+        }
+        if is_revoked
+            && let Some(login) = self.lost_login
+            && login.can_do_without(self.context, self.log, object)
+        {
+            return Some(step(StepEffect::Keep(NOT_FOR_LOGIN.to_owned())));
         }
 
         let effect = match (&earlier, &present) {
@@ -520,14 +550,18 @@ impl Planner<'_> {
         };
         let (diff, warning) =
             (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
+        let returned_access =
+            is_revoked.then(|| access::returning_rights(self.context, self.log, object, &present));
+        let is_unnamed = returned_access.as_ref().is_some_and(Vec::is_empty);
         let warning =
-            warning.or(is_revoked.then_some("the access that the run has revoked returns"));
+            warning.or(is_unnamed.then_some("the access that the run has revoked returns"));
         Some(UndoStep {
             claim: name.claim(),
             present: present.summary(),
             earlier: earlier.summary(),
             diff,
             warning,
+            returned_access,
             secret_limit,
             ..step(effect)
         })

@@ -244,6 +244,25 @@ impl HostContext {
         let _ = recorder.append(&UndoEntry::Login(resource.clone()));
     }
 
+    /// Records the accounts through which the run was started. Call it before a change that may revoke access.
+    pub fn record_own_login(&self) {
+        let node = self.node();
+        if std::mem::replace(&mut node.recorder().lock().has_own_login, true) {
+            return;
+        }
+
+        // The last id is that of this process. It is the login only if nobody has used sudo.
+        let mut ids = node.own_logins();
+        if ids.len() > 1 {
+            ids.pop();
+        }
+        let names = ids.into_iter().map(|id| node.owner_names(id, 0).ok()?.0);
+        if let Some(names) = names.collect() {
+            // Without this entry, the rollback after a lock-out restores all access.
+            let _ = node.recorder().append(&UndoEntry::OwnLogin(names));
+        }
+    }
+
     /// Records that an undo must restore all files of this resource, or none.
     pub(crate) fn record_indivisible(&self) -> Result<(), HostCallError> {
         self.append_to_undo_log(&UndoEntry::Indivisible(self.permissions().resource.clone()))

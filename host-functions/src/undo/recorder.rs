@@ -30,6 +30,8 @@ pub(super) struct Recording {
     pub(super) shares: Shares,
     /// Resources whose objects a login needs.
     pub(super) logins: BTreeSet<String>,
+    /// True once the log names the login of the run.
+    pub(super) has_own_login: bool,
     /// Objects whose earlier state is in the log.
     pub(super) recorded: BTreeMap<ObjectName, Extent>,
     /// Objects whose change has not ended, by resource. True for one that did not exist.
@@ -128,6 +130,7 @@ impl Recorder {
             UndoEntry::After { .. }
             | UndoEntry::Subscriber { .. }
             | UndoEntry::Login(_)
+            | UndoEntry::OwnLogin(_)
             | UndoEntry::Foreign(..) => Ok(()),
             _ => log.sync().map_err(recording_error),
         }

@@ -15,7 +15,7 @@ not sql shop 'select 1'; not sql reader 'select 1'
 test "$(grep -c 'no longer declared: role' output)" = 1; grep 'role.postgresql; .*postgres_database.* (shop).*service.postgresql' output
 applies 0; not grep 'left in place' output
 
-undo > output; cat output; grep 'the access that the run has revoked returns' output
+undo > output; cat output; grep 'the access of `postgres_role.reader` is valid again' output
 test "$(sql shop 'table note')" = 7; sql reader 'select 1'; roles | diff before -
 
 # The rollback of a failed run gives no login back.

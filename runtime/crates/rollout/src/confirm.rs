@@ -210,8 +210,11 @@ impl HostRun<'_> {
         };
         let session =
             self.session.as_mut().ok_or_else(|| failed("the connection has ended".to_owned()))?;
-        let end = session
-            .run(invocation(["--json", "undo", run]), APPLY_TIMEOUT, |line| records.add(line));
+        let end = session.run(
+            invocation(["--json", "undo", "--unconfirmed", run]),
+            APPLY_TIMEOUT,
+            |line| records.add(line),
+        );
         let end = end.map_err(|error| failed(message(&error)))?;
         let undo = records.result.ok_or_else(|| failed(last_error(&end.stderr).to_owned()))?;
         let undo = undo.map_err(|error| failed(error.to_string()))?;

@@ -252,7 +252,7 @@ pub struct UndoArgs {
     /// Manifest of the project, whose `rollout` steps drain each host [default: site.hcl]
     #[arg(long, value_name = "FILE", requires = "on")]
     pub manifest: Option<PathBuf>,
-    /// Wait for the confirmation of a run, and roll it back if none comes
+    /// Wait for the confirmation of a run, and roll it back if none comes. With RUN, do not wait
     #[arg(long, hide = true)]
     pub unconfirmed: bool,
     #[command(flatten)]

@@ -9,7 +9,7 @@ use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::question;
 use runtime_command::signals::Interruptions;
 use runtime_model::report::{Report, RunMode};
-use runtime_node::{NodeError, NodeRequest, UndoRequest};
+use runtime_node::{NodeError, NodeRequest, UndoCause, UndoRequest};
 use serde_json::json;
 
 use super::context;
@@ -45,7 +45,7 @@ pub(super) fn run(
             )
         }
     };
-    if args.unconfirmed {
+    if args.unconfirmed && args.run.is_none() {
         // With another exit code, its unit would start it again.
         let undone = runtime_node::undo_unconfirmed(&request)?
             .map(|report| CommandResult { exit: Exit::Done, ..answer(&report) });
@@ -54,7 +54,8 @@ pub(super) fn run(
     let mut undo = UndoRequest {
         run: args.run.clone(),
         packages: args.packages,
-        cause: runtime_node::UndoCause::Operator,
+        cause: if args.unconfirmed { UndoCause::LockOut } else { UndoCause::Operator },
+        reason: None,
     };
     if undo.run.is_none() {
         let directory = crate::cli::context::working_directory(args);

@@ -300,6 +300,7 @@ impl Work for Undoing<'_> {
                 .target
                 .read()
                 .is_ok_and(|log| Undo::revoked_access(&session.context.node, &log).is_some());
+        let keeps_access = keeps_access || undo.steps.iter().any(UndoStep::is_kept_for_others);
         store
             .record_inverse(&logged_run)
             .and_then(|()| store.apply_inverse(target, &left))
@@ -804,6 +805,8 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
         made.iter()
             .filter_map(|step| Some(format!("warning: `{}`: {}", step.subject, step.warning?))),
     );
+    let returned = made.iter().flat_map(|step| step.returned_access.iter().flatten());
+    log.extend(returned.map(|right| format!("warning: {right} is valid again")));
     let has_only = |effect: StepEffect| made.iter().all(|step| step.effect == effect);
     ResourceReport {
         outcome: match mode {

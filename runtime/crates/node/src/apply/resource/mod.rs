@@ -542,7 +542,9 @@ impl<'a> ResourceTurn<'a> {
             needed.planned.iter().map(|object| object.path.as_os_str().as_encoded_bytes());
         let files = self.written_files.iter().map(|path| path.0.as_slice()).chain(planned);
         let declared = self.recorded().and_then(|record| record.removal.access.as_deref());
-        revocations.note_rights_at_stake(node, self.resolved, needed, files, declared);
+        if revocations.note_rights_at_stake(node, self.resolved, needed, files, declared) {
+            attempt.host().record_own_login();
+        }
         true
     }
 
