@@ -295,6 +295,7 @@ fn failed_release_is_taken_back_and_not_tried_again() {
     agent.push(&broken);
     assert!(agent.run_agent().exits_with(1).stdout.contains("; rolled back"));
     agent.assert_keeps("one", 3, "was rolled back on this node");
+    assert!(agent.typed("history --limit 1").stdout.contains("because `file.b` has failed"));
     let _ = agent.typed("bundle renew ./stable --key ops.key").success();
     agent.assert_keeps("one", 3, "was rolled back on this node");
     agent.write("root/srv/.keep", "");

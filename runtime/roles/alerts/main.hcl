@@ -1,4 +1,4 @@
-# A message to you when a backup, the renewal of a certificate or an unattended upgrade fails.
+# A message to you when a backup, the renewal of a certificate or an unattended upgrade fails, or when the server rolls a run back.
 #
 # ```hcl
 # variable "alert_url" { sensitive = true }
@@ -8,6 +8,7 @@
 #
 # - The server posts one line of text to the URL, as [ntfy](https://ntfy.sh) expects it. A URL of Healthchecks that ends in `/fail` works too.
 # - The message names the server and the unit of systemd. It has nothing from the log, since a log can hold secrets.
+# - The message about [an automatic rollback](../undo.md#see-an-automatic-rollback-later) has its reason, and names the access that has returned.
 # - To test it, run `systemctl start alert@test`.
 # - If the URL does not answer, the server tries for an hour. After that, `runtime status` shows that a message was lost.
 # - A server that is down sends nothing. To hear of that, set `ping_url` in the role `backup`.
@@ -46,6 +47,9 @@ locals {
     [Service]
     ExecStartPost=/bin/sh -c '! test -x /usr/bin/unattended-upgrade || ! apt-config dump --format %%v APT::Periodic::Unattended-Upgrade | grep -qx 1 || apt-config dump --format %%v APT::Periodic::Enable | grep -qx 0 || find /var/lib/apt/periodic/upgrade-stamp -daystart -mtime 0 | grep -q . || ! echo "the upgrade has failed; see /var/log/unattended-upgrades"'
   EOT
+
+  # `runtime` leaves a text for each automatic rollback here, if the directory exists.
+  rollbacks = "/run/runtime-rollbacks"
 }
 
 resource "package" "curl" {
@@ -89,6 +93,59 @@ resource "file" "watched" {
   parents  = true
   content  = "${local.header}\n[Unit]\nOnFailure=alert@%p.service\n${each.key == "apt-daily-upgrade" ? local.check_upgrade : ""}"
   meta { removed = "delete" }
+}
+
+resource "file" "rollback_sender" {
+  path    = "/etc/systemd/system/alert@runtime-rollback.service"
+  content = <<-EOT
+    ${local.header}
+    [Unit]
+    Description=Report the automatic rollbacks of runtime
+    StartLimitIntervalSec=0
+
+    [Service]
+    Type=oneshot
+    ExecStart=/bin/sh -c 'for text in ${local.rollbacks}/*; do test -e "$$text" || continue; \
+      /usr/bin/curl --config ${file.url.path} --globoff --fail --silent --show-error --output /dev/null \
+      --location --max-redirs 0 --max-time 30 --retry 14 --retry-all-errors --header "Title: a run was rolled back on %H" --header "Tags: warning" \
+      --data-raw "%H: $$(cat "$$text")" && rm "$$text" || sleep 60; done'
+  EOT
+  meta {
+    require = [package.curl]
+    removed = "delete"
+  }
+}
+
+resource "file" "rollback_watch" {
+  path    = "/etc/systemd/system/alert-rollback.path"
+  content = <<-EOT
+    ${local.header}
+    [Unit]
+    Description=Watch for automatic rollbacks of runtime
+
+    [Path]
+    DirectoryNotEmpty=${local.rollbacks}
+    MakeDirectory=yes
+    DirectoryMode=0700
+    Unit=alert@runtime-rollback.service
+
+    [Install]
+    WantedBy=paths.target
+  EOT
+  meta {
+    require = [file.rollback_sender]
+    removed = "delete"
+  }
+}
+
+resource "service" "rollback_watch" {
+  name    = "alert-rollback.path"
+  ensure  = "running"
+  enabled = true
+  meta {
+    subscribe = [file.rollback_watch]
+    removed   = "delete"
+  }
 }
 
 # A message that waits would keep trying the old URL.

@@ -29,6 +29,20 @@ systemctl start restic-backup; received hidden-check/start; received hidden-chec
 status 0 'backup 0 h old'; grep 'certificates last' output
 
 systemctl stop certbot.timer; status 1 'timer of certbot is off'; systemctl start certbot.timer
+# A rollback sends its reason, and nothing that the failed command has printed.
+cat > other.hcl << 'END'
+manifest { name = "other" }
+resource "file" "a" { path = "/srv/a" }
+resource "exec" "b" {
+  shell  = "echo private-$((6 * 7)); false"
+  always = true
+}
+END
+exits 1 apply other.hcl --undo-on-failure; received 'was rolled back at .* because .exec.b. has failed'
+eventually '! systemctl list-units --state=activating | grep alert@'; status 3 'because .exec.b. has failed'
+runtime history >> output; not grep private-42 /root/received output
+sed -i 3,6d other.hcl; exits 2 apply other.hcl; status 0 'other: converged'; not grep 'rolled back' output
+
 systemctl start --no-block alert@moved; received moved; sleep 1; status 3 'not been delivered'
 change hidden-topic new/hidden-topic; received 'new/hidden-topic moved'; systemctl stop alert@moved; systemctl reset-failed
 

@@ -68,7 +68,7 @@ impl AgentRun<'_> {
             true
         } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
             for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
-                self.undo(run.as_str());
+                self.undo(run.as_str(), "it was interrupted, and its release is no longer wanted");
             }
             // A repair would hide that the release does not last.
             let is_on_trial = !had_failed && self.state.is_soaking();
@@ -165,7 +165,8 @@ impl AgentRun<'_> {
         let unfinished = std::mem::take(&mut self.state.manifests[index].unfinished);
         if is_abandoned {
             for run in unfinished.iter().rev() {
-                is_undone |= self.undo(run.as_str());
+                is_undone |=
+                    self.undo(run.as_str(), "it was interrupted, and the next try has failed");
             }
         }
         // A repair towards the earlier revision would restore the access that the rollback has left revoked.
@@ -218,7 +219,9 @@ impl AgentRun<'_> {
                 continue;
             }
             has_changed |= run.is_some();
-            if let Some(run) = run.filter(|run| !self.undo(run.as_str())) {
+            if let Some(run) = run.filter(|run| {
+                !self.undo(run.as_str(), "another manifest of its release has failed")
+            }) {
                 self.log.not_converged(format!(
                     "run {run} of `{manifest}` has no log, so some of its changes stay"
                 ));
@@ -248,7 +251,9 @@ impl AgentRun<'_> {
             && report.summary().changed > 0
             && !is_undone(&report)
             && !self.awaits_source();
-        let has_undone = is_lost && report.run.as_ref().is_some_and(|run| self.undo(run.as_str()));
+        let reason = "the node could no longer reach the source of its releases";
+        let has_undone =
+            is_lost && report.run.as_ref().is_some_and(|run| self.undo(run.as_str(), reason));
         // Until here, the node would undo a change of its firewall even if this process died.
         self.confirm(&report);
         if has_undone && self.awaits_source() {
@@ -344,9 +349,9 @@ impl AgentRun<'_> {
     /// Rolls a run back. Returns false if it has changed nothing.
     ///
     /// Revoked access stays revoked even if the node seems cut off, because its source can fake that by not answering.
-    fn undo(&mut self, run: &str) -> bool {
+    fn undo(&mut self, run: &str, reason: &str) -> bool {
         self.state.runs.retain(|recorded| recorded.run.as_str() != run);
-        match self.undo_with_report(run, UndoCause::Failure) {
+        match self.undo_with_report(run, UndoCause::Failure, reason) {
             Err(NodeError::NoLog { .. }) => return false,
             Err(error) => self.log.error(&error.into()),
             Ok(report) => {
@@ -362,10 +367,16 @@ impl AgentRun<'_> {
         &self,
         run: &str,
         cause: UndoCause,
+        reason: &str,
     ) -> Result<Report, NodeError> {
         let (_, report) = runtime_node::undo_run(
             &self.request,
-            &UndoRequest { run: Some(run.to_owned()), packages: false, cause },
+            &UndoRequest {
+                run: Some(run.to_owned()),
+                packages: false,
+                cause,
+                reason: Some(reason.to_owned()),
+            },
         )?;
         self.show(&report);
         Ok(report)

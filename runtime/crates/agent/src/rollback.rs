@@ -65,19 +65,23 @@ impl AgentRun<'_> {
                 manifest.is_assigned &= !manifest.is_leaving;
                 (self.had_revision, self.request.keeps_undo_logs) = (false, true);
                 self.save();
-                let (problem, access) =
-                    match self.undo_with_report(run.as_str(), runtime_node::UndoCause::Release) {
-                        Ok(report) => (
-                            runtime_report::cause(&report).map(|cause| cause.message),
-                            restored_access(&report),
-                        ),
-                        Err(error) if error.kind() == ErrorKind::Locked => return Err(error),
-                        Err(NodeError::NoLog { .. }) => (
-                            Some("the node no longer has the record of its run".to_owned()),
-                            Vec::new(),
-                        ),
-                        Err(error) => (Some(error.to_string()), Vec::new()),
-                    };
+                let reason = format!("the fleet has withdrawn release {}", release.number);
+                let (problem, access) = match self.undo_with_report(
+                    run.as_str(),
+                    runtime_node::UndoCause::Release,
+                    &reason,
+                ) {
+                    Ok(report) => (
+                        runtime_report::cause(&report).map(|cause| cause.message),
+                        restored_access(&report),
+                    ),
+                    Err(error) if error.kind() == ErrorKind::Locked => return Err(error),
+                    Err(NodeError::NoLog { .. }) => (
+                        Some("the node no longer has the record of its run".to_owned()),
+                        Vec::new(),
+                    ),
+                    Err(error) => (Some(error.to_string()), Vec::new()),
+                };
                 if let Some(taken) = &mut self.state.taken {
                     taken.not_undone.extend(problem.map(|problem| {
                         format!("cannot undo all of release {}: {problem}", release.number)

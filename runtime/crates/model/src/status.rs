@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::health::HealthStatus;
-use crate::ids::{OwnerName, ResourceId};
+use crate::ids::{OwnerName, ResourceId, RunId};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ServerStatus {
@@ -12,6 +12,45 @@ pub struct ServerStatus {
     pub checks: Vec<CheckStatus>,
     /// Reason why the server needs a reboot.
     pub reboot: Option<String>,
+    /// The automatic rollbacks that no later apply has superseded, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rollbacks: Vec<Rollback>,
+}
+
+/// An undo that the program has started by itself. No text has the output of a program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rollback {
+    pub owner: OwnerName,
+    /// The run that was rolled back.
+    pub run: RunId,
+    pub undo: RunId,
+    /// Start of the undo, RFC 3339 in UTC.
+    pub began: String,
+    pub reason: String,
+    /// Names of the revoked rights that are valid again.
+    pub returned_access: Vec<String>,
+    /// True once an apply has brought a new version of the manifest.
+    pub is_superseded: bool,
+}
+
+impl Rollback {
+    /// Returns the text for people, not escaped.
+    pub fn lines(&self) -> Vec<String> {
+        let Self { owner, run, began, reason, .. } = self;
+        let run: String = run.as_str().chars().take(12).collect();
+        let minute: String = began.chars().take("2025-01-01T00:00".len()).collect();
+        let time = minute.replace('T', " ");
+
+        let mut lines =
+            vec![format!("run {run} of `{owner}` was rolled back at {time} UTC, because {reason}")];
+        lines.extend(self.returned_access.iter().map(|right| format!("{right} is valid again")));
+        lines
+    }
+
+    /// Returns true for the undo, and for the run that it has rolled back.
+    pub fn concerns(&self, run: &RunId) -> bool {
+        self.run == *run || self.undo == *run
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -55,7 +55,7 @@ use crate::time::{now, now_unix_ms};
 use crate::traces::Traces;
 use crate::undo::confirm::{self, Confirmation};
 use crate::undo::{self};
-use crate::{known_health, last_run, saved_plans, secrets, units};
+use crate::{known_health, last_run, rollbacks, saved_plans, secrets, units};
 
 /// An admitted bundle, with what the steps of its run pass on.
 pub(crate) struct Convergence<'r> {
@@ -334,6 +334,7 @@ impl Work for Convergence<'_> {
         // After a version that has failed, the earlier one must still be allowed.
         if !has_failed {
             self.admitted.signed.record_versions(self.request)?;
+            rollbacks::supersede(self.request, report);
         }
         report.notes.extend(self.confirmation.warning());
         match self.confirmation.time_limit() {
@@ -424,10 +425,15 @@ impl<'r> Convergence<'r> {
         } else if self.has_only_repaired(id, report)? {
             ("it has only corrected drift".to_owned(), "correct the failure, and apply again")
         } else if self.has_changes {
+            let mut reason = rollbacks::failure_reason(report);
+            if self.has_invalid_file.load(Ordering::Relaxed) {
+                reason += ", and a file that the run has written is invalid";
+            }
             let own = undo::UndoRequest {
                 run: Some(id.to_string()),
                 packages: false,
                 cause: UndoCause::Failure,
+                reason: Some(reason),
             };
             let undo = undo::undo_in_session(session, &own, true)?.report;
             let Some(resource) = self.refresh_broken_by(&undo, report) else {
@@ -439,6 +445,7 @@ impl<'r> Convergence<'r> {
                 run: undo.run.map(|run| run.to_string()),
                 packages: true,
                 cause: UndoCause::Release,
+                reason: Some(format!("it was a rollback after which `{resource}` failed")),
             };
             let redo = undo::undo_in_session(session, &redo, true)?.report;
             report.notes.push(undo_note("the rollback is itself rolled back", &redo));

@@ -28,6 +28,7 @@ mod removals;
 mod request;
 mod resolve;
 mod revocations;
+mod rollbacks;
 mod run;
 mod saved_plans;
 pub mod secrets;
@@ -49,7 +50,7 @@ pub use queries::on_record::{
     DisownRequest, DisownSummary, RunHistory, RunOnRecord, StateRequest, disown, history, show,
 };
 pub use queries::policy_needs::PolicyNeeds;
-pub use queries::status::status;
+pub use queries::status::{NodeStatus, status};
 pub use queries::suggest_policy::suggest_policy;
 pub use queries::why::{ManagedObject, why};
 pub use recovery::{Recovery, recover};

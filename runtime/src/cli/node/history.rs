@@ -19,15 +19,17 @@ pub(super) fn run(
     for record in &found.runs {
         output.record("run", || [("run", history::fields(record))]);
     }
-    let data = json!({ "runs": found.runs.len(), "has_older": found.has_older });
+    let mut data = json!({ "runs": found.runs.len(), "has_older": found.has_older });
+    if !found.rollbacks.is_empty() {
+        data["rollbacks"] = json!(found.rollbacks);
+    }
     if found.runs.is_empty() {
         let of = args.owner.as_ref().map(|owner| format!(" of `{owner}`")).unwrap_or_default();
         return Ok(CommandResult::remark(format!("no runs{of} are recorded on this node\n"), data));
     }
     let remark =
         if found.has_older { "older runs are not shown; list more with `--limit`\n" } else { "" };
-    Ok(CommandResult {
-        remark: remark.to_owned(),
-        ..CommandResult::data(history::render(&found.runs, &output.palette()), data)
-    })
+    let text = history::render(&found.runs, &output.palette())
+        + &history::render_rollbacks(&found.rollbacks);
+    Ok(CommandResult { remark: remark.to_owned(), ..CommandResult::data(text, data) })
 }

@@ -5,6 +5,7 @@ use runtime_command::error::CommandError;
 use runtime_command::output::CommandResult;
 use runtime_model::report::RunMode;
 use runtime_model::status::{LastRun, ServerStatus};
+use runtime_node::NodeStatus;
 use runtime_state::{RunEnding, RunKind, RunRecord};
 
 use super::context;
@@ -15,15 +16,19 @@ pub(super) fn run(
     args: &StatusArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
-    let (runs, checks) = runtime_node::status(&context::node_request(
+    let NodeStatus { runs, checks, rollbacks } = runtime_node::status(&context::node_request(
         None,
         &args.node,
         RunMode::Noop,
         environment,
     )?)?;
     let reboot = args.node.state.root.is_none().then(host_drivers::reboot::reason).flatten();
-    let found =
-        ServerStatus { runs: runs.into_iter().filter_map(last_run).collect(), checks, reboot };
+    let found = ServerStatus {
+        runs: runs.into_iter().filter_map(last_run).collect(),
+        checks,
+        reboot,
+        rollbacks,
+    };
     let (exit, data) = (status::exit(&found), serde_json::json!(found));
     Ok(CommandResult {
         exit,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use host_access::terminal::line;
 use runtime_model::report::Summary;
+use runtime_model::status::Rollback;
 use runtime_node::unix_ms_to_rfc3339;
 use runtime_report::{Palette, counts, duration};
 use runtime_state::{RunEnding, RunRecord};
@@ -27,6 +28,15 @@ pub(in crate::cli) fn render(runs: &[RunRecord], palette: &Palette) -> String {
     let mut lines = table(&rows, "");
     lines[0] = format!("{}{}{:#}", palette.strong, lines[0], palette.strong);
     lines.iter().map(|line| format!("{line}\n")).collect()
+}
+
+/// Returns the lines below the table.
+pub(in crate::cli) fn render_rollbacks(rollbacks: &[Rollback]) -> String {
+    if rollbacks.is_empty() {
+        return String::new();
+    }
+    let lines = rollbacks.iter().flat_map(Rollback::lines);
+    lines.fold("\n".to_owned(), |all, text| all + &line(&text) + "\n")
 }
 
 fn row(record: &RunRecord) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 use host_access::terminal::{block, line, paragraph, shortened};
 use runtime_command::count;
+use runtime_model::status::Rollback;
 use runtime_node::RunOnRecord;
 use runtime_report::{FailureCause, Palette, ReportStyle, duration};
 use runtime_state::journal::{JournalEntry, JournalEvent};
@@ -32,6 +33,7 @@ pub(in crate::cli) fn render(run: &RunOnRecord, report_style: &ReportStyle) -> S
                 .flat_map(|hint| paragraph(&format!("{style}hint:{style:#}"), hint, "  ")),
         );
     }
+    lines.extend(run.rollbacks.iter().flat_map(Rollback::lines).map(|text| line(&text)));
     lines.push(times(run));
     let body = match &run.report {
         Some(report) => runtime_report::body(report, report_style),
@@ -170,13 +172,17 @@ pub(in crate::cli) fn fields(run: &RunOnRecord) -> Json {
         };
         json!({ "event": entry.event.as_str(), "resource": entry.resource, "detail": detail })
     };
-    json!({
+    let mut fields = json!({
         "run": history::fields(&run.record),
         "cause": cause,
         "open": run.open,
         "report": run.report.as_ref().map(runtime_report::conclusion),
         "journal": run.entries.iter().map(entry).collect::<Vec<Json>>(),
-    })
+    });
+    if !run.rollbacks.is_empty() {
+        fields["rollbacks"] = json!(run.rollbacks);
+    }
+    fields
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use host_access::terminal::line;
 use runtime_command::exit::Exit;
 use runtime_fleet::age;
 use runtime_model::health::HealthStatus;
-use runtime_model::status::{CheckStatus, LastRun, ServerStatus};
+use runtime_model::status::{CheckStatus, LastRun, Rollback, ServerStatus};
 
 use super::table;
 
@@ -42,6 +42,8 @@ pub(in crate::cli) fn render(hosts: &[(&str, Result<ServerStatus, String>)]) -> 
                 problems.extend(failing.map(|CheckStatus { resource, status, message }| {
                     format!("{host}: {resource}: {}", message.as_deref().unwrap_or(status.as_str()))
                 }));
+                let rollbacks = status.rollbacks.iter().flat_map(Rollback::lines);
+                problems.extend(rollbacks.map(|text| format!("{host}: {text}")));
                 cells(status)
             }
             Err(error) => {

@@ -12,6 +12,7 @@ use runtime_model::catalog::ClaimedObject;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Outcome, Report};
+use runtime_model::status::Rollback;
 use runtime_state::journal::{JournalEntry, random_run_id};
 use runtime_state::{
     ClaimHolding, DisownResult, Disowning, OpenIntent, RunRecord, StateLocation, StateSnapshot,
@@ -19,8 +20,8 @@ use runtime_state::{
 };
 
 use crate::error::NodeError;
-use crate::stored_report;
 use crate::time::now_unix_ms;
+use crate::{rollbacks, stored_report};
 
 /// Request to read the state of a node.
 #[derive(Debug, Clone)]
@@ -50,6 +51,8 @@ pub struct RunHistory {
     pub runs: Vec<RunRecord>,
     /// True if there are older runs.
     pub has_older: bool,
+    /// The automatic rollbacks of these runs, and those that no apply has superseded, oldest first.
+    pub rollbacks: Vec<Rollback>,
 }
 
 /// A recorded run with all its details.
@@ -62,6 +65,8 @@ pub struct RunOnRecord {
     pub entries: Vec<JournalEntry>,
     /// Resources with an interrupted change that is not recovered.
     pub open: Vec<ResourceId>,
+    /// The automatic rollbacks of this run, or the one that it is.
+    pub rollbacks: Vec<Rollback>,
 }
 
 /// Request to disown claims.
@@ -96,7 +101,14 @@ pub fn history(
     let has_older = runs.len() > limit as usize;
     runs.truncate(limit as usize);
     runs.reverse();
-    Ok(RunHistory { runs, has_older })
+
+    let mut rollbacks = rollbacks::list(&request.state_dir);
+    rollbacks.retain(|rollback| {
+        // An agent adds many runs before somebody looks.
+        let is_news = !rollback.is_superseded && owner.is_none_or(|owner| *owner == rollback.owner);
+        is_news || runs.iter().any(|record| rollback.concerns(&record.run))
+    });
+    Ok(RunHistory { runs, has_older, rollbacks })
 }
 
 /// Returns the run whose id begins with `prefix`. Without `prefix`, returns the newest run, or
@@ -121,7 +133,9 @@ pub fn show(
         (open.run == record.run && open.status.is_lost()).then_some(open.resource)
     };
     let open = view.open_intents(None)?.into_iter().filter_map(of_run).collect();
-    Ok(Some(RunOnRecord { record, report, entries, open }))
+    let mut rollbacks = rollbacks::list(&request.state_dir);
+    rollbacks.retain(|rollback| rollback.concerns(&record.run));
+    Ok(Some(RunOnRecord { record, report, entries, open, rollbacks }))
 }
 
 fn find(view: &StateView, prefix: Option<&str>) -> Result<Option<RunRecord>, NodeError> {

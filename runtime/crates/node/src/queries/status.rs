@@ -1,17 +1,27 @@
 //! The last runs of a node, and what their health checks say now.
 
 use runtime_model::health::{Health, HealthStatus};
-use runtime_model::status::CheckStatus;
+use runtime_model::status::{CheckStatus, Rollback};
 use runtime_state::{MAX_STORED_RUNS, RunEnding, RunKind, RunRecord, StateSnapshot};
 
 use crate::context::RunContext;
-use crate::{NodeError, NodeRequest, known_health};
+use crate::{NodeError, NodeRequest, known_health, rollbacks};
 
-/// Returns the newest apply or undo of each manifest that still manages something, and the result of each health check.
+/// What `runtime status` shows of a node.
+#[derive(Debug)]
+pub struct NodeStatus {
+    /// The newest apply or undo of each manifest that still manages something.
+    pub runs: Vec<RunRecord>,
+    pub checks: Vec<CheckStatus>,
+    /// The automatic rollbacks that no apply has superseded.
+    pub rollbacks: Vec<Rollback>,
+}
+
+/// Reads the last runs, and runs each health check.
 ///
 /// # Errors
 /// If a run holds the lock, or the state or the policy cannot be used.
-pub fn status(request: &NodeRequest) -> Result<(Vec<RunRecord>, Vec<CheckStatus>), NodeError> {
+pub fn status(request: &NodeRequest) -> Result<NodeStatus, NodeError> {
     let (context, state) =
         (RunContext::open(request)?, StateSnapshot::open(&request.location(), &request.scratch)?);
     let (view, mut runs) = (state.view(), Vec::new());
@@ -48,5 +58,11 @@ pub fn status(request: &NodeRequest) -> Result<(Vec<RunRecord>, Vec<CheckStatus>
             results.push(CheckStatus { resource: resource.clone(), status, message });
         }
     }
-    Ok((runs, results))
+
+    let mut rollbacks = rollbacks::list(&request.state_dir);
+    rollbacks.retain(|rollback| {
+        !rollback.is_superseded
+            && runs.iter().any(|run| run.owner.as_ref() == Some(&rollback.owner))
+    });
+    Ok(NodeStatus { runs, checks: results, rollbacks })
 }

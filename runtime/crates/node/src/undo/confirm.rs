@@ -309,11 +309,17 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     };
     // A leaver can keep the agent from confirming, for example by filling the disk for a moment.
     let cause = if is_unattended { UndoCause::Failure } else { UndoCause::LockOut };
+    let reason = is_unattended.then(|| "the agent has not confirmed it in time".to_owned());
     let mut cancelled_attempts = 0;
     let report = loop {
         match undo_in_new_session(
             request,
-            &UndoRequest { run: Some(run.to_string()), packages: false, cause },
+            &UndoRequest {
+                run: Some(run.to_string()),
+                packages: false,
+                cause,
+                reason: reason.clone(),
+            },
         ) {
             Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL_INTERVAL),
             // The run was killed before its first change.

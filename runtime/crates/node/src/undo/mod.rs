@@ -26,6 +26,7 @@ use runtime_model::report::{
     RunMode, Severity,
 };
 use runtime_model::saved_plan::ReleaseIdentity;
+use runtime_model::status::Rollback;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
 use runtime_state::{FingerprintKey, RunKind, StateView, Store, StoreError};
@@ -36,6 +37,7 @@ use crate::apply::SettledIntents;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::request::NodeRequest;
+use crate::rollbacks;
 use crate::run::{Work, run};
 use crate::session::{LockedState, Session};
 use crate::time::now;
@@ -48,6 +50,8 @@ pub struct UndoRequest {
     /// True to install the earlier version of upgraded and removed packages.
     pub packages: bool,
     pub cause: UndoCause,
+    /// Why the program has started the undo, if the cause does not say enough. It must not have the output of a program.
+    pub reason: Option<String>,
 }
 
 /// Rolls a run back. With [`RunMode::Noop`], only plans that. Also returns the id of that run.
@@ -104,6 +108,7 @@ pub(crate) fn undo_in_session(
     let work = Undoing {
         directory,
         selection,
+        reason: what.reason.clone(),
         started: now(),
         notes,
         has_lacked_space: &has_lacked_space,
@@ -122,6 +127,7 @@ pub(crate) fn undo_in_session(
 struct Undoing<'l> {
     directory: UndoLogs,
     selection: Selection<'l>,
+    reason: Option<String>,
     started: String,
     /// Notes about the newer runs that the undo passes over.
     notes: Vec<Note>,
@@ -190,7 +196,8 @@ impl Work for Undoing<'_> {
         id: Option<&RunId>,
         PreparedUndo { mut undo, key }: PreparedUndo,
     ) -> Result<Report, NodeError> {
-        let Self { directory, selection, started, notes, has_lacked_space, is_cancelled } = self;
+        let Self { directory, selection, reason, started, notes, has_lacked_space, is_cancelled } =
+            self;
         let record =
             session.state.view().runs_with_prefix(selection.target.header.run.as_str(), 1)?.pop();
         let author = record.and_then(|record| record.author);
@@ -309,6 +316,18 @@ impl Work for Undoing<'_> {
             })
             .map_err(unfinished)?;
         let report = report_of(&undo.steps);
+        if let Some(usual_reason) = rollbacks::usual_reason(selection.cause) {
+            let rollback = Rollback {
+                owner: owner.clone(),
+                run: target.clone(),
+                undo: id.clone(),
+                began: started.clone(),
+                reason: reason.take().unwrap_or_else(|| usual_reason.to_owned()),
+                returned_access: rollbacks::returned_access(&undo.steps, &session.context.node),
+                is_superseded: false,
+            };
+            rollbacks::record(session.request, rollback);
+        }
         // Only the log of the run says which access stays revoked, and the agent is about to ask.
         if !keeps_logs && !keeps_access {
             store.keep_inverse_of(&directory.prune(limits)?)?;

@@ -9,7 +9,13 @@ use super::super::history::tests::record;
 use super::*;
 
 fn run(record: RunRecord) -> RunOnRecord {
-    RunOnRecord { record, report: None, entries: Vec::new(), open: Vec::new() }
+    RunOnRecord {
+        record,
+        report: None,
+        entries: Vec::new(),
+        open: Vec::new(),
+        rollbacks: Vec::new(),
+    }
 }
 
 fn entry_of(event: JournalEvent, resource: Option<&str>, detail: Option<&str>) -> JournalEntry {
