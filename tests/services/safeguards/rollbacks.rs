@@ -7,18 +7,18 @@ use testkit::machine::Setup;
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 use crate::services::hosts::Hosts;
 
-fn logs_in(hosts: &Hosts, user: &str) -> bool {
+pub(super) fn logs_in(hosts: &Hosts, user: &str) -> bool {
     let script = format!("{} {user}@web1 true", hosts.ssh);
     Command::new("sh").args(["-c", &script]).output().unwrap().status.success()
 }
 
 #[track_caller]
-fn assert_prints(hosts: &Hosts, line: &str, code: i32, text: &str) {
+pub(super) fn assert_prints(hosts: &Hosts, line: &str, code: i32, text: &str) {
     let (found, output) = hosts.typed(line);
     assert!(found == Some(code) && output.contains(text), "{line}: {found:?}\n{output}");
 }
 
-fn lock_out() -> String {
+pub(super) fn lock_out() -> String {
     resource("file", "first", r#"path = "/srv/first"; content = """#)
         + &resource(
             "file",
