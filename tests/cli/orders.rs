@@ -358,3 +358,85 @@ fn removed_edge_error_has_hint() {
     hint: compile the manifest again
     ");
 }
+
+/// Returns the ends of each edge in the bundle of a manifest.
+fn ordered_pairs(manifest: &str) -> std::collections::BTreeSet<String> {
+    let node = node();
+    node.write("site.hcl", manifest);
+    node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
+
+    let output = node.run(&["--json", "inspect", "site.wasm.tar"]).to_string();
+    let record: Json = output.lines().find_map(|line| serde_json::from_str(line).ok()).unwrap();
+    let edges = record["data"]["catalog"]["edges"].as_array().unwrap();
+    edges.iter().map(|edge| format!("{} < {}", edge["prerequisite"], edge["dependent"])).collect()
+}
+
+#[test]
+fn value_of_node_loses_no_order() {
+    let resource = |address: &str, attributes: &str| {
+        let (type_name, name) = address.split_once('.').unwrap();
+        format!("resource \"{type_name}\" \"{name}\" {{\n{}\n}}\n", attributes.replace("; ", "\n"))
+    };
+    let others = [
+        resource("service.docker", r#"name = "docker"; ensure = "running""#),
+        resource("file.settings", r#"path = "/srv/settings"; content = """#),
+        resource("user.app", r#"name = "app""#),
+        resource("package.mail", r#"name = "postfix""#),
+        resource("postgres_role.app", r#"name = "app""#),
+        resource("mysql_database.app", r#"name = "app""#),
+        resource("firewall.main", ""),
+    ]
+    .concat();
+
+    for (type_name, attributes) in [
+        ("container", r#"name = "a"; image = VALUE"#),
+        ("container", r#"name = "a"; image = "a"; volumes = ["/srv/settings:/a", "${VALUE}:/b"]"#),
+        ("container", r#"name = "a"; image = "a"; environment = { A = sensitive(VALUE) }"#),
+        ("compose", r#"name = "a"; path = "/srv/compose.yaml"; profiles = [VALUE]"#),
+        ("registry_login", r#"registry = "a.test"; username = VALUE; password = sensitive("a")"#),
+        ("postgres_role", r#"name = "a"; member_of = ["app"]; password = sensitive(VALUE)"#),
+        ("postgres_database", r#"name = "a"; owner = "app"; extensions = [VALUE]"#),
+        (
+            "mysql_user",
+            r#"name = "a"; grants = { "app.*" = ["all"] }; password = sensitive(VALUE)"#,
+        ),
+        ("debconf", r#"question = "postfix/mailname"; value = VALUE"#),
+        ("pip", r#"path = "/opt/a"; user = "app"; packages = ["a", VALUE]"#),
+        ("firewall_rule", r#"port = 80; service = VALUE"#),
+        ("file", r#"path = "/opt/a"; node_source = "/srv/settings"; owner = VALUE"#),
+    ] {
+        let manifest = others.clone() + &resource(&format!("{type_name}.it"), attributes);
+        let [known, deferred] = ["\"root\"", "facts.hostname"]
+            .map(|value| ordered_pairs(&manifest.replace("VALUE", value)));
+
+        assert!(known.iter().any(|pair| pair.contains(".it")), "{attributes}: {known:?}");
+        assert_eq!(deferred, known, "{type_name}: {attributes}");
+    }
+}
+
+#[test]
+fn order_by_value_of_node_needs_require() {
+    let node = node();
+    let plan = |meta: &str| {
+        let manifest = format!(
+            r#"
+            resource "postgres_role" "team" {{ name = "team" }}
+            resource "postgres_role" "ann" {{
+              name      = "ann"
+              member_of = [facts.hostname == "" ? "other" : "team"]
+              {meta}
+            }}
+            "#
+        );
+        node.write("site.hcl", manifest);
+        node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
+        node.run(&["plan", "site.wasm.tar"]).to_string()
+    };
+
+    let refused = plan("");
+    let hint = "add `postgres_role.team` to `require` of `postgres_role.ann`";
+    assert!(refused.contains(hint), "{refused}");
+
+    let ordered = plan("meta { require = [postgres_role.team] }");
+    assert!(ordered.contains("postgres_role.ann") && !ordered.contains("orders"), "{ordered}");
+}

@@ -161,6 +161,57 @@ fn container_of_podman_follows_its_declaration() {
     container_follows_its_declaration(&node, "podman");
 }
 
+/// Has the example of `docs/jobs/secrets.md`: one generated password for a database and its application.
+#[test]
+fn container_beside_role_uses_values_of_the_node() {
+    let node = ServiceTestMachine::debian_13(&format!("{DOCKER} postgresql"));
+    node.machine.shell(&format!(
+        "{IMAGE}; import docker web; umask 077; mkdir -p /etc/runtime/secrets; printf -- -word > /etc/runtime/secrets/word"
+    ));
+    let site = r#"
+        manifest { name = "site" }
+        role "docker" {}
+        query "root" { account = "root" }
+
+        resource "container" "app" {
+          name        = "app"
+          image       = "web"
+          ports       = ["8080:80"]
+          volumes     = ["/srv/note:/data/note:ro"]
+          environment = { GREETING = "${query.root.home}${secret("word")}", TOKEN = generated_secret("shop_db") }
+
+          min_ready_seconds = 0
+        }
+
+        resource "file" "note" {
+          path    = "/srv/note"
+          content = "mounted"
+        }
+
+        resource "postgres_role" "shop" {
+          name     = "shop"
+          password = generated_secret("shop_db")
+        }
+    "#;
+    let mut policy = "builtins { allow = [\"*\"] }\nhealth { run = [[\"**\"]] }\n".to_owned();
+    for name in ["word", "shop_db"] {
+        let modules = r#"modules = ["container", "postgres_role"]"#;
+        policy += &format!("secret \"{name}\" {{\nowners = [\"site\"]\n{modules}\n}}\n");
+    }
+    node.machine.write("/etc/runtime/policy.hcl", policy);
+
+    for command in ["plan", "apply"] {
+        let _ = node.manifest(command, site).success();
+    }
+
+    let password = node.machine.read("/etc/runtime/secrets/shop_db").trim().to_owned();
+    assert_eq!(
+        node.neighbour("10.0.0.2:8080/cgi-bin/show"),
+        format!("/root-word {password} mounted")
+    );
+    node.machine.shell(&format!("PGPASSWORD={password} psql -h 127.0.0.1 -U shop -c '' postgres"));
+}
+
 #[test]
 fn compose_takes_over_project_that_somebody_has_started() {
     let node = ServiceTestMachine::debian_13(DOCKER);

@@ -28,10 +28,19 @@ impl Compiler {
         let mut edges = self.derived_edges(compiled, self.cache.as_deref());
         declared.into_iter().for_each(|edge| edges.add(edge));
         let cycle_hints = edges.cycle_hints().clone();
-        let (mut edges, role_orders) = (edges.into_sorted(), self.evaluation.role_orders());
-        graph::relax(&mut edges, |edge| {
-            edge.reason == EdgeReason::Require && role_orders.contains(&edge.source)
-        });
+        let mut edges = edges.into_sorted();
+
+        let role_orders = self.evaluation.role_orders();
+        let is_between_roles =
+            |edge: &Edge| edge.reason == EdgeReason::Require && role_orders.contains(&edge.source);
+        let certain: Vec<&Edge> = edges.iter().filter(|edge| !is_between_roles(edge)).collect();
+        let early = self.early_edges(compiled, &certain);
+        // Of two equal edges, the one that a node can derive again stays.
+        edges.extend(early);
+        edges.sort_by(|left, right| left.key().cmp(&right.key()));
+        edges.dedup_by(|later, first| later.key() == first.key());
+
+        graph::relax(&mut edges, is_between_roles);
         (edges, cycle_hints)
     }
 
@@ -128,7 +137,9 @@ impl Compiler {
             edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
         let settled: BTreeSet<Edge> =
             self.derived_edges(compiled, None).into_sorted().into_iter().collect();
-        if let Some(edge) = drafted.symmetric_difference(&settled).next() {
+        let relations = Relations::new(compiled.iter().map(|compiled| &compiled.resource));
+        let lost = drafted.difference(&settled).filter(|edge| !relations.may_be_early(edge));
+        if let Some(edge) = lost.chain(settled.difference(&drafted)).next() {
             let what = format!(
                 "orders `{}` and `{}` by the content of an asset",
                 edge.prerequisite, edge.dependent

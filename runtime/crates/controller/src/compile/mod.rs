@@ -16,6 +16,7 @@ mod console;
 mod declared;
 mod deferred;
 mod duplicates;
+mod early_orders;
 mod edges;
 mod exports;
 mod finish;

@@ -83,6 +83,8 @@ struct EdgeTarget {
     position: SourcePosition,
     /// Shared actions that it may request. `None` if the node compiles the resource.
     prerequisites: Option<Vec<String>>,
+    /// True if the node compiles the resource.
+    is_deferred: bool,
     /// True if the desired state may have the digest of a sensitive value. No cache gets that.
     is_sensitive: bool,
     /// Digest of what modules see of the resource.
@@ -147,6 +149,18 @@ impl Relations {
     ) -> Result<Vec<Edge>, RelationError> {
         let derived = module.relationships(id, desired, Arc::clone(&self.peers));
         Ok(self.edges_with_hints(id, derived)?.into_iter().map(|(edge, _)| edge).collect())
+    }
+
+    /// Returns true if the controller may have derived the edge from the known values of a resource that the node compiles.
+    /// Such an edge says no more than a `require` or a `subscribe`, which a node cannot check either.
+    pub fn may_be_early(&self, edge: &Edge) -> bool {
+        let is_deriving = |id: &ResourceId| {
+            self.members
+                .get(id)
+                .is_some_and(|member| member.is_deferred && member.position == edge.source)
+        };
+        matches!(edge.reason, EdgeReason::Derived(_) | EdgeReason::Refresh)
+            && (is_deriving(&edge.dependent) || is_deriving(&edge.prerequisite))
     }
 
     /// Asks the module, unless the cache has its edges for the same resource among the same peers.
@@ -241,6 +255,7 @@ fn member(resource: &Resource) -> EdgeTarget {
     EdgeTarget {
         position: resource.source.clone(),
         prerequisites: semantics.map(|semantics| semantics.prerequisites.clone()),
+        is_deferred: matches!(resource.state, CatalogState::Deferred { .. }),
         is_sensitive: semantics.is_some_and(|semantics| semantics.sensitive),
         digest: OnceLock::new(),
     }

@@ -22,8 +22,8 @@ pub(super) fn check_derived(
     modules: &Modules,
     cache: Option<&Cache>,
 ) -> Result<(), AdmissionError> {
-    let (edges, errors) =
-        Relations::new(&catalog.resources).derive(|id| &modules[&id.type_name].module, cache);
+    let relations = Relations::new(&catalog.resources);
+    let (edges, errors) = relations.derive(|id| &modules[&id.type_name].module, cache);
     if let Some(error) = errors.into_iter().next() {
         return Err(match error {
             RelationError::Definition { deriving, source } => {
@@ -33,8 +33,9 @@ pub(super) fn check_derived(
         });
     }
     let derived: BTreeSet<Edge> = edges.into_sorted().into_iter().collect();
-    let in_catalog: BTreeSet<Edge> =
+    let mut in_catalog: BTreeSet<Edge> =
         catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
+    in_catalog.retain(|edge| derived.contains(edge) || !relations.may_be_early(edge));
     match first_edge_difference(&derived, &in_catalog) {
         Some(error) => Err(AdmissionError::Order(error)),
         None => Ok(()),

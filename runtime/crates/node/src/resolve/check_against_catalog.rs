@@ -1,8 +1,11 @@
 //! Compares what was compiled on this node with the catalog. A resource is refused if its
 //! component gives another result here than on the controller.
+use std::collections::BTreeSet;
+
 use host_access::text::{error_chain, escape};
 use runtime_engine::declaration::compile::CompiledState;
 use runtime_model::catalog::{Edge, EdgeReason, Footprint, Resource, Semantics};
+use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
 use super::sources::ResolveInputs;
@@ -71,12 +74,37 @@ fn check_derived_edges(
         .of(&resource.id, module, Some(desired))
         .map_err(|error| error_chain(&error))?;
     let edges = &sources.catalog.edges;
-    let is_known =
-        |edge: &Edge| edges.binary_search_by(|known| known.key().cmp(&edge.key())).is_ok();
-    match derived.into_iter().find(|edge| !is_known(edge)) {
-        Some(Edge { prerequisite, dependent, reason, .. }) => Err(format!(
-            "on this node, the module orders `{prerequisite}` before `{dependent}`, but the bundle does not: {reason}"
-        )),
-        None => Ok(()),
+    let is_kept = |edge: &Edge| {
+        let is_plain_order = matches!(edge.reason, EdgeReason::Derived(_));
+        edges.binary_search_by(|known| known.key().cmp(&edge.key())).is_ok()
+            || (is_plain_order && precedes(edges, &edge.prerequisite, &edge.dependent))
+    };
+
+    let Some(Edge { prerequisite, dependent, reason, .. }) =
+        derived.into_iter().find(|edge| !is_kept(edge))
+    else {
+        return Ok(());
+    };
+    let hint = match reason {
+        EdgeReason::Derived(_) => format!("; add `{prerequisite}` to `require` of `{dependent}`"),
+        _ => String::new(),
+    };
+    Err(format!(
+        "on this node, the module orders `{prerequisite}` before `{dependent}`, but the bundle does not: {reason}{hint}"
+    ))
+}
+
+/// Returns true if the sorted `edges` put `first` before `second`, also through other resources.
+fn precedes(edges: &[Edge], first: &ResourceId, second: &ResourceId) -> bool {
+    let mut pending = vec![first];
+    let mut reached = BTreeSet::new();
+    while let Some(id) = pending.pop() {
+        let start = edges.partition_point(|edge| edge.prerequisite < *id);
+        for edge in edges[start..].iter().take_while(|edge| edge.prerequisite == *id) {
+            if reached.insert(&edge.dependent) {
+                pending.push(&edge.dependent);
+            }
+        }
     }
+    reached.contains(second)
 }
