@@ -40,6 +40,33 @@ fn export_rebuilds_server_made_by_hand() {
 }
 
 #[test]
+fn export_keeps_firewall_active() {
+    let [old, new] = [(); 2].map(|()| ServiceTestMachine::debian_13("nftables ufw"));
+    new.machine.shell(
+        "echo open > /srv/index.html; for port in 81 82; do busybox httpd -h /srv -p $port; done",
+    );
+
+    // Until the next boot, the service of ufw does not know of `ufw enable`.
+    for service in ["stop", "start"] {
+        old.machine.shell(&format!(
+            "cd /root; rm -rf web; systemctl {service} ufw; ufw allow 81/tcp; ufw --force enable
+            runtime export --out web --reveal > secrets.hcl; runtime fmt --check web/site.hcl
+            runtime plan web/site.hcl --var-file secrets.hcl --detailed-exitcode
+            tar -cf moved.tar web secrets.hcl"
+        ));
+        new.machine.copy_in(&old.machine.path("/root/moved.tar"), "/root");
+
+        new.machine.shell(
+            "cd /root; ufw disable; apt-get purge -qq -y ufw; rm -rf web /etc/ufw /var/lib/runtime; tar -xf moved.tar
+            runtime apply web/site.hcl --var-file secrets.hcl
+            runtime plan web/site.hcl --var-file secrets.hcl --detailed-exitcode",
+        );
+
+        assert_eq!(["10.0.0.2:81", "10.0.0.2:82"].map(|port| new.neighbour(port)), ["open", ""]);
+    }
+}
+
+#[test]
 fn exported_manifest_changes_nothing() {
     let node = ServiceTestMachine::with_repository();
     let _ = node.converges(

@@ -122,8 +122,15 @@ fn finding(file: &File, validator: Option<Vec<String>>, is_named: bool) -> Findi
     if !is_named && MACHINE_PATHS.split(' ').any(|start| path.starts_with(start)) {
         return finding.not_exported("it fits only this machine; name it to export it");
     }
+
+    let mut needs: Vec<String> =
+        file.special_parents.iter().map(|path| format!("file:{path}")).collect();
+    // An export turns ufw on only if it knows the policy for incoming connections.
+    if path == "/etc/ufw/ufw.conf" {
+        needs.push("file:/etc/default/ufw".to_owned());
+    }
     finding.declared(Resource {
-        needs: file.special_parents.iter().map(|path| format!("file:{path}")).collect(),
+        needs,
         service: service_of(path).map(|name| format!("service:{name}")),
         ..Resource::new(&id, attributes)
     })

@@ -5,6 +5,7 @@
 pub mod baseline;
 pub mod project;
 pub mod secrets;
+mod ufw;
 
 use findings::Category;
 

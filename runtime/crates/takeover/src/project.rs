@@ -10,6 +10,8 @@ use regex::{Captures, Regex};
 use runtime_language::literal::{expression, quoted};
 use serde_json::{Value as Json, json};
 
+use crate::ufw;
+
 /// A longer list gets one line for each item.
 const MAX_LINE: usize = 80;
 
@@ -104,12 +106,31 @@ fn template_text(text: &str) -> String {
     MARKER.replace_all(text, escape).into_owned()
 }
 
+/// Returns the declaration that turns ufw on after its files, if the service would not. Both would claim the same unit.
+fn replace_service_of_ufw(entries: &mut BTreeMap<String, Entry>) -> Option<String> {
+    let policy = ufw::incoming_policy(|id| Some(&entries.get(id)?.resource))?;
+    entries.remove(ufw::SERVICE);
+
+    let files: Vec<String> = entries
+        .values()
+        .filter(|entry| entry.resource.service.as_deref() == Some(ufw::SERVICE))
+        .map(Entry::address)
+        .collect();
+    let attributes =
+        assignments(&[("provider", quoted("ufw")), ("incoming", quoted(policy))], "  ");
+    let orders = assignments(&[("require", list(&files, "    "))], "    ");
+    Some(format!(
+        "# Firewall\n\nresource \"firewall\" \"ufw\" {{\n{attributes}  meta {{\n{orders}  }}\n}}\n\n"
+    ))
+}
+
 impl Project {
     /// # Errors
     /// If a finding has a type or an attribute that no export may have.
     pub fn new(findings: Vec<Finding>, is_inline: bool) -> Result<Self, String> {
         let mut project = Self { is_inline, ..Self::default() };
-        let entries = project.merge(findings)?;
+        let mut entries = project.merge(findings)?;
+        let firewall = replace_service_of_ufw(&mut entries);
         let mut subscriptions = BTreeMap::<_, Vec<_>>::new();
         for entry in entries.values() {
             if let Some(service) =
@@ -163,6 +184,7 @@ impl Project {
                 );
             }
         }
+        project.resources.extend(firewall);
         project.resources.pop();
         Ok(project)
     }
