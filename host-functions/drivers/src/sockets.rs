@@ -47,18 +47,15 @@ fn in_state(file: &str, state: &str) -> io::Result<Vec<([SocketAddr; 2], String)
     Ok(text.lines().filter_map(socket).collect())
 }
 
-/// Returns the protocol and the address of each socket that waits for clients.
-pub fn listening() -> io::Result<Vec<(&'static str, SocketAddr)>> {
-    let mut all = Vec::new();
-    for (file, protocol, state) in LISTENING {
-        all.extend(in_state(file, state)?.into_iter().map(|([local, _], _)| (protocol, local)));
-    }
-    Ok(all)
-}
-
 /// Returns each socket that waits for clients, with its process if that can be found.
 #[expect(clippy::disallowed_methods, reason = "reads the kernel's own lists")]
-pub(crate) fn listeners() -> io::Result<Vec<Listener>> {
+pub fn listeners() -> io::Result<Vec<Listener>> {
+    // The sockets come first, so that each has its process, unless that has ended.
+    let mut sockets = Vec::new();
+    for (file, protocol, state) in LISTENING {
+        sockets.extend(in_state(file, state)?.into_iter().map(|socket| (protocol, socket)));
+    }
+
     // systemd comes first, so the service to which it has passed a socket replaces it.
     let mut processes = BTreeMap::new();
     for process in fs::read_dir("/proc")?.flatten().map(|entry| entry.path()) {
@@ -68,23 +65,21 @@ pub(crate) fn listeners() -> io::Result<Vec<Listener>> {
         );
     }
     let mut all = Vec::new();
-    for (file, protocol, state) in LISTENING {
-        for ([address, _], inode) in in_state(file, state)? {
-            let process = processes.get(std::path::Path::new(&format!("socket:[{inode}]")));
-            let read = |name| Some(fs::read_to_string(process?.join(name)).ok()?.trim().to_owned());
-            let groups = read("cgroup").unwrap_or_default();
-            let unit = groups
-                .split(['/', '\n'])
-                .rfind(|name| name.ends_with(".service") && !name.starts_with("user@"))
-                .map(str::to_owned);
-            all.push(Listener {
-                protocol: protocol.into(),
-                address,
-                program: read("comm"),
-                unit,
-                is_packaged_unit: false,
-            });
-        }
+    for (protocol, ([address, _], inode)) in sockets {
+        let process = processes.get(std::path::Path::new(&format!("socket:[{inode}]")));
+        let read = |name| Some(fs::read_to_string(process?.join(name)).ok()?.trim().to_owned());
+        let groups = read("cgroup").unwrap_or_default();
+        let unit = groups
+            .split(['/', '\n'])
+            .rfind(|name| name.ends_with(".service") && !name.starts_with("user@"))
+            .map(str::to_owned);
+        all.push(Listener {
+            protocol: protocol.into(),
+            address,
+            program: read("comm"),
+            unit,
+            is_packaged_unit: false,
+        });
     }
     Ok(all)
 }
@@ -109,7 +104,8 @@ mod tests {
     fn lists_show_server_and_its_client() {
         let server = std::net::TcpListener::bind("127.0.0.9:0").unwrap();
         let address = server.local_addr().unwrap();
-        assert!(listening().unwrap().contains(&("tcp", address)) && !has_client(address));
+        assert!(listeners().unwrap().iter().any(|listener| listener.address == address));
+        assert!(!has_client(address));
         let _client = TcpStream::connect(address).unwrap();
         assert!(has_client(address));
     }

@@ -250,6 +250,7 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("checks#check", is_denied(checks::Host::check(context, program()))),
         ("checks#query", is_denied(checks::Host::query(context, program()))),
         ("checks#device-exists", is_denied(checks::Host::device_exists(context, "/f".into()))),
+        ("kernel#read-exposure", is_denied(kernel::Host::read_exposure(context, "x".into()))),
         ("kernel#listeners", is_denied(kernel::Host::listeners(context, "x".into()))),
         (
             "kernel#firewall-declarations",

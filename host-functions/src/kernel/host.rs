@@ -110,6 +110,15 @@ impl kernel::Host for HostContext {
         }
     }
 
+    fn read_exposure(&mut self, table: String) -> Result<kernel::Exposure, HostCallError> {
+        self.authorize_overview("kernel.read-exposure", &table)?;
+        if self.permissions().grant.builtin && self.node().root().is_system() {
+            super::listeners::exposure(self)
+        } else {
+            Ok(kernel::Exposure { is_filtered: false, ports: Vec::new() })
+        }
+    }
+
     fn firewall_declarations(&mut self, table: String) -> Result<Vec<String>, HostCallError> {
         self.authorize_overview("kernel.firewall-declarations", &table)?;
         Ok(if self.permissions().grant.builtin {

@@ -2,4 +2,5 @@
 
 mod access;
 mod guards;
+mod published_ports;
 mod rollbacks;

@@ -63,7 +63,11 @@ impl DeclaredRule {
                 && !is_declared
                 && self.restricts(port, &protocol)
             {
-                return Err(bypass_error(&format!("the port {port} of the container `{name}`")));
+                let owner = match name.as_str() {
+                    "" => "a container".to_owned(),
+                    name => format!("the container `{name}`"),
+                };
+                return Err(bypass_error(&format!("the port {port} of {owner}")));
             }
         }
         Ok(())

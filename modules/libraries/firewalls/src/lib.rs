@@ -2,6 +2,7 @@
 
 pub mod declared;
 pub mod nftables;
+pub mod published;
 pub mod ufw;
 
 use runtime_sdk::HostError;

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use container_settings::unsaved;
+use firewalls::published::{self, WantedPort};
 use runtime_sdk::processes::{Finished, Status, pause};
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::tools::{PathUse, declare_path};
@@ -104,6 +105,30 @@ impl Model {
         self.exposed_mount.as_ref().map_or(Ok(()), |path| {
             Err(Error::new(container_settings::replaceable_mount_error(path)))
         })
+    }
+
+    /// Warns of each port that the next start of `project` opens past the firewall.
+    fn warn_of_new_ports(&self, project: &str) -> Result<()> {
+        let mut ports = Vec::new();
+        for (name, service) in self.services.as_object().into_iter().flatten() {
+            let container = service["container_name"]
+                .as_str()
+                .map_or_else(|| format!("{project}-{name}-1"), str::to_owned);
+            for port in service["ports"].as_array().into_iter().flatten() {
+                let text = |field: &str| match &port[field] {
+                    Value::Number(number) => number.to_string(),
+                    value => value.as_str().unwrap_or_default().to_owned(),
+                };
+                ports.push(WantedPort {
+                    container: container.clone(),
+                    address: text("host_ip"),
+                    outer: text("published"),
+                    inner: text("target"),
+                    protocol: port["protocol"].as_str().unwrap_or("tcp").to_owned(),
+                });
+            }
+        }
+        published::warn_of_new_ports(ports)
     }
 
     /// Returns true for a service that may end.
@@ -357,6 +382,7 @@ impl Project {
         }
         Self::report_unsaved_data(members, model, &replaced);
         if !pending.is_empty() {
+            model.warn_of_new_ports(&self.name)?;
             let dropped =
                 members.iter().flat_map(Member::files).filter(|path| !model.files.contains(path));
             pending.extend(dropped.map(|path| format!("{path} is no longer used")));
@@ -563,10 +589,13 @@ impl Simple for Project {
 
     fn get(&self) -> Result<Option<Self>> {
         if self.exists()? {
-            Ok(Some(self.clone()))
-        } else {
-            self.model(&[])?.check_mounts().map(|()| None)
+            return Ok(Some(self.clone()));
         }
+
+        let model = self.model(&[])?;
+        model.check_mounts()?;
+        model.warn_of_new_ports(&self.name)?;
+        Ok(None)
     }
 
     fn problems(&self) -> Result<Vec<String>> {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use container_settings::syntax::{self, Mount, PortBinding};
 use container_settings::{Inspection, InvalidSetting, Settings};
 use firewalls::declared::DeclaredRule;
+use firewalls::published::{self, WantedPort};
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::containers::{self, Action, Declaration};
 use runtime_sdk::{Effect, Facilities, Sensitive, log};
@@ -292,6 +293,20 @@ impl Container {
         }
     }
 
+    fn wanted_ports(&self) -> Vec<WantedPort> {
+        let wanted = |PortBinding { address, outer, inner }| {
+            let (inner, protocol) = inner.split_once('/').unwrap_or((&inner, "tcp"));
+            WantedPort {
+                container: self.name.clone(),
+                address,
+                outer,
+                inner: inner.to_owned(),
+                protocol: protocol.to_owned(),
+            }
+        };
+        self.ports.iter().filter_map(|port| syntax::bindings(port)).flatten().map(wanted).collect()
+    }
+
     /// A removal and a recovery may lack the secrets.
     fn without_variables(&self) -> Self {
         Self { environment: BTreeMap::new(), ..self.clone() }
@@ -397,7 +412,16 @@ impl Simple for Container {
                 return Err(firewalls::declared::bypass_error(&format!("\"{port}\"")));
             }
         }
-        let Some(found) = self.inspect()? else { return Ok(None) };
+
+        let found = self.inspect();
+        // The plan must warn even if the engine is not installed yet.
+        let is_as_wanted =
+            matches!(&found, Ok(Some(found)) if actions(&self.settings(), found).is_empty());
+        if self.running && !is_as_wanted {
+            published::warn_of_new_ports(self.wanted_ports())?;
+        }
+
+        let Some(found) = found? else { return Ok(None) };
         if found.keeps_restarting {
             log::warning("the container exits and restarts again and again");
         }

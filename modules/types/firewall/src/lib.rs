@@ -148,11 +148,16 @@ fn without_declared_rules(table: &str, chain: &str) -> String {
     format!("{before}{}{after}", Vec::from_iter(rules.split('\n').filter(is_foreign)).join("\n"))
 }
 
-/// Names each port in use that the firewall closes, and each that it cannot close.
-fn warn_of_ports(desired: &Desired) -> NodeResult<()> {
+/// Names each port in use that the firewall closes. A firewall that `is_new` also names each that it cannot close.
+fn warn_of_ports(desired: &Desired, is_new: bool) -> NodeResult<()> {
     if !desired.is_present() {
         return Ok(());
     }
+    let exposure = kernel::read_exposure(&desired.name.0).before_change("list the ports in use")?;
+    if is_new || !exposure.is_filtered {
+        firewalls::published::warn_of_open_ports(exposure)?;
+    }
+
     let rules = firewalls::declared::DeclaredRule::all()?;
     let other_rules = desired.rules.as_deref().unwrap_or_default();
     let condition = match desired.provider {
@@ -168,15 +173,11 @@ fn warn_of_ports(desired: &Desired) -> NodeResult<()> {
                 .any(|number| number.parse() == Ok(port));
         // Clients of DHCP and of other services wait for answers on such ports, which the firewall lets in.
         let is_client = protocol == "udp" && matches!(port, 68 | 546 | 32768..=51819 | 51821..);
-        runtime_sdk::log::warning(&match container {
-            Some(name) => format!(
-                "the port {port}/{protocol} stays open to everybody, since the container `{name}` publishes it; to close it, publish it on 127.0.0.1"
-            ),
-            None if has_rule || is_client => continue,
-            None => format!(
+        if container.is_none() && !has_rule && !is_client {
+            runtime_sdk::log::warning(&format!(
                 "the firewall closes the port {port}/{protocol}, on which a program listens{condition}; a `firewall_rule` keeps it open"
-            ),
-        });
+            ));
+        }
     }
     Ok(())
 }
@@ -310,7 +311,7 @@ impl StateType for Firewall {
         if let Some(frontend) = &state.frontend {
             let changes = frontend.changes(desired)?;
             if !changes.is_empty() && desired.incoming != Some(desired::Policy::Allow) {
-                warn_of_ports(desired)?;
+                warn_of_ports(desired, !frontend.is_on)?;
             }
             return Ok(changes);
         }
@@ -318,7 +319,8 @@ impl StateType for Firewall {
         if !changes.is_empty()
             && desired.table("").is_some_and(|table| nftables::drops_incoming(&table))
         {
-            warn_of_ports(desired)?;
+            let is_new = owned_files::action(desired.ensure, &state.files) == Action::Create;
+            warn_of_ports(desired, is_new)?;
         }
         // The text of the unit is the same for all tables, so the plan leaves it out.
         changes

@@ -110,6 +110,7 @@ fn call_with_plain_arguments(function: &str, a: &mut Arguments) -> String {
         "kernel#try-firewall" => kernel::try_firewall(&a.text(), &a.text()),
         "kernel#set-firewall" => kernel::set_firewall(&a.text(), a.next::<Option<String>>().as_deref()),
         "kernel#firewall-declarations" => kernel::firewall_declarations(&a.text()),
+        "kernel#read-exposure" => kernel::read_exposure(&a.text()),
         "kernel#listeners" => kernel::listeners(&a.text()),
         "kernel#local-time" => kernel::local_time(),
         "log#write" => log::write(a.next(), &a.text()),

@@ -34,6 +34,9 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         }
         "kernel#read-mount" => with_value(kernel::read_mount(&input.path(), "none")),
         "kernel#read-firewall" => with_value(kernel::read_firewall(&input.text("filter"))),
+        "kernel#read-exposure" => {
+            without_value(kernel::read_exposure(&input.text("filter")).map(drop))
+        }
         "kernel#listeners" => with_value(kernel::listeners(&input.text("filter"))),
         "kernel#firewall-declarations" => {
             with_value(kernel::firewall_declarations(&input.text("filter")))
