@@ -75,6 +75,7 @@ impl Node {
     /// of each. A key that ends with `/` is a prefix.
     pub fn objects_of_own_login(&self) -> Vec<(&'static str, String)> {
         let mut objects = Vec::from(LOGIN_FILTERS.map(|path| (PATH, path.to_owned())));
+        objects.extend(crate::undo::network::objects());
         if let Ok((Some(name), _)) = self.owner_names(self.own_logins()[0], 0)
             && let Ok(Some(user)) = self.user(&name)
         {

@@ -8,6 +8,7 @@ pub(crate) mod access;
 mod declared_state;
 mod log;
 mod login;
+pub(crate) mod network;
 mod other_accounts;
 mod plan;
 mod policy;

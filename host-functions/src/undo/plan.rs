@@ -342,7 +342,12 @@ impl Undo {
 }
 
 impl UndoStep {
-    fn new(resource: &str, subject: String, effect: StepEffect, source: LogPosition) -> Self {
+    pub(super) fn new(
+        resource: &str,
+        subject: String,
+        effect: StepEffect,
+        source: LogPosition,
+    ) -> Self {
         Self {
             resource: resource.to_owned(),
             subject,

@@ -68,6 +68,7 @@ impl Undo {
 
         let progress = &mut Progress::default();
         self.run_stage(UndoStage::UndoCommands, progress);
+        let network = self.unload_network();
         self.stop_units_that_lose_their_file();
         self.run_stage(UndoStage::StopServices, progress);
         self.run_stage(UndoStage::Directories, progress);
@@ -78,12 +79,14 @@ impl Undo {
         // A mount or a table of the firewall may need the program of a package, and a service may need the mount.
         self.try_again(&[UndoStage::Directories, UndoStage::Objects], progress);
         self.reload_units();
+        let network = self.load_network(network);
         self.run_stage(UndoStage::StartServices, progress);
 
         // A container needs its engine, and a command may need its server.
         self.try_again(&[UndoStage::StartServices], progress);
         self.try_again(&[UndoStage::UndoCommands], progress);
         self.run_stage(UndoStage::Refreshes, progress);
+        self.report_network(network);
     }
 
     /// Repeats each step of these stages after whose failure something has returned.

@@ -2,5 +2,6 @@
 
 mod access;
 mod guards;
+mod networks;
 mod published_ports;
 mod rollbacks;

@@ -339,6 +339,7 @@ impl Work for Convergence<'_> {
         report.notes.extend(self.confirmation.warning());
         match self.confirmation.time_limit() {
             Some(within) if self.has_changes && !report.is_fully_undone() => {
+                self.confirmation.await_network();
                 report.await_confirmation(within.as_secs())
             }
             // Nothing is left to roll back, so nobody has to confirm.

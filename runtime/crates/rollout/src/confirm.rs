@@ -104,7 +104,7 @@ impl HostRun<'_> {
         }
         Err(RemoteError::Failed(format!(
             "no new login worked after the run ({}), so the host has rolled it back, and the login works again; \
-             if you meant to end this login, pass `--again --confirm off`; if the host is only slow, pass `--again --confirm 5m`",
+             if you meant to end this login or to change the address, pass `--again --confirm off`; if the host is only slow, pass `--again --confirm 5m`",
             message(&cause).trim_end_matches('.')
         )))
     }

@@ -198,6 +198,9 @@ const ONLY_13: &[&str] = &[
     "zstd",
 ];
 
+/// Packages in the repository of [`System::Debian13Network`].
+const NETWORK_13: &[&str] = &["ifupdown", "netplan.io", "network-manager", "udev"];
+
 /// Python packages in `SERVERS/wheels`, with their dependencies.
 const WHEELS: [&str; 3] = ["django==5.2.1", "gunicorn==23.0.0", "psycopg==3.2.9"];
 
@@ -253,6 +256,7 @@ pub(crate) fn make(system: System, directory: &Path) {
     let parent = directory.parent().expect("a root has a parent directory");
     let (suite, packages, usual, offered) = match system {
         System::Debian13 => ("trixie", PACKAGES_13, ONLY_13, OFFERED_13),
+        System::Debian13Network => ("trixie", PACKAGES_13, &[][..], NETWORK_13),
         System::Debian12Server => ("bookworm", PACKAGES_13, &[][..], &OFFERED_13[2..]),
         _ => ("bookworm", PACKAGES, &USUAL[..], OFFERED),
     };

@@ -127,10 +127,7 @@ impl Setup {
     /// # Panics
     /// If the machine cannot be started, or if the boot fails.
     pub fn boot(self) -> Machine {
-        assert!(
-            matches!(self.system, System::Debian | System::Debian13 | System::Debian12Server),
-            "it has no systemd"
-        );
+        assert!(!matches!(self.system, System::Alpine | System::Emulator), "it has no systemd");
         let init = ["/lib/systemd/systemd", "--system"].map(str::to_owned).into();
         // A rehearsal must cope with all of Debian's units, so its node keeps them. Debian 13 would try to load kernel modules.
         let keeps_units = !self.has_overlay && !matches!(self.system, System::Debian13);

@@ -4,7 +4,7 @@
 use test_machine::System;
 
 fn main() {
-    for system in [System::Debian, System::Debian13, System::Alpine] {
+    for system in [System::Debian, System::Debian13, System::Debian13Network, System::Alpine] {
         system.root();
     }
 }

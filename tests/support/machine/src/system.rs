@@ -15,6 +15,8 @@ pub enum System {
     Debian,
     /// Debian 13 with systemd, sshd and curl. Its repository has podman, and all that the built-in roles install.
     Debian13,
+    /// Like `Debian13`, but its repository has the programs that configure a network.
+    Debian13Network,
     /// Like `Debian13`, but Debian 12. Only checks before a release use it.
     Debian12Server,
     /// Alpine with apk, OpenRC and busybox. It also has the GNU C library, so that programs of
@@ -39,6 +41,7 @@ impl System {
         match self {
             System::Debian => "debian-12-12",
             System::Debian13 => "debian-13-9",
+            System::Debian13Network => "debian-13-network-1",
             System::Debian12Server => "debian-12-server-4",
             System::Alpine => "alpine-3.23-1",
             System::Emulator => "emulator-12-1",
@@ -47,9 +50,10 @@ impl System {
 
     fn make(self, directory: &Path) {
         match self {
-            System::Debian | System::Debian13 | System::Debian12Server => {
-                debian::make(self, directory)
-            }
+            System::Debian
+            | System::Debian13
+            | System::Debian13Network
+            | System::Debian12Server => debian::make(self, directory),
             System::Alpine => alpine::make(directory),
             System::Emulator => emulator::make(directory),
         }

@@ -50,6 +50,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(15);
 /// Limit for a rollback that fails before its first change. The node refuses applies until the last attempt has ended.
 const MAX_CANCELLED_ATTEMPTS: u32 = 40;
 
+/// Time in which a program of the network acts on the files that it has just read.
+const NETWORK_DELAY: Duration = Duration::from_secs(3);
+
 /// Confirmation that an apply awaits, once its request or a resource asks for one.
 #[derive(Default)]
 pub(crate) struct Confirmation {
@@ -99,6 +102,17 @@ impl Confirmation {
                 Ok(())
             }
             armed => armed,
+        }
+    }
+
+    /// Waits if the run has changed the network. A reload returns before an address changes, and a login in that moment
+    /// would confirm a lock-out.
+    pub(crate) fn await_network(&self) {
+        let Some((request, run)) = &self.run else { return };
+        let logs = UndoLogs::of(&request.state_dir).map(|logs| logs.list()).unwrap_or_default();
+        let own = logs.iter().find(|log| log.header.run == *run);
+        if own.is_some_and(|log| log.read().is_ok_and(|log| log.has_network_file())) {
+            std::thread::sleep(NETWORK_DELAY);
         }
     }
 
