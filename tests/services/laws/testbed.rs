@@ -85,7 +85,7 @@ impl Testbed for LawMachine {
     }
 
     fn undo(&mut self) -> Result<RunResult, CommandError> {
-        self.run("undo --yes")
+        self.run("undo --yes --packages")
     }
 
     fn watched_paths(&self) -> Vec<String> {

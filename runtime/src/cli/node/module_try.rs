@@ -220,7 +220,7 @@ impl Testbed for Trial<'_> {
 
     fn undo(&mut self) -> Result<RunResult, CommandError> {
         Ok(laws::run_result(&self.script(&format!(
-            "runtime --json undo --yes --policy={POLICY_PATH} --state-dir={STATE_DIRECTORY}"
+            "runtime --json undo --yes --packages --policy={POLICY_PATH} --state-dir={STATE_DIRECTORY}"
         ))?))
     }
 
@@ -307,7 +307,13 @@ impl Trial<'_> {
         }
         let mut laws = Laws::new(&file, self);
         laws.check(&Sequence::through_steps(&file))?;
-        Sequence::through_variants(&file).iter().try_for_each(|sequence| laws.check(sequence))?;
+        let sequences = [
+            Sequence::through_variants(&file),
+            Sequence::between_variants(&file),
+            Sequence::between_steps(&file),
+            Sequence::through_outside_changes(&file),
+        ];
+        sequences.iter().flatten().try_for_each(|sequence| laws.check(sequence))?;
         laws.search(RANDOM_SEQUENCES, 1)
     }
 

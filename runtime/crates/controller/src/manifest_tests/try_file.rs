@@ -30,7 +30,7 @@ const FILE: AllowedNames = AllowedNames {
 
 const STEP: AllowedNames = AllowedNames {
     block: "a `step` block",
-    attributes: &["spoil", "check"],
+    attributes: &["spoil", "check", "outside"],
     blocks: &["resource", "vary"],
     later: &[],
 };
@@ -64,6 +64,8 @@ pub struct TryStep {
     pub spoil: Vec<String>,
     /// Commands that succeed if the objects are as declared.
     pub check: Vec<String>,
+    /// Commands that each change something which the objects follow, such as a tag or a repository.
+    pub outside: Vec<String>,
     /// Other values for the last resource. Each gives one more state.
     variants: Vec<Attribute>,
     resources: Vec<Block>,
@@ -179,6 +181,7 @@ impl ManifestReader<'_> {
             match structure {
                 Structure::Attribute(it) if it.has_key("spoil") => step.spoil = self.texts(it),
                 Structure::Attribute(it) if it.has_key("check") => step.check = self.texts(it),
+                Structure::Attribute(it) if it.has_key("outside") => step.outside = self.texts(it),
                 Structure::Block(inner) if inner.has_ident("resource") => {
                     step.resources.push(inner.clone())
                 }

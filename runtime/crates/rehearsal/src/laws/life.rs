@@ -1,6 +1,5 @@
 //! Takes a machine through one sequence, and checks the laws after each event.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::rc::Rc;
 
@@ -11,7 +10,7 @@ use runtime_model::ids::RunId;
 use runtime_model::report::{Action, NoteKind, Outcome, Report, ResourceReport};
 
 use super::observation::{Facts, Observation, permits};
-use super::{Event, Law, LawError, Laws, RunResult, manifest};
+use super::{Event, Law, LawError, Laws, RunResult, manifest, run_script};
 
 /// A resource that fails, and changes nothing.
 const NEIGHBOUR: &str =
@@ -20,29 +19,50 @@ const NEIGHBOUR: &str =
 /// Number of facts or paths in one message.
 const MAX_LISTED: usize = 8;
 
-/// A step of the file, or one of its variants.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// A step of the file or one of its variants, with the changes from outside that it follows.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Declaration {
-    pub(super) step: usize,
-    pub(super) variant: Option<usize>,
+    step: usize,
+    variant: Option<usize>,
+    /// The commands of `outside` that have run.
+    pub(super) outside: Vec<String>,
 }
 
 impl Declaration {
-    pub(super) fn after(self, event: Event, file: &TryFile) -> Self {
+    pub(super) fn after(&self, event: Event, file: &TryFile) -> Self {
+        let step = &file.steps[self.step];
+        let mut next = self.clone();
         match event {
-            Event::Declare(step) => Self { step: step % file.steps.len(), variant: None },
-            Event::Change(variant) | Event::FailNeighbour { variant, .. } => Self {
-                variant: variant.checked_rem(file.steps[self.step].varied_attributes().len()),
-                ..self
-            },
-            _ => self,
+            Event::Declare(index) => {
+                next.step = index % file.steps.len();
+                next.variant = None;
+            }
+            Event::Change(variant) | Event::FailNeighbour { variant, .. } => {
+                next.variant = variant.checked_rem(step.varied_attributes().len());
+            }
+            Event::Outside(index) => next.outside.extend(nth(&step.outside, index).cloned()),
+            _ => {}
         }
+        next
+    }
+
+    /// Returns the `resource` blocks.
+    pub(super) fn text(&self, file: &TryFile, is_renamed: bool, required: Option<&str>) -> String {
+        let blocks = file.steps[self.step].declarations(self.variant, is_renamed, required);
+
+        // A testbed compiles each text only once, and a command may have rebuilt a file of the bundle.
+        let comments = self.outside.iter().map(|command| format!("\n# after {command:?}\n"));
+        std::iter::once(blocks).chain(comments).collect()
     }
 }
 
-/// An apply that an undo can roll back.
+/// An apply that an undo may take.
 struct PastRun {
-    before: Observation,
+    id: RunId,
+    /// False if it has failed, and has reported no change. An undo may then pass over it.
+    has_changed: bool,
+    /// The state that its undo must restore. `None` after a later change that no undo takes back.
+    before: Option<Observation>,
     /// True if its plan has said that an undo cannot roll it back.
     is_irreversible: bool,
 }
@@ -56,8 +76,8 @@ pub(super) struct Life<'l, 't> {
     now: Observation,
     /// The catalogs of all runs so far. A run may delete what an earlier one has declared.
     catalogs: Vec<Rc<Catalog>>,
-    /// The runs since the last change that no undo takes back.
-    past_runs: BTreeMap<RunId, PastRun>,
+    /// The runs that are not undone, the newest last.
+    past_runs: Vec<PastRun>,
     /// Facts and paths that may stay: a person has made them, or a run has said that it cannot remove them.
     excused: Facts,
     has_drifted: bool,
@@ -77,7 +97,7 @@ impl<'l, 't> Life<'l, 't> {
             now: start.clone(),
             start,
             catalogs: Vec::new(),
-            past_runs: BTreeMap::new(),
+            past_runs: Vec::new(),
             excused: Facts::new(),
             has_drifted: false,
             due: Law::Converges,
@@ -95,6 +115,7 @@ impl<'l, 't> Life<'l, 't> {
                 }
                 Event::Remove => self.remove()?,
                 Event::Drift(command) => self.drift(command)?,
+                Event::Outside(command) => self.change_outside(command)?,
                 Event::FailNeighbour { is_required, .. } => {
                     self.apply(
                         &(self.declarations(is_required.then_some("file.failing")) + NEIGHBOUR),
@@ -109,16 +130,19 @@ impl<'l, 't> Life<'l, 't> {
     }
 
     fn declarations(&self, required: Option<&str>) -> String {
-        self.laws.file.steps[self.declaration.step].declarations(
-            self.declaration.variant,
-            self.is_renamed,
-            required,
-        )
+        self.declaration.text(self.laws.file, self.is_renamed, required)
     }
 
     fn declare(&mut self) -> Result<(), LawError> {
         let (due, file) = (self.due, self.laws.file);
-        let Some(report) = self.converge(&self.declarations(None))? else { return Ok(()) };
+        let is_alone = self.catalogs.is_empty() && !self.has_drifted && !self.is_renamed;
+        let report = self.converge(&self.declarations(None))?;
+        if is_alone && !file.read.is_empty() {
+            let facts = report.is_some().then(|| self.now.facts.clone());
+            self.laws.references.entry(self.declaration.clone()).or_insert(facts);
+        }
+
+        let Some(report) = report else { return Ok(()) };
         if self.declaration.variant.is_none() {
             for command in &file.steps[self.declaration.step].check {
                 let end = self.laws.testbed.script(command)?;
@@ -132,7 +156,7 @@ impl<'l, 't> Life<'l, 't> {
                 due == Law::Repairs && file.read.is_empty() && report.summary().changed == 0;
             self.forbid(
                 due,
-                "after a change by hand",
+                "after a change by hand or from outside",
                 is_blind.then_some("the apply finds nothing to do"),
             )?;
         }
@@ -222,9 +246,7 @@ impl<'l, 't> Life<'l, 't> {
 
     fn drift(&mut self, index: usize) -> Result<(), LawError> {
         let commands = &self.laws.file.steps[self.declaration.step].spoil;
-        let Some(command) = index.checked_rem(commands.len()).map(|index| &commands[index]) else {
-            return Ok(());
-        };
+        let Some(command) = nth(commands, index) else { return Ok(()) };
         self.history += &format!("# by hand: {command}\n");
         // The command fails if its object is missing.
         if self.laws.testbed.script(command)?.status.success() {
@@ -240,72 +262,139 @@ impl<'l, 't> Life<'l, 't> {
         );
         self.start.bystanders.retain(|fact| self.now.bystanders.contains(fact));
         self.has_drifted = true;
-        self.past_runs.clear();
+        self.forget_earlier_states();
+        Ok(())
+    }
+
+    fn change_outside(&mut self, index: usize) -> Result<(), LawError> {
+        let commands = &self.laws.file.steps[self.declaration.step].outside;
+        let Some(command) = nth(commands, index) else { return Ok(()) };
+
+        self.history += &format!("# outside: {command}\n");
+        run_script(self.laws.testbed, "outside", command)?;
+
+        let before = self.observe()?;
+        self.excused.extend(self.now.changed_paths(&before).into_iter().cloned());
+        self.forget_earlier_states();
+        self.due = Law::Repairs;
         Ok(())
     }
 
     fn undo(&mut self) -> Result<(), LawError> {
-        self.history += "# runtime undo\n";
+        self.history += "# runtime undo --packages\n";
         let result = self.laws.testbed.undo()?;
         self.observe()?;
         self.check_any_run(&result)?;
         self.due = Law::Converges;
+
         let report = match result {
             Ok(report) => report,
             Err(error) => {
-                return self.forbid(
-                    Law::Undoes,
-                    "the undo fails",
-                    (!self.past_runs.is_empty()).then_some(error),
-                );
+                let is_due = self.past_runs.iter().any(|run| run.has_changed);
+                return self.forbid(Law::Undoes, "the undo fails", is_due.then_some(error));
             }
         };
-        let past = report.notes.iter().find_map(|note| match &note.kind {
-            Some(NoteKind::Undoes { run, .. }) => self.past_runs.remove(run),
-            _ => None,
-        });
+
+        let Some(past) = self.take_undone_run(&report) else {
+            let notes: Vec<&str> = report.notes.iter().map(|note| note.message.as_str()).collect();
+            let what = "the undo has not taken the newest run with a change";
+            return self.forbid(Law::Undoes, what, [notes.join("; ")]);
+        };
+
         let problems = problems(&report);
-        match past {
-            Some(past) if problems.is_empty() => {
-                let differences = &past.before.facts_with_files() ^ &self.now.facts_with_files();
-                // `kept` excuses what is left, but no fact that is missing.
-                let is_wrong =
-                    |fact: &&String| past.before.facts.contains(*fact) || !self.is_kept(fact);
-                return self.forbid(
-                    Law::Undoes,
-                    "these differ from the state before that run",
-                    differences.iter().filter(is_wrong),
-                );
+        if let Some(before) = &past.before {
+            if problems.is_empty() {
+                return self.check_restored(before);
             }
-            Some(past) if !past.is_irreversible => self.forbid(
-                Law::Undoes,
-                "the plan has not warned of this",
-                problems.iter().filter(|problem| !self.is_refusal(problem)),
-            )?,
-            _ => {}
+
+            // A warning of the plan explains an object that stays, but no step that fails.
+            let may_stay = past.is_irreversible || !past.has_changed;
+            let unexpected = report
+                .resources
+                .iter()
+                .filter(|resource| is_problem(resource))
+                .filter(|resource| !(may_stay && resource.outcome == Outcome::Stuck))
+                .map(describe)
+                .filter(|problem| !self.is_refusal(problem));
+            self.forbid(Law::Undoes, "the plan has not warned of this", unexpected)?;
         }
-        self.past_runs.clear();
+
+        // The next undo may try a failed step again.
+        if report.summary().failed > 0 {
+            self.past_runs.push(PastRun { has_changed: false, ..past });
+        }
+        self.forget_earlier_states();
         self.excuse_all();
         Ok(())
+    }
+
+    /// Returns the run that an undo names. `None` if that is no past run, or if a later run has reported a change.
+    fn take_undone_run(&mut self, undo: &Report) -> Option<PastRun> {
+        let named = undo.notes.iter().find_map(|note| match &note.kind {
+            Some(NoteKind::Undoes { run, .. }) => Some(run),
+            _ => None,
+        })?;
+
+        let index = self.past_runs.iter().rposition(|run| run.id == *named || run.has_changed)?;
+        self.past_runs.drain(index..).next().filter(|run| run.id == *named)
+    }
+
+    fn check_restored(&self, before: &Observation) -> Result<(), LawError> {
+        let differences = &before.facts_with_files() ^ &self.now.facts_with_files();
+
+        // `kept` excuses what is left, but no fact that is missing.
+        let wrong =
+            differences.iter().filter(|fact| before.facts.contains(*fact) || !self.is_kept(fact));
+        self.forbid(Law::Undoes, "these differ from the state before that run", wrong)
+    }
+
+    /// Undos must still take the past runs in their order, but can no longer restore all facts.
+    fn forget_earlier_states(&mut self) {
+        for run in &mut self.past_runs {
+            run.before = None;
+        }
+    }
+
+    /// An object is stuck only if the next plan still finds a reason, or work to do.
+    fn check_verdicts(&mut self, report: &Report, declarations: &str) -> Result<(), LawError> {
+        let stuck: Vec<&ResourceReport> =
+            report.resources.iter().filter(|resource| resource.outcome == Outcome::Stuck).collect();
+        if stuck.is_empty() {
+            return Ok(());
+        }
+
+        let plan = self.laws.testbed.converge("plan", &manifest(declarations, self.deletes))?;
+        let planned = plan.iter().flat_map(|plan| &plan.resources);
+        let open: Vec<_> = planned
+            .filter(|resource| is_problem(resource) || resource.is_planned())
+            .map(|resource| &resource.id)
+            .collect();
+
+        let untrue = stuck.into_iter().filter(|resource| !open.contains(&&resource.id));
+        self.forbid(Law::Deletes, "the next plan does not confirm", untrue.map(describe))
     }
 
     /// Applies a right manifest. Returns `None` if the run has refused it for a documented reason.
     fn converge(&mut self, declarations: &str) -> Result<Option<Report>, LawError> {
         let due = std::mem::replace(&mut self.due, Law::Converges);
         let result = self.apply(declarations)?;
-        let problems = result.as_ref().map_or_else(|error| vec![error.clone()], problems);
-        if !problems.is_empty() {
+
+        let causes = result.as_ref().map_or_else(|error| vec![error.clone()], causes);
+        if !causes.is_empty() {
             // An object that a person has changed is stuck, and not deleted.
-            let is_documented = |problem: &String| {
-                self.is_refusal(problem) || (self.has_drifted && is_blame(problem))
-            };
-            if !problems.iter().any(is_documented) {
-                self.forbid(due, "the apply fails", &problems)?;
+            let undocumented = causes
+                .iter()
+                .filter(|cause| !(self.is_refusal(cause) || (self.has_drifted && is_blame(cause))));
+            self.forbid(due, "the apply fails", undocumented)?;
+            if let Ok(report) = &result {
+                self.check_verdicts(report, declarations)?;
             }
+
             self.due = Law::Cures;
             self.excuse_all();
             return Ok(None);
         }
+
         let plan = self.laws.testbed.converge("plan", &manifest(declarations, self.deletes))?;
         let planned =
             plan.iter().flat_map(|plan| &plan.resources).filter(|resource| resource.is_planned());
@@ -378,12 +467,14 @@ impl<'l, 't> Life<'l, 't> {
                 )?;
             }
         }
-        if let Some(run) = report.run.clone()
-            && report.summary().changed > 0
+
+        let has_changed = report.summary().changed > 0;
+        self.laws.changing_runs += usize::from(has_changed);
+        if let Some(id) = report.run.clone()
+            && (has_changed || !problems(report).is_empty())
         {
-            self.laws.changing_runs += 1;
             let is_irreversible = planned.iter().any(|resource| resource.irreversible.is_some());
-            self.past_runs.insert(run, PastRun { before, is_irreversible });
+            self.past_runs.push(PastRun { id, has_changed, before: Some(before), is_irreversible });
         }
         Ok(result)
     }
@@ -395,10 +486,12 @@ impl<'l, 't> Life<'l, 't> {
             self.start.bystanders.difference(&self.now.bystanders),
         )?;
         let (false, Ok(report)) = (self.has_drifted, result) else { return Ok(()) };
+
+        // The mark `drift` does not tell a change from outside from a change by hand.
         let drifted = report
             .resources
             .iter()
-            .filter(|resource| resource.drift)
+            .filter(|resource| resource.drift && self.declaration.outside.is_empty())
             .map(|resource| format!("`{}` has drifted", resource.id));
         self.forbid(
             Law::BlamesNobody,
@@ -476,20 +569,36 @@ fn is_blame(message: &str) -> bool {
     message.contains("somebody has")
 }
 
-/// Describes each resource that has failed, is blocked or is stuck.
+/// Returns a command of a list, in which the index wraps around.
+fn nth(commands: &[String], index: usize) -> Option<&String> {
+    commands.get(index.checked_rem(commands.len())?)
+}
+
+/// Returns true if the resource has failed, is blocked or is stuck.
+fn is_problem(resource: &ResourceReport) -> bool {
+    !resource.outcome.meets_requirement() || resource.outcome == Outcome::Stuck
+}
+
+/// Returns the outcome of a resource with its reason.
+pub fn describe(resource: &ResourceReport) -> String {
+    let outcome = runtime_report::outcome_sentence(resource);
+    format!("{outcome}: {}", runtime_report::failure_text(resource))
+}
+
 fn problems(report: &Report) -> Vec<String> {
-    let failed = report.resources.iter().filter(|resource| {
-        !resource.outcome.meets_requirement() || resource.outcome == Outcome::Stuck
-    });
-    failed
-        .map(|resource| {
-            format!(
-                "{}: {}",
-                runtime_report::outcome_sentence(resource),
-                runtime_report::failure_text(resource)
-            )
-        })
-        .collect()
+    report.resources.iter().filter(|resource| is_problem(resource)).map(describe).collect()
+}
+
+/// Describes the problems, without the resources that only wait for another problem.
+fn causes(report: &Report) -> Vec<String> {
+    let causes: Vec<String> = report
+        .resources
+        .iter()
+        .filter(|resource| is_problem(resource))
+        .filter(|resource| !matches!(resource.outcome, Outcome::Unmet | Outcome::NotReached))
+        .map(describe)
+        .collect();
+    if causes.is_empty() { problems(report) } else { causes }
 }
 
 /// Returns why a run has not succeeded.

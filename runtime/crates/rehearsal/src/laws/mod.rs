@@ -18,8 +18,8 @@ use runtime_controller::remote::RunRecords;
 use runtime_model::catalog::Catalog;
 use runtime_model::report::Report;
 
-pub use self::life::fault;
 use self::life::{Declaration, Life};
+pub use self::life::{describe, fault};
 use self::observation::{Facts, Observation};
 pub use self::sequence::{Event, Sequence};
 use crate::CommandEnd;
@@ -47,6 +47,7 @@ pub trait Testbed {
     /// Runs `plan` or `apply`, with `--again`, `--allow-older` and `--allow-removals`, on a manifest that is compiled.
     fn converge(&mut self, command: &str, manifest: &str) -> Result<RunResult, CommandError>;
 
+    /// Runs `undo` with `--packages`.
     fn undo(&mut self) -> Result<RunResult, CommandError>;
 
     /// Returns the files and directories in which to look for changes.
@@ -135,10 +136,19 @@ impl<'t> Laws<'t> {
     /// At the first event that breaks a law.
     pub fn check(&mut self, sequence: &Sequence) -> Result<(), LawError> {
         let mut declaration = Declaration::default();
+
+        // An apply at the start of the sequence is its own reference.
+        let first = match sequence.events.first() {
+            Some(event @ Event::Declare(_)) => Some(declaration.after(*event, self.file)),
+            _ => None,
+        };
         for event in &sequence.events {
             declaration = declaration.after(*event, self.file);
-            self.add_reference(declaration)?;
+            if first.as_ref() != Some(&declaration) {
+                self.add_reference(&declaration)?;
+            }
         }
+
         let start = self.reset()?;
         Life::new(self, start, sequence.deletes).run(&sequence.events)
     }
@@ -165,19 +175,21 @@ impl<'t> Laws<'t> {
         result.map_err(|error| shortest.into_inner().unwrap_or_else(|| unusable(error.to_string())))
     }
 
-    fn add_reference(&mut self, declaration: Declaration) -> Result<(), LawError> {
-        if self.file.read.is_empty() || self.references.contains_key(&declaration) {
+    fn add_reference(&mut self, declaration: &Declaration) -> Result<(), LawError> {
+        if self.file.read.is_empty() || self.references.contains_key(declaration) {
             return Ok(());
         }
-        let text = manifest(
-            &self.file.steps[declaration.step].declarations(declaration.variant, false, None),
-            true,
-        );
+
         self.reset()?;
+        for command in &declaration.outside {
+            run_script(self.testbed, "outside", command)?;
+        }
+
+        let text = manifest(&declaration.text(self.file, false, None), true);
         self.testbed.compile(&text)?;
         let has_converged = fault(&self.testbed.converge("apply", &text)?).is_none();
         let facts = Observation::take(self.testbed, self.file)?.facts;
-        self.references.insert(declaration, has_converged.then_some(facts));
+        self.references.insert(declaration.clone(), has_converged.then_some(facts));
         Ok(())
     }
 

@@ -16,6 +16,8 @@ pub enum Event {
     DeclareAgain,
     /// Runs this command of `spoil`.
     Drift(usize),
+    /// Runs this command of `outside`.
+    Outside(usize),
     /// Like `Change`, in a run in which another resource fails.
     FailNeighbour {
         variant: usize,
@@ -61,7 +63,47 @@ impl Sequence {
         sequences
     }
 
+    /// Returns a sequence for each two variants of one attribute, which goes from the first to the second, and undoes both.
+    pub fn between_variants(file: &TryFile) -> Vec<Self> {
+        let mut sequences = Vec::new();
+        for (index, step) in file.steps.iter().enumerate() {
+            let names: Vec<&str> = step.varied_attributes().collect();
+            for (second, name) in names.iter().enumerate() {
+                for first in (0..second).filter(|first| names[*first] == *name) {
+                    let edits =
+                        [Event::Declare(index), Event::Change(first), Event::Change(second)];
+                    let events = [&edits[..], &[Event::Undo, Event::Undo]].concat();
+                    sequences.push(Self { deletes: true, events });
+                }
+            }
+        }
+        sequences
+    }
+
+    /// Returns a sequence for each step but the first, which comes from the step before, and goes back with an undo.
+    pub fn between_steps(file: &TryFile) -> Vec<Self> {
+        (1..file.steps.len())
+            .map(|index| vec![Event::Declare(index - 1), Event::Declare(index), Event::Undo])
+            .map(|events| Self { deletes: true, events })
+            .collect()
+    }
+
+    /// Returns a sequence for each command in `outside`, in which an apply follows that change, and is undone.
+    pub fn through_outside_changes(file: &TryFile) -> Vec<Self> {
+        let mut sequences = Vec::new();
+        for (index, step) in file.steps.iter().enumerate() {
+            for command in 0..step.outside.len() {
+                let declare = Event::Declare(index);
+                let events = vec![declare, Event::Outside(command), declare, Event::Undo];
+                sequences.push(Self { deletes: true, events });
+            }
+        }
+        sequences
+    }
+
     /// Generates sequences. They shrink only by losing events, since each attempt takes seconds.
+    ///
+    /// They contain no [`Event::Outside`], since only its own step promises to follow such a change.
     pub(super) fn strategy() -> impl Strategy<Value = Self> {
         let index = || 0..1000_usize;
         let event = prop_oneof![
