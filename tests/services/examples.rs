@@ -141,7 +141,7 @@ fn exporter_runs_from_archive() {
 }
 
 /// Creates a signed repository with packages that stand in for Docker's: the daemon only sleeps.
-const DOCKER: &str = r#"
+pub(super) const DOCKER_REPOSITORY: &str = r#"
 mkdir -p /srv/docker; cd /srv/docker
 for name in containerd.io docker-buildx-plugin docker-ce docker-ce-cli docker-compose-plugin; do
   mkdir -p tree/DEBIAN
@@ -166,7 +166,7 @@ fn docker_host_uses_signed_repository() {
     let (start, rest) = manifest.split_once("  url        = ").unwrap();
     let (_, rest) = rest.split_once("b3a570\"\n").unwrap();
     let manifest = format!("{start}  url = \"file:/srv/docker\"\n  key = \"docker.asc\"\n{rest}");
-    let mut example = Example::new(&manifest, DOCKER);
+    let mut example = Example::new(&manifest, DOCKER_REPOSITORY);
     assert_eq!(example.shell("systemctl is-active docker docker-prune.timer"), "active\nactive\n");
     let changed = example.change("\"50m\"", "\"20m\"");
     assert!(

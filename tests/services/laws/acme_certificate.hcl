@@ -7,6 +7,7 @@ EOT
 reset      = "rm -r /etc/letsencrypt; cp -a /root/site/letsencrypt /etc"
 read       = <<-EOT
   cd /etc/letsencrypt/live; for file in */cert.pem; do openssl x509 -in $file -noout -ext subjectAltName | grep -o 'DNS:[a-z.]*' | sed "s|^|$file |"; done
+  cd ../renewal; grep -H '_hook\|^authenticator\|^server' *.conf
 EOT
 bystanders = "openssl x509 -in /etc/letsencrypt/live/www.test/cert.pem -noout -ext subjectAltName | grep -o shop.test"
 spoil      = ["certbot delete -nq --cert-name new"]
@@ -29,6 +30,8 @@ step "new" {
     email  = "a@example.org"
     ensure = "absent"
   }
+
+  check = ["openssl x509 -in /etc/letsencrypt/live/new/cert.pem -noout -checkhost www.test | grep 'does match'"]
 }
 
 step "existing" {

@@ -3,7 +3,7 @@ reset      = <<-EOT
   for name in tool second; do for choice in 'true 1' 'echo 2' 'false 3'; do update-alternatives --install /srv/$name $name /bin/$choice; done; done
 EOT
 read       = <<-EOT
-  for name in tool second own; do update-alternatives --query $name | sed -n "s/^Value\|^Status/$name &/p"; done
+  for name in tool second own; do update-alternatives --query $name | sed -n "s/^Value\|^Status\|^Link\|^Alternative/$name &/p"; done
 EOT
 bystanders = "update-alternatives --list tool"
 spoil      = ["update-alternatives --auto tool"]
@@ -21,6 +21,8 @@ step "chosen" {
     ensure = "absent"
     name   = "second"
   }
+
+  check = ["test /srv/tool -ef /bin/true"]
 }
 
 step "added" {

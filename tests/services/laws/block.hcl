@@ -3,7 +3,7 @@ reset      = <<-EOT
   empty /srv/t; cat /root/site/sudoers > /etc/sudoers
   printf '# foreign\nforeign = 1\n# BEGIN foreign\nforeign 2\n# END foreign\n' | tee /srv/t/a > /srv/t/b
 EOT
-read       = "lines /srv/t; attributes /srv/t/new; cvtsudoers -f sudoers /etc/sudoers"
+read       = "lines /srv/t; attributes /srv/t /etc/sudoers; cvtsudoers -f sudoers /etc/sudoers"
 bystanders = "lines /srv/t | grep foreign; grep root /etc/sudoers"
 spoil      = ["sed -i 's/^x .*/x 9/' /srv/t/*"]
 
@@ -29,6 +29,8 @@ step "in a file" {
   vary {
     content = "x ${var.secret}"
   }
+
+  check = ["grep -x 'y 1' /srv/t/a"]
 }
 
 step "rules of sudo" {

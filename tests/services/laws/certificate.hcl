@@ -33,6 +33,8 @@ step "own" {
     owner        = "bob"
     group        = "bob"
   }
+
+  check = ["test \"$(openssl x509 -in /srv/t/a.pem -noout -pubkey)\" = \"$(openssl pkey -in /srv/t/a.key -pubout)\""]
 }
 
 step "signed" {

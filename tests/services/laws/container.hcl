@@ -2,18 +2,20 @@
 # Not varied: engine: `container_rights.rs` takes both engines through each state.
 
 setup      = "docker run -d --name foreign web:1"
-reset      = "docker rm -f one two"
+reset      = "docker tag web:1 app:prod; docker rm -f one two"
 read       = <<-EOT
-  docker container inspect one two -f '{{.Name}} {{.State.Running}} {{with .Config}}{{.Image}} {{.Cmd}} {{.Entrypoint}} {{.User}} {{len .Env}} {{index .Labels "a"}}{{end}}
-  {{.Name}} {{with .HostConfig}}{{.PortBindings}} {{.NetworkMode}} {{.ReadonlyRootfs}} {{.RestartPolicy.Name}}{{end}} {{len .Mounts}}'
+  docker container inspect one two -f '{{.Name}} {{.State.Running}} {{with .Config}}{{.Cmd}} {{.Entrypoint}} {{.User}} {{index .Labels "a"}} {{with .Healthcheck}}{{.Test}}{{end}}{{end}} {{.Image}}
+  {{$name := .Name}}{{range .Config.Env}}{{println $name .}}{{end}}{{range .Mounts}}{{println $name .Destination .RW}}{{end}}
+  {{.Name}} {{with .HostConfig}}{{.PortBindings}} {{.NetworkMode}} {{.ReadonlyRootfs}} {{.RestartPolicy.Name}}{{end}}'
 EOT
 bystanders = "docker ps -qf name=foreign"
 spoil      = ["docker rm -f one"]
+refusals   = ["has exited with code 1"]
 
 step "stopped" {
   resource "container" "a" {
     name    = "one"
-    image   = "web:1"
+    image   = "app:prod"
     restart = "always"
     running = false
   }
@@ -35,4 +37,18 @@ step "stopped" {
     start_timeout = 60
     ensure        = "absent"
   }
+
+  check   = ["docker inspect -f '{{.State.Running}}' one | grep -x false"]
+  outside = ["docker tag web:2 app:prod"]
+}
+
+step "crash" {
+  resource "container" "a" {
+    name    = "one"
+    image   = "web:1"
+    command = ["false"]
+    restart = "no"
+  }
+
+  check = ["docker exec one true"]
 }

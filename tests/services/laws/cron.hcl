@@ -3,13 +3,13 @@ reset      = <<-EOT
   empty /etc/cron.d; cd /etc/cron.d; echo '@daily root echo foreign' > single
   printf '# foreign\n@daily root echo foreign\n30 2 * * * root echo one\n' > shared; printf '# foreign\nMAILTO=foreign\n@hourly root echo one\n' > same
 EOT
-read       = "lines /etc/cron.d"
+read       = "lines /etc/cron.d; attributes /etc/cron.d"
 bystanders = "lines /etc/cron.d | grep foreign"
 spoil      = ["rm /etc/cron.d/new", "sed -i s/^30/31/ /etc/cron.d/new"]
 
 # A job that was there before is left in place.
 kept     = ["/same:"]
-refusals = ["would be lost"]
+refusals = ["has another job"]
 
 step "job" {
   resource "cron" "a" {
@@ -28,6 +28,8 @@ step "job" {
   vary {
     name = "single"
   }
+
+  check = ["grep -x '30 2 [*] [*] [*] root echo one' /etc/cron.d/new"]
 }
 
 step "existing file" {

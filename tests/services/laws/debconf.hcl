@@ -14,6 +14,8 @@ step "answer" {
     question = "demo/other"
     package  = "demo"
   }
+
+  check = ["echo get demo/name | debconf-communicate | grep -x '0 one'"]
 }
 
 step "password" {

@@ -34,6 +34,8 @@ step "creates" {
     sensitive   = true
     show_output = "always"
   }
+
+  check = ["test -e /srv/t/a"]
 }
 
 step "unless" {

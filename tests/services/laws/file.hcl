@@ -1,7 +1,7 @@
 # Not varied: checksum: only the controller reads it.
 
 setup      = "people; echo one > one; echo two > two"
-reset      = "empty /srv/t; cd /srv/t; mkdir real; ln -s real link; ln -s old alias; echo foreign | tee old > real/foreign"
+reset      = "echo one > /root/site/one; empty /srv/t; cd /srv/t; mkdir real; ln -s real link; ln -s old alias; echo foreign | tee old > real/foreign"
 read       = "lines /srv/t | grep -v '~'; attributes /srv/t | grep -v '~'"
 bystanders = "lines /srv/t | grep foreign"
 spoil      = ["chmod 666 /srv/t/new", "rm -r /srv/t/new /srv/t/made /srv/t/deep"]
@@ -33,6 +33,8 @@ step "new" {
     content = var.secret
     path    = "/srv/t/link/new"
   }
+
+  check = ["test \"$(setpriv --reuid ann cat /srv/t/new)\" = one"]
 }
 
 step "existing" {
@@ -56,6 +58,8 @@ step "source" {
     source = "two"
     path   = "/srv/t/deep/copy"
   }
+
+  outside = ["echo rebuilt > /root/site/one"]
 }
 
 step "directory" {

@@ -17,4 +17,6 @@ step "ext4" {
     label  = "two"
     device = "/dev/data"
   }
+
+  check = ["e2label /dev/blank | grep -x one"]
 }

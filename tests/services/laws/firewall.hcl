@@ -16,6 +16,8 @@ step "default" {
     incoming = "reject"
     ensure   = "absent"
   }
+
+  check = ["nft -c -f /etc/nftables.conf"]
 }
 
 step "own rules" {

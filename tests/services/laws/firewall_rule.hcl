@@ -21,4 +21,6 @@ step "port" {
     service   = "web"
     ensure    = "absent"
   }
+
+  check = ["nft list chain inet filter firewall_rules | grep 'tcp dport 81 .*accept'"]
 }

@@ -1,7 +1,7 @@
 # Not varied: key, servers, user: they need a server, which `shipped_types.rs` has.
 
 setup      = "git init -qb main origin; cd origin; for version in 1 2; do echo $version > version; git add .; git -c user.name=a -c user.email=a@b commit -qm a; git tag v$version; done; cp -r . ../mirror"
-reset      = "empty /srv/t; mkdir /srv/t/a; echo foreign > /srv/t/a/foreign"
+reset      = "git -C /root/site/origin tag -f v1 main~; empty /srv/t; mkdir /srv/t/a; echo foreign > /srv/t/a/foreign"
 read       = "lines /srv/t/*/version; grep -H url /srv/t/*/.git/config"
 bystanders = "cat /srv/t/a/foreign"
 spoil      = ["git -C /srv/t/a checkout -q v2"]
@@ -22,6 +22,9 @@ step "checkout" {
     force    = true
     update   = false
   }
+
+  check   = ["test $(git -C /srv/t/a rev-parse HEAD) = $(git -C /root/site/origin rev-parse v1)"]
+  outside = ["git -C /root/site/origin tag -f v1 v2"]
 }
 
 step "absent" {

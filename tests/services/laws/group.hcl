@@ -22,6 +22,8 @@ step "new" {
   vary {
     members = null
   }
+
+  check = ["id -Gn ann | grep -w team"]
 }
 
 step "without id" {

@@ -2,7 +2,7 @@ reset      = <<-EOT
   hostname old; echo old > /etc/hostname; ln -sf /usr/share/zoneinfo/Asia/Tokyo /etc/localtime; echo Asia/Tokyo > /etc/timezone
   printf '# foreign\nLC_TIME=C\n' > /etc/default/locale; printf '# foreign\n10.0.0.1 foreign\n' > /etc/hosts
 EOT
-read       = "echo set $(hostname); echo set $(date +%Z); (. /etc/default/locale; echo set $LANG); getent -s files hosts"
+read       = "echo set $(hostname); echo set at boot $(cat /etc/hostname); echo set $(date +%Z); (. /etc/default/locale; echo set $LANG); getent -s files hosts"
 bystanders = <<-EOT
   grep 'foreign\|LC_TIME' /etc/hosts /etc/default/locale
 EOT
@@ -22,6 +22,8 @@ step "settings" {
     timezone = "UTC"
     locale   = "C"
   }
+
+  check = ["test $(hostname) = one"]
 }
 
 step "entries" {

@@ -22,4 +22,6 @@ step "at boot" {
   vary {
     state = "available"
   }
+
+  check = ["modprobe --showconfig | grep -x 'options dummy numdummies=1'"]
 }

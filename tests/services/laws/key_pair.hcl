@@ -20,4 +20,6 @@ step "new" {
     algorithm = "ecdsa"
     ensure    = "absent"
   }
+
+  check = ["ssh-keygen -yf /srv/t/a | cut -d' ' -f2 | grep -Ff - /srv/t/a.pub"]
 }

@@ -3,7 +3,7 @@ reset      = <<-EOT
   empty /srv/t; cat /root/site/sudoers > /etc/sudoers
   printf '# foreign\nport 1\nforeign = 1\nmirror a\n#listen 1\nhost all foreign4\nhost all foreign6\n' | tee /srv/t/a > /srv/t/b
 EOT
-read       = "lines /srv/t; attributes /srv/t/new; cvtsudoers -f sudoers /etc/sudoers"
+read       = "lines /srv/t; attributes /srv/t /etc/sudoers; cvtsudoers -f sudoers /etc/sudoers"
 bystanders = "lines /srv/t | grep foreign; grep -v ^ann /etc/sudoers"
 spoil      = ["sed -i '/^allow\\|^tries\\|^ann\\|^first/d' /srv/t/* /etc/sudoers"]
 
@@ -28,6 +28,8 @@ step "text" {
     pattern        = "^allow"
     validate       = ["/bin/test", "-e", "{}"]
   }
+
+  check = ["grep -x 'allow 1' /srv/t/a"]
 }
 
 step "new value" {

@@ -4,6 +4,7 @@
 //! `RUNTIME_TEST_SEED` chooses other sequences.
 #![allow(clippy::disallowed_methods, reason = "tests read files and run programs")]
 
+mod excuses;
 mod projects;
 mod testbed;
 
@@ -22,14 +23,46 @@ use crate::services::fixture::{
     APPLICATION_PACKAGES, DEBIAN_13_PACKAGES, SERVER_PACKAGES, ServiceTestMachine, resource,
 };
 
+/// Reads a file of the repository.
+fn read_file(path: &str) -> String {
+    let full_path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
+    std::fs::read_to_string(full_path).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
 fn read_sample(name: &str) -> String {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("../tests/services/laws/{name}.hcl"));
-    std::fs::read_to_string(path).unwrap_or_else(|_| panic!("`{name}` has no sample for the laws"))
+    read_file(&format!("tests/services/laws/{name}.hcl"))
 }
 
 fn parse(text: &str) -> TryFile {
     read_try_file("try.hcl", text).unwrap_or_else(|errors| panic!("{:?}", errors.list))
+}
+
+/// Returns the sequences that are not random. For a usual run, `count` decides how many edits are tried.
+fn fixed_sequences(file: &TryFile, count: u32) -> Vec<Sequence> {
+    let mut sequences = Sequence::through_outside_changes(file);
+
+    for edits in [Sequence::through_variants(file), Sequence::between_variants(file)] {
+        if !edits.is_empty() {
+            let stride = edits.len().div_ceil(count.div_ceil(40) as usize);
+            sequences.extend(cases::every_nth(stride, edits));
+        }
+    }
+
+    // No edit leads to a step without variants, so its `check` would never run.
+    for (sequence, step) in Sequence::between_steps(file).into_iter().zip(&file.steps[1..]) {
+        if tries_all_cases() || (!step.check.is_empty() && step.varied_attributes().len() == 0) {
+            sequences.push(sequence);
+        }
+    }
+
+    if tries_all_cases() {
+        sequences.push(Sequence::through_steps(file));
+    }
+    sequences
+}
+
+fn tries_all_cases() -> bool {
+    std::env::var_os("RUNTIME_TEST_ALL_CASES").is_some()
 }
 
 /// Tries the laws. The long series has `count` random sequences, so a type that is slow has a low count. The fixed sample
@@ -38,16 +71,12 @@ fn check(text: &str, machine: Option<Machine>, count: u32) {
     let file = parse(text);
     let mut testbed = LawMachine::new(machine, &file);
     let mut laws = Laws::new(&file, &mut testbed);
-    let variants = Sequence::through_variants(&file);
-    let stride = variants.len().div_ceil(count.div_ceil(40) as usize);
-    let mut sequences = Vec::from_iter(cases::every_nth(stride, variants));
-    let is_long = std::env::var_os("RUNTIME_TEST_ALL_CASES").is_some();
-    sequences.extend(is_long.then(|| Sequence::through_steps(&file)));
+    let sequences = fixed_sequences(&file, count);
     let mut errors =
         Vec::from_iter(sequences.iter().filter_map(|sequence| laws.check(sequence).err()));
     let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let count = std::env::var("RUNTIME_TEST_SEQUENCES")
-        .map_or(if is_long { count } else { count / 20 }, |count| count.parse().unwrap());
+        .map_or(if tries_all_cases() { count } else { count / 20 }, |count| count.parse().unwrap());
     if errors.is_empty() {
         // Each type gets other sequences.
         errors.extend(laws.search(count, seed * 100_000 + text.len() as u64).err());
@@ -151,7 +180,7 @@ fn pairs_on_one_damaged_path() {
         "mkdir it; touch it/foreign",
     ];
     let mut text = format!(
-        "reset = \"rm -rf /srv/it\"\nrefusals = [\"\"]\nread = \"true\"\nspoil = {:?}\n",
+        "reset = \"rm -rf /srv/it\"\nrefusals = [\"` failed: \", \"it holds `\"]\nread = \"true\"\nspoil = {:?}\n",
         accidents.map(|accident| format!("cd /srv; {accident}"))
     );
     let mut testbed = LawMachine::new(Some(plain()), &parse(&format!("{text}step \"none\" {{}}")));
@@ -179,6 +208,14 @@ fn pairs_on_one_damaged_path() {
     assert!(laws.changing_runs > 0);
 }
 
+/// Without `check`, the laws compare the program only with itself.
+#[test]
+fn each_sample_has_a_check() {
+    let unchecked: Vec<&&str> =
+        TYPES.iter().filter(|name| parse(&read_sample(name)).steps[0].check.is_empty()).collect();
+    assert!(unchecked.is_empty(), "the first step of these has no `check`: {unchecked:?}");
+}
+
 /// A comment `# Not varied: NAME, NAME: REASON` in a sample exempts attributes.
 #[test]
 fn each_attribute_has_two_values() {
@@ -193,12 +230,7 @@ fn each_attribute_has_two_values() {
             text.lines().filter_map(|line| line.strip_prefix("# Not varied: ")?.split_once(": "));
         let (exempt, steps) =
             (Vec::from_iter(exempt.flat_map(|(names, _)| names.split(", "))), parse(&text).steps);
-        let page = std::fs::read_to_string(format!(
-            "{}/../docs/reference/types/{}.md",
-            env!("CARGO_MANIFEST_DIR"),
-            builtin.name
-        ))
-        .unwrap();
+        let page = read_file(&format!("docs/reference/types/{}.md", builtin.name));
         let table = page
             .split_once("## Attributes")
             .unwrap()

@@ -15,6 +15,8 @@ step "bind" {
     options = ["bind"]
   }
   vary { options = ["bind", "ro"] }
+
+  check = ["test /mnt/d -ef /run/source"]
 }
 
 step "mounted" {

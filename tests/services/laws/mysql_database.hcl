@@ -24,6 +24,8 @@ step "new" {
     name          = "old"
     ensure        = "absent"
   }
+
+  check = ["mariadb one -Ne 'select @@character_set_database' | grep -x utf8mb4"]
 }
 
 step "collation" {

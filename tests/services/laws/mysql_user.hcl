@@ -37,6 +37,8 @@ step "new" {
   vary {
     grants = null
   }
+
+  check = ["mariadb -u one -ps3cret-word -e ''"]
 }
 
 step "existing" {

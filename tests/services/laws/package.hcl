@@ -1,13 +1,13 @@
-reset      = "dpkg --force-hold -P third demo; dpkg -i /srv/repository/apt/other_1.0.deb"
-read       = <<-EOT
-  dpkg-query -Wf '$${Package} $${Version} $${db:Status-Abbrev}\n' demo third other | grep ' .i'
+reset      = <<-EOT
+  withdraw; cd /srv/repository/apt; cp third_1.0.deb /root/site/third.deb
+  dpkg --force-hold -P third demo; dpkg -i other_1.0.deb; apt-mark auto other
 EOT
+read       = "packages demo third other"
 bystanders = "cat /usr/share/other/version"
 spoil      = ["dpkg -r demo"]
 
-# A package keeps its configuration, and an undo its new version.
-kept     = ["/etc/demo", "/etc/third"]
-refusals = ["`--packages`"]
+# A removed package keeps its configuration.
+kept = ["/etc/demo", "/etc/third", " rc"]
 
 step "version" {
   resource "package" "a" {
@@ -23,6 +23,8 @@ step "version" {
     architecture        = "all"
     configuration_files = "replace"
   }
+
+  check = ["grep -x 1.0 /usr/share/demo/version"]
 }
 
 step "latest" {
@@ -32,6 +34,8 @@ step "latest" {
     hold      = false
     when_held = "change"
   }
+
+  outside = ["publish"]
 }
 
 step "plain" {
@@ -45,4 +49,14 @@ step "plain" {
   vary {
     ensure = "purged"
   }
+}
+
+step "file" {
+  resource "package" "a" {
+    name = "third"
+    apt { source = "third.deb" }
+  }
+
+  # Known fault, so not tried: a file that is rebuilt with the same version is not installed.
+  outside = ["build_package third 2.0 /root/site/third.deb"]
 }

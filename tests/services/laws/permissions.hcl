@@ -20,4 +20,6 @@ step "directory" {
     group = "bob"
     mode  = "u=rwX,go="
   }
+
+  check = ["setpriv --reuid ann test -w /srv/t/a/sub/two"]
 }

@@ -31,6 +31,8 @@ step "environment" {
     index        = "/opt/mirror"
     python       = "/usr/bin/python3.11"
   }
+
+  check = ["/var/t/a/bin/python -c 'import importlib.metadata as installed; assert installed.version(\"one\") == \"1\"'"]
 }
 
 step "absent" {

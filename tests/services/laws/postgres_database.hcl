@@ -3,7 +3,7 @@
 setup      = "pg_ctlcluster 15 main start -o -F; psql -c 'create role ann; create role bob; create extension lo'"
 reset      = "psql -c 'drop database if exists one' -c 'drop database if exists two' -c 'drop extension if exists intagg, tcn'"
 read       = <<-EOT
-  psql -c "select 'database', datname, datdba::regrole, encoding, datcollate from pg_database" -c "select 'extension', extname from pg_extension"
+  psql -c "select 'database', datname, datdba::regrole, encoding, datcollate, datctype from pg_database" -c "select 'extension', extname from pg_extension"
 EOT
 bystanders = <<-EOT
   psql -c "select extname from pg_extension"
@@ -12,7 +12,7 @@ spoil      = ["psql -c 'alter database one owner to postgres'"]
 
 # A database is data, and is never created again.
 kept     = ["database", "extension"]
-refusals = ["encoding", "locale"]
+refusals = ["which cannot be changed"]
 
 step "new" {
   resource "postgres_database" "a" {
@@ -27,6 +27,8 @@ step "new" {
     encoding = "LATIN1"
     locale   = "C.UTF-8"
   }
+
+  check = ["psql -d one -c 'show server_encoding' | grep -x UTF8"]
 }
 
 step "existing" {

@@ -30,6 +30,8 @@ step "tables" {
     except     = ["b"]
     ensure     = "absent"
   }
+
+  check = ["psql -c 'set role ann; select from a, b'"]
 }
 
 step "database" {

@@ -27,6 +27,8 @@ step "new" {
     name                = "two"
     ensure              = "absent"
   }
+
+  check = ["psql -c 'set role one'"]
 }
 
 step "login" {

@@ -9,12 +9,15 @@ use regex::Regex;
 use runtime_model::ids::RunId;
 use runtime_model::report::{NoteKind, Outcome, Report, ResourceReport};
 use runtime_rehearsal::CommandEnd;
-use runtime_rehearsal::laws::run_result;
+use runtime_rehearsal::laws::{describe, run_result};
 use testkit::cases;
 use testkit::machine::{Machine, System};
 
+use super::excuses::{EXCUSES, PROJECTS};
+use super::read_file;
 use crate::services::acme::PEBBLE;
 use crate::services::containers::{DOCKER, IMAGE};
+use crate::services::examples::DOCKER_REPOSITORY;
 use crate::services::fixture::{APPLICATION_PACKAGES, ServiceTestMachine};
 
 /// A second project, which no run of the first may disturb.
@@ -37,27 +40,11 @@ const VARIABLES: [(&str, &str); 4] = [
     ("shop_password", "\"correct-horse\""),
 ];
 
-/// What a removal or an undo may leave: a part of its message, its page, and the words on that page.
-const DOCUMENTED: &[(&str, &str, &str)] = &[
-    ("which cannot be undone", "reference/undo.md", "The effect of a command that has no `undo`"),
-    ("`--packages`", "reference/undo.md", "An upgraded or removed package"),
-    ("it holds `", "reference/undo.md", "somebody else has put files"),
-    (
-        "is still in the group",
-        "reference/language.md",
-        "a membership that only this resource declared",
-    ),
-];
-
 struct Project {
     name: String,
     manifest: String,
     /// Commands that give the server what the project expects.
     prepare: String,
-}
-
-fn read(path: &str) -> String {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)).unwrap()
 }
 
 impl Project {
@@ -69,19 +56,31 @@ impl Project {
 
     /// Returns the example with this index on the page of a type.
     fn of_type(name: &str, index: usize) -> Self {
-        let page = read(&format!("modules/types/{name}/README.md"));
+        let page = read_file(&format!("modules/types/{name}/README.md"));
         Self::new(name, page.split("```hcl\n").nth(index + 1).unwrap().split("```").next().unwrap())
     }
 
     fn of_role(name: &str) -> Self {
-        let source = read(&format!("runtime/roles/{name}/main.hcl"));
+        let source = read_file(&format!("runtime/roles/{name}/main.hcl"));
         let example = source.split("# ```").nth(1).unwrap().lines().skip(1);
         Self::new(name, &example.map(|line| format!("{}\n", &line[1..])).collect::<String>())
     }
 
     fn of_docs(name: &str) -> Self {
-        let directory = format!("{}/../docs/examples/{name}", env!("CARGO_MANIFEST_DIR"));
-        Self::new(name, &std::fs::read_to_string(format!("{directory}/site.hcl")).unwrap())
+        Self::new(name, &read_file(&format!("docs/examples/{name}/site.hcl")))
+    }
+
+    /// Gives the project another file of its example in the docs.
+    fn with_file(self, path: &str) -> Self {
+        let text = read_file(&format!("docs/examples/{}/{path}", self.name));
+        self.after(&format!("install -Dm 644 /dev/stdin {path} << 'END'\n{text}END"))
+    }
+
+    /// Drops the lines that set these attributes.
+    fn without(mut self, attributes: &str) -> Self {
+        let lines = Regex::new(&format!(r"(?m)^  ({attributes}) +=.*\n")).unwrap();
+        self.manifest = lines.replace_all(&self.manifest, "").into_owned();
+        self
     }
 
     /// Replaces something that only the internet has.
@@ -93,7 +92,7 @@ impl Project {
     }
 
     fn after(mut self, script: &str) -> Self {
-        self.prepare += &format!("{script}\n");
+        self.prepare += &format!("cd /root/site\n{script}\n");
         self
     }
 
@@ -121,14 +120,6 @@ struct Life<'p> {
     changing_runs: Vec<RunId>,
 }
 
-fn describe(resource: &ResourceReport) -> String {
-    format!(
-        "{}: {}",
-        runtime_report::outcome_sentence(resource),
-        runtime_report::failure_text(resource)
-    )
-}
-
 fn forbid(law: &str, findings: impl IntoIterator<Item = String>) -> Result<(), String> {
     let list: String = findings.into_iter().map(|finding| format!("\n  {finding}")).collect();
     if list.is_empty() { Ok(()) } else { Err(format!("{law}:{list}")) }
@@ -154,9 +145,9 @@ impl Life<'_> {
             .map_err(|error| format!("{step}: {error}"))?;
 
         let is_fault = |resource: &&ResourceReport| match resource.outcome {
-            Outcome::Stuck => {
-                !DOCUMENTED.iter().any(|(part, ..)| describe(resource).contains(part))
-            }
+            Outcome::Stuck => !EXCUSES.iter().any(|excuse| {
+                excuse.sample == PROJECTS && describe(resource).contains(excuse.message)
+            }),
             outcome => !outcome.meets_requirement(),
         };
         forbid(step, report.resources.iter().filter(is_fault).map(describe))?;
@@ -266,9 +257,10 @@ fn check(projects: impl IntoIterator<Item = Project>, boot: impl Fn() -> Machine
     assert!(faults.is_empty(), "{}", faults.join("\n\n"));
 }
 
-/// Selects the projects with these names, or with `RUNTIME_TEST_ALL_CASES` all.
+/// Selects the projects with these names, those in `RUNTIME_TEST_PROJECTS`, or with `RUNTIME_TEST_ALL_CASES` all.
 fn sample<const N: usize>(projects: [Project; N], names: &[&str]) -> impl Iterator<Item = Project> {
-    cases::select(projects, |project| names.contains(&project.name.as_str()))
+    let chosen = std::env::var("RUNTIME_TEST_PROJECTS").unwrap_or_else(|_| names.join(","));
+    cases::select(projects, move |project| chosen.split(',').any(|name| name == project.name))
 }
 
 fn server() -> Machine {
@@ -276,10 +268,29 @@ fn server() -> Machine {
     ServiceTestMachine::with_neighbour(setup.boot()).machine
 }
 
+/// Returns the names of the directories in this directory of the repository that contain `file`.
+fn directories_with(parent: &str, file: &str) -> BTreeSet<String> {
+    let parent = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(parent);
+    std::fs::read_dir(parent)
+        .unwrap()
+        .map(|entry| entry.unwrap())
+        .filter(|entry| entry.path().join(file).exists())
+        .map(|entry| entry.file_name().into_string().unwrap())
+        .collect()
+}
+
 #[test]
-fn pages_document_what_may_stay() {
-    for (_, page, words) in DOCUMENTED {
-        assert!(read(&format!("docs/{page}")).contains(words), "{page} lacks `{words}`");
+fn each_example_and_each_role_is_a_project() {
+    let source = include_str!("projects.rs");
+    let is_listed =
+        |function: &str, name: &str| source.contains(&format!("{function}(\"{name}\")"));
+
+    for name in directories_with("docs/examples", "site.hcl") {
+        assert!(is_listed("of_docs", &name), "no test tries the laws on the example `{name}`");
+    }
+    for name in directories_with("runtime/roles", "main.hcl") {
+        let is_tried = is_listed("of_role", &name) || is_listed("web_role", &name);
+        assert!(is_tried, "no test tries the laws on the role `{name}`");
     }
 }
 
@@ -366,7 +377,29 @@ fn examples_of_docs_keep_the_laws() {
         Project::of_docs("shop"),
         Project::of_docs("hardening")
             .with("\"99-zz-hardening-kernel\"", "\"99-zz-hardening-kernel\"\n  live = false"),
-        Project::of_docs("motd").after("mkdir files; echo hello > files/banner.txt"),
+        Project::of_docs("django")
+            .with("https://git.example.org/notes.git", "/opt/notes")
+            .with("https://pypi.org/simple", "/srv/servers/wheels")
+            .with("sensitive = true", "sensitive = true\n  default = \"correct-horse\"")
+            .after("apt-get install -qq git")
+            .after(include_str!("../django_project.sh")),
+        Project::of_docs("docker")
+            .without("suites|components|checksum")
+            .with("https://download.docker.com/linux/debian/gpg", "docker.asc")
+            .with("https://download.docker.com/linux/debian", "file:/srv/docker")
+            .after(DOCKER_REPOSITORY)
+            .after("mv /root/docker.asc ."),
+        Project::of_docs("exporter")
+            .without("checksum")
+            .with("source   = \"", "source = \"exporter.tar.gz\" # \"")
+            .after("mkdir x; printf '#!/bin/sh\\nexec sleep infinity\\n' > x/node_exporter")
+            .after("chmod +x x/node_exporter; tar -czf exporter.tar.gz x"),
+        Project::of_docs("mail")
+            .with("sensitive = true", "sensitive = true\n  default = \"correct-horse\""),
+        Project::of_docs("motd").with_file("files/banner.txt"),
+        Project::of_docs("roles")
+            .with_file("roles/site/main.hcl")
+            .with_file("roles/site/vhost.tmpl"),
         Project::of_docs("sites"),
         Project::of_docs("web"),
     ];
@@ -380,13 +413,29 @@ fn examples_of_docs_keep_the_laws() {
 }
 
 #[test]
+#[ignore = "installs six roles: `cargo xtask prerelease slow`"]
+fn server_of_the_readme_keeps_the_laws() {
+    let project = Project::of_docs("server")
+        .with("registry.example.org", "localhost:5000")
+        .with("shop.example.org", "shop.test")
+        .with("email = \"ada@example.org\"", "acme_server = \"https://acme.test:14000/dir\"")
+        .with_file("ada.pub")
+        .after(PEBBLE)
+        .after(include_str!("../roles/registry.sh"))
+        .after(include_str!("../roles/vault.sh"))
+        .after("cp /var/vault/client .; cp /var/vault/host.pub vault.pub")
+        .after("mkdir /srv/shop; echo welcome > /srv/shop/index.html");
+    check([project], || ServiceTestMachine::debian_13("pebble docker-registry").machine);
+}
+
+#[test]
 fn roles_keep_the_laws() {
     let backup = Project::of_role("backup")
         .with("host_key   = \"", "host_key = file(\"host.pub\") # \"")
         .with("runuser -u postgres -- pg_dumpall", "echo")
         .after(include_str!("../roles/vault.sh"))
-        .after("cp client host.pub /root/site");
-    let web = |name| {
+        .after("cp /var/vault/client /var/vault/host.pub .");
+    let web_role = |name| {
         Project::of_role(name)
             .with("email = \"admin@example.org\"", "acme_server = \"https://acme.test:14000/dir\"")
             .with(", aliases = [\"www.example.org\"]", "")
@@ -399,10 +448,10 @@ fn roles_keep_the_laws() {
         backup,
         Project::of_role("alerts"),
         Project::of_role("baseline").with("timezone  = \"Europe/Berlin\"", "").with("htop", "at"),
-        web("caddy"),
+        web_role("caddy"),
         Project::of_role("fail2ban"),
         Project::of_role("firewall"),
-        web("nginx"),
+        web_role("nginx"),
         Project::of_role("node_exporter"),
         Project::of_role("postgresql"),
         Project::of_role("ssh"),

@@ -16,6 +16,8 @@ step "command" {
     sockets   = ["/run/a"]
     sensitive = true
   }
+
+  check = ["grep -x a /srv/t/a"]
 }
 
 step "file" {

@@ -20,6 +20,8 @@ step "login" {
     registry = "127.0.0.1:5000"
     password = "wrong-word"
   }
+
+  check = ["docker manifest inspect --insecure localhost:5000/web:1"]
 }
 
 step "absent" {

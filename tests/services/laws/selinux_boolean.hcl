@@ -15,4 +15,6 @@ step "on" {
     value = false
     name  = "httpd_can_network_connect"
   }
+
+  check = ["grep -x httpd_can_sendmail=1 /var/lib/selinux/default/active/booleans.local"]
 }

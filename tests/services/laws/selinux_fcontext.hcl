@@ -16,4 +16,6 @@ step "directory" {
     path   = "/srv/b.c"
     ensure = "absent"
   }
+
+  check = ["matchpathcon /srv/a/file | grep httpd_sys_content_t"]
 }

@@ -17,4 +17,6 @@ step "port" {
     protocol = "udp"
     ensure   = "absent"
   }
+
+  check = ["grep '8089.*8090.*http_port_t' /var/lib/selinux/default/active/ports.local"]
 }

@@ -1,10 +1,12 @@
 setup      = <<-EOT
   cd /usr/lib/systemd/system; printf '[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=sleep 9999\nExecReload=true\n[Install]\nWantedBy=multi-user.target\n' | tee one.service two.service foreign.service; systemctl enable --now foreign
+  printf '[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=sh -c "sleep 0.2; false"\n' > crash.service
 EOT
-reset      = "rm -f /srv/a; systemctl --no-reload unmask one; systemctl disable --now one two"
+reset      = "rm -f /srv/a; systemctl --no-reload unmask one; systemctl disable --now one two; systemctl reset-failed"
 read       = "systemctl show -p Id,ActiveState,UnitFileState one two | awk '/^Id/ { id = $0 } NF { print id, $0 }'"
 bystanders = "systemctl show -p MainPID foreign"
 spoil      = ["systemctl stop one"]
+refusals   = ["does not keep running"]
 
 # The type has no deletion.
 kept = ["Id=", "/etc/systemd/"]
@@ -28,6 +30,8 @@ step "running" {
     reload_on     = [file.a]
     daemon_reload = false
   }
+
+  check = ["systemctl is-active one && systemctl is-enabled one"]
 }
 
 step "masked" {
@@ -36,4 +40,14 @@ step "masked" {
     ensure = "stopped"
     masked = true
   }
+}
+
+# Known fault, so not tried: with `Type=forking` or `Type=notify`, the run does not notice this crash.
+step "crash" {
+  resource "service" "a" {
+    name   = "crash"
+    ensure = "running"
+  }
+
+  check = ["sleep 1; systemctl is-active crash"]
 }

@@ -4,7 +4,7 @@ reset      = <<-EOT
   echo '{"main": {"foreign": 1}}' > /srv/t/a.json
 EOT
 read       = <<-EOT
-  cd /srv/t; awk '/^\[/ { section = $0; next } NF { print FILENAME, section, $0 }' *.ini; lines new; attributes new
+  cd /srv/t; awk '/^\[/ { section = $0; next } NF { print FILENAME, section, $0 }' *.ini; lines new; attributes .
   tr -d ' \n' < a.json | sed 's/,"x":{}//' | tr '{},' '\n'
 EOT
 bystanders = <<-EOT
@@ -31,6 +31,8 @@ step "ini" {
   vary {
     values = { main = { x = var.secret, port = 2 }, more = { z = 1 } }
   }
+
+  check = ["sed -n '/^.main.$/,/^\\[/p' /srv/t/a.ini | grep -x 'x *= *1'"]
 }
 
 step "json" {

@@ -1,6 +1,6 @@
 setup      = "people; for name in one two three foreign; do ssh-keygen -qt ed25519 -N '' -C $name -f $name; done"
 reset      = "rm -rf /home/*/.ssh; install -dm 700 -o ann -g ann /home/ann/.ssh; cd /home/ann/.ssh; (echo '# foreign'; cat /root/site/foreign.pub) | install -m 600 -o ann -g ann /dev/stdin authorized_keys"
-read       = "for file in /home/*/.ssh/*; do ssh-keygen -lf $file | awk -v file=$file '{ print file, $3 }'; grep -Ho ^restrict $file; done"
+read       = "for file in /home/*/.ssh/*; do ssh-keygen -lf $file | awk -v file=$file '{ print file, $3 }'; grep -EHo '^(restrict|cert-authority)' $file; attributes $file; done"
 bystanders = "grep foreign /home/ann/.ssh/authorized_keys"
 spoil      = ["sed -i '/one$/d' /home/*/.ssh/*"]
 
@@ -20,6 +20,8 @@ step "shared" {
   vary {
     keys = ["restrict ${file("one.pub")}", file("three.pub")]
   }
+
+  check = ["ssh-keygen -lf /home/ann/.ssh/authorized_keys | grep -w two"]
 }
 
 step "exclusive" {

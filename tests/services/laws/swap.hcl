@@ -6,7 +6,7 @@ EOT
 read       = "findmnt -srno SOURCE,FSTYPE; stat -c '%n %s %a' /srv/t/?; blkid -s TYPE /srv/t/a /srv/t/b"
 bystanders = "grep foreign /etc/fstab /srv/t/foreign"
 spoil      = ["rm /srv/t/a"]
-refusals   = ["swap file"]
+refusals   = ["is no swap file"]
 
 step "file" {
   resource "swap" "a" {
@@ -22,4 +22,6 @@ step "file" {
   vary {
     path = "/srv/t/foreign"
   }
+
+  check = ["blkid -p /srv/t/a | grep swap"]
 }

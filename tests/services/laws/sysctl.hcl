@@ -24,6 +24,8 @@ step "new file" {
     values = { "net.ipv4.tcp_fin_timeout" = 30 }
     ensure = "absent"
   }
+
+  check = ["sysctl -n net.ipv4.tcp_fin_timeout | grep -x 20"]
 }
 
 step "existing file" {

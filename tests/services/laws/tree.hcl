@@ -1,5 +1,5 @@
-setup      = "people; mkdir -p one/sub two; echo 1 | tee one/a > one/sub/b; echo 2 > two/a"
-reset      = "empty /srv/t; cd /srv/t; mkdir shared purged; echo foreign | tee shared/foreign > purged/foreign; touch purged/junk"
+setup      = "people; mkdir -p one/sub two; echo 2 > two/a"
+reset      = "cd /root/site; echo 1 | tee one/a > one/sub/b; empty /srv/t; cd /srv/t; mkdir shared purged; echo foreign | tee shared/foreign > purged/foreign; touch purged/junk"
 read       = "lines /srv/t; attributes /srv/t -type f"
 bystanders = "lines /srv/t | grep foreign; attributes /srv/t/*/foreign"
 spoil      = ["echo 9 | tee /srv/t/*/a", "rm /srv/t/*/a"]
@@ -21,6 +21,8 @@ step "files" {
     ensure   = "absent"
     validate = ["/bin/test", "-e", "{}"]
   }
+
+  check = ["test \"$(setpriv --reuid ann cat /srv/t/shared/sub/b)\" = 1"]
 }
 
 step "copy" {
@@ -34,4 +36,6 @@ step "copy" {
     source = "two"
     keep   = ["f*"]
   }
+
+  outside = ["echo 3 > /root/site/one/a", "rm /root/site/one/sub/b"]
 }

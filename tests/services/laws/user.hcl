@@ -1,7 +1,7 @@
 setup      = "people; usermod -aG audio bob; for file in passwd group shadow gshadow subuid subgid; do cp -p /etc/$file .; done"
 reset      = "rm -rf /home/carl /home/moved; for file in passwd group shadow gshadow subuid subgid; do cp -p /root/site/$file /etc; done"
 read       = <<-EOT
-  (getent passwd carl; getent shadow carl ann) | awk -F: '{ for (i = 2; i <= NF; i++) print $1, NF, i, $i }' | grep -v ' 9 3 '; id -un app web
+  (getent passwd carl; getent shadow carl ann) | awk -F: '{ for (i = 2; i <= NF; i++) print $1, NF, i, $i }' | grep -v ' 9 3 '; getent passwd app web | cut -d: -f1,5-
   for name in carl bob; do id -Gn $name | xargs -rn1 echo $name in; done
 EOT
 bystanders = "id -Gn bob | grep -o audio; attributes /home/bob"
@@ -48,6 +48,8 @@ step "new" {
   vary {
     groups = null
   }
+
+  check = ["id carl | grep 'uid=3000.*(ann).*(adm)'"]
 }
 
 step "system" {
