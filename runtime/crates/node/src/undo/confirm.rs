@@ -48,7 +48,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Limit for a rollback that fails before its first change. The node refuses applies until the last attempt has ended.
-const MAX_CANCELLED_ATTEMPTS: u32 = 40;
+const MAX_FAILED_ATTEMPTS: u32 = 40;
 
 /// Time in which a program of the network acts on the files that it has just read.
 const NETWORK_DELAY: Duration = Duration::from_secs(3);
@@ -324,7 +324,7 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     // A leaver can keep the agent from confirming, for example by filling the disk for a moment.
     let cause = if is_unattended { UndoCause::Failure } else { UndoCause::LockOut };
     let reason = is_unattended.then(|| "the agent has not confirmed it in time".to_owned());
-    let mut cancelled_attempts = 0;
+    let mut failed_attempts = 0;
     let report = loop {
         match undo_in_new_session(
             request,
@@ -340,8 +340,8 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
             Err(NodeError::NoLog { .. }) => break None,
             // A user can fill the disk. Giving up would keep the operator out for good.
             Ok(undone) if undone.has_lacked_space => std::thread::sleep(RETRY_INTERVAL),
-            Ok(undone) if undone.is_cancelled && cancelled_attempts < MAX_CANCELLED_ATTEMPTS => {
-                cancelled_attempts += 1;
+            Ok(undone) if undone.has_failed_early && failed_attempts < MAX_FAILED_ATTEMPTS => {
+                failed_attempts += 1;
                 std::thread::sleep(RETRY_INTERVAL);
             }
             undone => break Some(undone?.report),

@@ -69,8 +69,8 @@ pub(crate) struct Undone {
     pub(crate) report: Report,
     /// True if another attempt can restore more, once the disk has space.
     has_lacked_space: bool,
-    /// True if the undo has failed before its first change, and has left no log.
-    is_cancelled: bool,
+    /// True if the undo has failed before its first change.
+    has_failed_early: bool,
 }
 
 fn undo_in_new_session(request: &NodeRequest, what: &UndoRequest) -> Result<Undone, NodeError> {
@@ -104,7 +104,7 @@ pub(crate) fn undo_in_session(
     }
 
     let has_lacked_space = Cell::new(false);
-    let is_cancelled = Cell::new(false);
+    let has_failed_early = Cell::new(false);
     let work = Undoing {
         directory,
         selection,
@@ -112,14 +112,14 @@ pub(crate) fn undo_in_session(
         started: now(),
         notes,
         has_lacked_space: &has_lacked_space,
-        is_cancelled: &is_cancelled,
+        has_failed_early: &has_failed_early,
     };
     let report = run(session, work)?;
     Ok(Undone {
         run: target,
         report,
         has_lacked_space: has_lacked_space.get(),
-        is_cancelled: is_cancelled.get(),
+        has_failed_early: has_failed_early.get(),
     })
 }
 
@@ -132,7 +132,7 @@ struct Undoing<'l> {
     /// Notes about the newer runs that the undo passes over.
     notes: Vec<Note>,
     has_lacked_space: &'l Cell<bool>,
-    is_cancelled: &'l Cell<bool>,
+    has_failed_early: &'l Cell<bool>,
 }
 
 /// The steps of an undo, with the key for the digests in its log.
@@ -196,8 +196,15 @@ impl Work for Undoing<'_> {
         id: Option<&RunId>,
         PreparedUndo { mut undo, key }: PreparedUndo,
     ) -> Result<Report, NodeError> {
-        let Self { directory, selection, reason, started, notes, has_lacked_space, is_cancelled } =
-            self;
+        let Self {
+            directory,
+            selection,
+            reason,
+            started,
+            notes,
+            has_lacked_space,
+            has_failed_early,
+        } = self;
         let record =
             session.state.view().runs_with_prefix(selection.target.header.run.as_str(), 1)?.pop();
         let author = record.and_then(|record| record.author);
@@ -276,8 +283,8 @@ impl Work for Undoing<'_> {
 
         // After a failed run, the hold must keep a timer from applying the same release again.
         let may_cancel = matches!(selection.cause, UndoCause::Operator | UndoCause::LockOut);
-        if may_cancel && !undo.has_restored_all() && cancel() {
-            is_cancelled.set(true);
+        has_failed_early.set(!has_begun && !undo.has_restored_all());
+        if may_cancel && has_failed_early.get() && cancel() {
             let mut report = report_of(&undo.steps);
             report.notes.push(Note {
                 kind: None,
