@@ -286,6 +286,44 @@ fn only_a_newer_release_gives_back_what_a_hotfix_has_revoked() {
 }
 
 #[test]
+fn release_from_before_a_hotfix_gives_nothing_back() {
+    let keys = |name: &str| {
+        motd(&format!("ssh-ed25519 AAAA{name}")).replace("/etc/motd", "/etc/authorized_keys")
+    };
+    let other =
+        |path: &str| motd("two").replace(r#""motd""#, r#""other""#).replace("/etc/motd", path);
+    let with_hotfix = |withheld: Option<String>| {
+        let agent = Agent::new();
+        agent.push(&keys("stolen"));
+        let _ = agent.run_agent().success();
+        withheld.iter().for_each(|manifest| agent.push(manifest));
+        agent.write("site.hcl", keys("heir"));
+        let _ = agent.typed("apply site.hcl").success();
+        agent
+    };
+    let assert_stays_revoked = |agent: &Agent| {
+        for _ in 0..2 {
+            let output = agent.run_agent();
+            assert_eq!(agent.read("root/etc/authorized_keys"), "ssh-ed25519 AAAAheir", "{output}");
+        }
+    };
+
+    assert_stays_revoked(&with_hotfix(Some(keys("stolen") + &other("/etc/other"))));
+
+    // The release with the hotfix seems to cut the node off, so the agent returns to the first release.
+    let agent = with_hotfix(None);
+    std::os::unix::fs::symlink("../stable", agent.path("root/stable")).unwrap();
+    agent.write("agent.hcl", format!("from = {:?}", agent.path("root/stable")));
+    let link = r#"resource "file" "source" {
+  path   = "/stable"
+  ensure = "symlink"
+  target = "../nowhere"
+}"#;
+    agent.push(&(keys("heir") + link));
+    assert_stays_revoked(&agent);
+}
+
+#[test]
 fn failed_release_is_taken_back_and_not_tried_again() {
     let agent = Agent::new();
     let broken = motd("two")

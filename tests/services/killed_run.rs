@@ -47,7 +47,7 @@ fn request() -> NodeRequest {
         checks_other_manifests: false,
         // A test removes a key, and gives it back in the run that it kills next.
         allow_older: true,
-        is_newer_revision: false,
+        agent_revision: None,
         contained_commits: Default::default(),
         allow_removals: false,
         origin: None,

@@ -268,7 +268,7 @@ impl InProcessNode {
             health_only: false,
             checks_other_manifests: false,
             allow_older: false,
-            is_newer_revision: false,
+            agent_revision: None,
             contained_commits: Default::default(),
             allow_removals: false,
             origin: Some(runtime_model::project::OriginDigest::of(b"site")),

@@ -206,6 +206,15 @@ pub(crate) enum Revision {
 }
 
 impl Revision {
+    /// Describes it to a run for which it is the newest revision.
+    pub(crate) fn as_newer(&self) -> runtime_node::AgentRevision {
+        let pushed_at = match self {
+            Self::Bundle { release, .. } => Some(release.pushed_at),
+            Self::Commit { .. } => None,
+        };
+        runtime_node::AgentRevision::Newer { pushed_at }
+    }
+
     /// Returns the name of its file or directory.
     pub(crate) fn file_name(&self) -> String {
         match self {

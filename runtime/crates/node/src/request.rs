@@ -45,6 +45,18 @@ pub trait ManifestCompiler: fmt::Debug + Send + Sync {
     fn private_files(&self) -> Vec<PathBuf>;
 }
 
+/// The revision that the agent applies, compared with the newest revision that it has tried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AgentRevision {
+    /// It may give back what releases have revoked, and what anybody has revoked before it was pushed.
+    Newer {
+        /// Milliseconds since 1970. `None` for a commit.
+        pushed_at: Option<i64>,
+    },
+    /// The agent returns to it after a failure, which a registry or a user can cause. It gives nothing back.
+    Earlier,
+}
+
 /// Request for a run on a node.
 #[derive(Debug, Clone)]
 pub struct NodeRequest {
@@ -84,8 +96,8 @@ pub struct NodeRequest {
     pub checks_other_manifests: bool,
     /// True to accept an older release than the newest one that the node has accepted, and to give revoked access back.
     pub allow_older: bool,
-    /// True if the agent applies a newer revision, which may give revoked access back.
-    pub is_newer_revision: bool,
+    /// For a run of the agent. It replaces `allow_older` in the decision whether revoked access may return.
+    pub agent_revision: Option<AgentRevision>,
     /// Those of the [`revoking_commits`](crate::revoking_commits) that the checkout of the manifest contains.
     pub contained_commits: std::collections::BTreeSet<String>,
     /// True to read all files, also those that have not changed since the last run.

@@ -25,8 +25,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::RunContext;
 use crate::error::NodeError;
-use crate::request::NodeRequest;
+use crate::request::{AgentRevision, NodeRequest};
 use crate::resolve::{NodeResource, ResolvedCatalog, ResolvedResource};
+use crate::time::unix_ms_to_rfc3339;
 
 /// It has a directory of its own, because other threads write files of the state at the same time.
 const FILE: &str = "access/revoked";
@@ -55,8 +56,11 @@ struct Applier {
     /// Identity of the manifest with its files and variables.
     release: String,
     author: Option<RunAuthor>,
-    /// Start of the run, for people.
+    /// Start of the run, in RFC 3339 format.
     began: String,
+    /// True if the agent has applied a signed release.
+    #[serde(default)]
+    is_signed_release: bool,
 }
 
 impl Applier {
@@ -88,6 +92,19 @@ impl Applier {
             && !own.is_modified
             && own.id != edited.id
             && contained.contains(&edited.id)
+    }
+}
+
+/// Returns true if the request may give back what `revoker` has revoked, whatever its checkout contains.
+fn may_overrule(request: &NodeRequest, revoker: &Applier) -> bool {
+    match request.agent_revision {
+        None => request.allow_older,
+        Some(AgentRevision::Earlier) => false,
+        // A registry can withhold a release until somebody has revoked the access by hand.
+        Some(AgentRevision::Newer { pushed_at }) => {
+            let pushed = pushed_at.and_then(unix_ms_to_rfc3339);
+            revoker.is_signed_release || pushed.is_none_or(|pushed| revoker.began <= pushed)
+        }
     }
 }
 
@@ -124,6 +141,7 @@ impl Revocations {
                 release,
                 author: request.author.clone(),
                 began,
+                is_signed_release: request.is_signed_release,
             },
             binding: Records::new(),
             records: Mutex::default(),
@@ -134,10 +152,11 @@ impl Revocations {
         let present = revocations.present_rights(node, &records);
         records.retain(|digest, _| !present.contains(digest));
 
-        if !request.allow_older && !request.is_newer_revision && !request.health_only {
+        if !request.health_only {
             let mut binding = records.clone();
             binding.retain(|_, record| {
-                !revocations.applier.knows_of(&record.by, &request.contained_commits)
+                !may_overrule(request, &record.by)
+                    && !revocations.applier.knows_of(&record.by, &request.contained_commits)
             });
             revocations.binding = binding;
         }
@@ -450,6 +469,7 @@ mod tests {
         let id = commit.trim_end_matches('+').to_owned();
         let commit = (!id.is_empty()).then(|| Commit { id, is_modified: commit.ends_with('+') });
         Applier {
+            is_signed_release: false,
             owner: owner.parse().unwrap(),
             release: release.to_owned(),
             author: Some(RunAuthor { user: "ann".to_owned(), commit }),

@@ -1,4 +1,4 @@
-//! Wall-clock time, for display only. It never determines an order.
+//! Wall-clock time. It never determines the order of runs.
 
 /// Returns the current time in RFC 3339 format, in UTC.
 pub(crate) fn now() -> String {

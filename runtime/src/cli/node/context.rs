@@ -105,7 +105,7 @@ pub fn node_request(
         health_only: false,
         checks_other_manifests: false,
         allow_older: false,
-        is_newer_revision: false,
+        agent_revision: None,
         contained_commits: Default::default(),
         allow_removals: false,
         origin: None,
