@@ -986,3 +986,14 @@ fn unconfirmed_run_of_agent_gives_no_access_back() {
         );
     }
 }
+
+#[test]
+fn link_through_missing_directory_hides_no_other_link() {
+    let world = World::without_module();
+    world.machine.shell("cd /data/0/app/own; ln -s /data/0/private out; ln -s missing/../out way");
+
+    let output = world.apply(&file("own/way/key", r#"ensure = "absent""#), "");
+
+    assert_contains(&output.exits_with(1), "has `..` after `/data/0/app/own/missing`");
+    assert!(world.machine.has("/data/0/private/key"));
+}

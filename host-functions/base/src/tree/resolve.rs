@@ -292,7 +292,7 @@ impl<'r> Walk<'r> {
         ) {
             Ok(fd) => fd,
             Err(Errno::NOENT) => {
-                return Ok(WalkStep::End(WalkOutcome::Missing(self.append_remaining(next))));
+                return Ok(WalkStep::End(WalkOutcome::Missing(self.append_remaining(next)?)));
             }
             Err(errno) => return Err(self.failed(errno)),
         };
@@ -317,7 +317,7 @@ impl<'r> Walk<'r> {
                 Ok(WalkStep::Descend(fd))
             }
             _ => Ok(WalkStep::End(WalkOutcome::NotDirectory {
-                path: self.append_remaining(next.clone()),
+                path: self.append_remaining(next.clone())?,
                 at: next,
             })),
         }
@@ -390,12 +390,23 @@ impl<'r> Walk<'r> {
     }
 
     /// Appends the remaining parts to `path`, beyond the part that exists.
-    fn append_remaining(&mut self, mut path: Vec<u8>) -> Vec<u8> {
+    ///
+    /// Fails if one is `..`. The result would return to parts that exist, and these may be links that nobody has followed.
+    fn append_remaining(&mut self, mut path: Vec<u8>) -> Result<Vec<u8>, HostCallError> {
+        let (end, turns_back) = (path.clone(), self.rest.iter().any(|part| part == b".."));
         while let Some(part) = self.rest.pop() {
             path = lexical_target(&path, &part);
             self.visited.push(path.clone());
         }
-        path
+
+        if turns_back {
+            return Err(HostCallError::UnsafePath(format!(
+                "a link on the way to `{}` has `..` after `{}`, which is no directory",
+                escape_bytes(self.declared),
+                escape_bytes(&end)
+            )));
+        }
+        Ok(path)
     }
 
     fn failed(&self, errno: Errno) -> HostCallError {
