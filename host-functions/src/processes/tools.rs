@@ -102,6 +102,10 @@ impl wit::Host for HostContext {
                 })
             }
             PathUse::Configuration(group) => self.require_control_by_root(&real, group.as_deref()),
+            // An undo deletes all that appears there, and the path may lead elsewhere by then.
+            PathUse::Output if !self.permissions().grant.builtin => Err(
+                HostCallError::Unsupported("only built-in types can declare an output".to_owned()),
+            ),
             PathUse::Output => {
                 self.check_path(&request, &real)?;
                 self.require_control_by_root(&real, None)?;

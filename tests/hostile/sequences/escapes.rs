@@ -61,6 +61,16 @@ fn change_with_undo(request: &Value, times: u32) -> [Action; 2] {
     ]
 }
 
+/// Returns the calls that give a file of the module a short content.
+fn replace_file(name: &str) -> [Action; 3] {
+    let path = Value::from(format!("bytes:/data/0/app/own/{name}"));
+    [
+        call("files#[method]object.observe", &[path.clone(), 0.into()], 1),
+        call("files#[method]object.stage", &[path, json!({ "Inline": "bytes:new" }), json!({})], 1),
+        call("files#[method]staged.commit", &[], 1),
+    ]
+}
+
 fn file(name: &str, attributes: &str) -> String {
     resource(
         "file",
@@ -286,21 +296,18 @@ fn undo_steps_of_module_cannot_hold_up_rollback() {
 
 #[test]
 fn module_gets_only_its_share_of_undo() {
-    let declare = |number| {
-        call(
-            "tools#declare-path",
-            &[format!("/data/0/app/own/large{number}").into(), "Output".into()],
-            1,
-        )
-    };
-    let case =
-        case(Mounts::None, (0..16).map(declare).chain(change_with_undo(&post("a", "BIG"), 50)));
+    let replace = |number| replace_file(&format!("large{number}"));
+    let case = case(
+        Mounts::None,
+        (0..16).flat_map(replace).chain(change_with_undo(&post("a", "BIG"), 50)),
+    );
     let world = World::of(&case);
     world.machine.shell("cd /data/0/app; for name in $(seq -f own/large%g 0 15) large; do head -c 1000000 /dev/urandom > $name; done; cp large /root");
 
     world.machine.write(POLICY, world.machine.read(POLICY).replace("\"4s\"", "\"100s\""));
     let later = file("large", r#"content = "new"; meta { require = [scripted.cell0] }"#);
     let _ = world.apply(&(case.manifest(0) + &later), "").success();
+    assert_eq!(world.machine.read("/data/0/app/own/large15"), "new");
     let _ = world.runtime("undo --yes --owner site");
 
     world.machine.shell(
@@ -933,11 +940,8 @@ resource "scripted" "a" {{
 
 #[test]
 fn copies_for_module_leave_room_for_rollback() {
-    let declare = |number| {
-        let path = format!("/data/0/app/own/sparse{number}");
-        call("tools#declare-path", &[path.into(), "Output".into()], 1)
-    };
-    let case = case(Mounts::None, (0..4).map(declare));
+    let replace = |number| replace_file(&format!("sparse{number}"));
+    let case = case(Mounts::None, (0..4).flat_map(replace));
     let world = World::of(&case);
     world.machine.shell("cd /data/0/app/own; for number in 0 1 2 3; do echo $number > sparse$number; truncate -s 900K sparse$number; done");
     // The reserve is a twentieth, and a little more is free.
@@ -945,6 +949,7 @@ fn copies_for_module_leave_room_for_rollback() {
 
     let _ = world.apply(&case.manifest(0), "--state-dir /state").success();
 
+    assert_eq!(world.machine.read("/data/0/app/own/sparse3"), "new");
     world.machine.shell("head -c 3900K /dev/zero > /state/rollback");
 }
 
@@ -996,4 +1001,13 @@ fn link_through_missing_directory_hides_no_other_link() {
 
     assert_contains(&output.exits_with(1), "has `..` after `/data/0/app/own/missing`");
     assert!(world.machine.has("/data/0/private/key"));
+}
+
+#[test]
+fn module_declares_no_output() {
+    let declare = call("tools#declare-path", &["/data/0/app/own/new".into(), "Output".into()], 1);
+    let case = case(Mounts::None, [declare]);
+    let world = World::of(&case);
+
+    assert_contains(&world.apply(&case.manifest(0), "-v"), "only built-in types");
 }
