@@ -257,8 +257,8 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Option<T> {
 /// Replaces a file of the directory durably, with one rename.
 #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError> {
+    let (directory, beside) = (path.parent().unwrap_or(path), path.with_file_name("new"));
     let write = || {
-        let (directory, beside) = (path.parent().unwrap_or(path), path.with_file_name("new"));
         fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         let mut file = fs::OpenOptions::new()
             .write(true)
@@ -268,10 +268,11 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError>
             .open(&beside)?;
         file.write_all(&serde_json::to_vec(value)?)?;
         file.sync_all()?;
-        fs::rename(beside, path)?;
+        fs::rename(&beside, path)?;
         fs::File::open(directory)?.sync_all()
     };
-    write().map_err(failed("write", path))
+    // On a full disk, the part that was written would keep the disk full.
+    write().inspect_err(|_| drop(fs::remove_file(&beside))).map_err(failed("write", path))
 }
 
 pub fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {

@@ -538,6 +538,12 @@ impl<'a> ResourceTurn<'a> {
             return false;
         }
 
+        // The records have no limit of size, and a contained module chooses its paths and their content.
+        let grant = &self.resolved.permissions().grant;
+        if !grant.builtin && !grant.files.code {
+            return true;
+        }
+
         let planned =
             needed.planned.iter().map(|object| object.path.as_os_str().as_encoded_bytes());
         let files = self.written_files.iter().map(|path| path.0.as_slice()).chain(planned);
