@@ -89,12 +89,22 @@ fn expected(
 #[test]
 #[ignore = "needs root"]
 fn every_kind_converges_or_fails() {
+    // A resource that fails holds back the deletions of its run, so the failing cases get a run of their own.
+    for succeeds in [true, false] {
+        apply_kinds(succeeds);
+    }
+}
+
+fn apply_kinds(succeeds: bool) {
     let node = InProcessNode::new();
     let mut manifest = String::new();
     let mut cases = Vec::new();
     for found in FOUND {
         for desired in DESIRED {
             for force in [false, true] {
+                if expected(found, desired, force).1.is_ok() != succeeds {
+                    continue;
+                }
                 let name = format!("{found}_{desired}_{force}");
                 make(found, &node.rooted(&format!("/srv/{name}")));
                 let target = if desired == "symlink" { "  target = \"target\"\n" } else { "" };
