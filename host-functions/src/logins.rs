@@ -14,7 +14,7 @@ use crate::node::Node;
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// The ids that `useradd` gives to people by default, up to that of `nobody`.
-const NON_SYSTEM_IDS: std::ops::Range<u32> = 1_000..65_534;
+pub(crate) const NON_SYSTEM_IDS: std::ops::Range<u32> = 1_000..65_534;
 
 /// Files that can refuse any login. A path that ends with `/` stands for all files below it.
 const LOGIN_FILTERS: [&str; 5] =

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::log::{ChangedObject, Log};
 use super::state::{Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::context::HostContext;
-use crate::logins::lists_keys_or_rules;
+use crate::logins::{NON_SYSTEM_IDS, lists_keys_or_rules};
 
 /// A larger file of sudo is restored without a look at its rules.
 const MAX_RULES_BYTES: u64 = 1 << 20;
@@ -89,7 +89,8 @@ impl LostLogin {
         object: &ChangedObject,
     ) -> bool {
         match &object.name {
-            ObjectName::User(name) | ObjectName::Memberships(name) => self.is_other_account(name),
+            ObjectName::User(name) => self.is_other_account(name) && was_of_person(&object.before),
+            ObjectName::Memberships(name) => self.is_other_account(name),
             ObjectName::Path(TextOrBytes(path)) if path.starts_with(b"/etc/sudoers") => {
                 edited_rules(context, log, path, object)
                     .is_some_and(|(earlier, present)| self.is_edit_for_others(&earlier, &present))
@@ -172,6 +173,14 @@ fn edited_rules(
         _ => return None,
     };
     Some((String::from_utf8_lossy(&earlier).into(), String::from_utf8_lossy(&present).into()))
+}
+
+/// Returns false for an account of the system. A login may need one, such as `sshd`.
+fn was_of_person(earlier: &ObjectState) -> bool {
+    let ObjectState::Account(lines) = earlier else { return true };
+    let line = lines.get("/etc/passwd").and_then(|lines| lines.first());
+    let id = line.and_then(|line| str::from_utf8(&line.0).ok()?.split(':').nth(2)?.parse().ok());
+    id.is_some_and(|id| NON_SYSTEM_IDS.contains(&id))
 }
 
 #[cfg(test)]

@@ -256,6 +256,12 @@ impl HostContext {
         if ids.len() > 1 {
             ids.pop();
         }
+        // If two names have the id of the login, nobody knows which of them has logged in.
+        let users = node.local_users().unwrap_or_default();
+        if ids.iter().any(|id| users.iter().filter(|(_, other, _)| other == id).count() > 1) {
+            return;
+        }
+
         let names = ids.into_iter().map(|id| node.owner_names(id, 0).ok()?.0);
         if let Some(names) = names.collect() {
             // Without this entry, the rollback after a lock-out restores all access.

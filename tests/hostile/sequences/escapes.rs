@@ -1011,3 +1011,32 @@ fn module_declares_no_output() {
 
     assert_contains(&world.apply(&case.manifest(0), "-v"), "only built-in types");
 }
+
+#[test]
+fn rollback_after_lock_out_restores_all_that_login_may_need() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    let roll_back = |manifest: &str| {
+        let _ = world.apply(manifest, "--confirm 5s").success();
+        world
+            .machine
+            .shell("timeout 100 sh -c 'until rm /var/lib/runtime/undo/undone; do sleep 0.2; done'");
+    };
+
+    world.machine.shell("useradd --system privsep");
+    roll_back(
+        &(world.replaced_key("")
+            + &resource("user", "a", r#"name = "privsep"; ensure = "absent""#)),
+    );
+    world.machine.check("id privsep").success();
+
+    world.machine.shell("useradd -o -u 0 -m toor; mkdir /home/toor/.ssh");
+    let keys = "/home/toor/.ssh/authorized_keys";
+    world.machine.write(keys, "ssh-ed25519 AAAAold\n");
+    roll_back(&resource(
+        "file",
+        "a",
+        &format!(r#"path = "{keys}"; content = "ssh-ed25519 AAAAnew\n""#),
+    ));
+    assert_eq!(world.machine.read(keys), "ssh-ed25519 AAAAold\n");
+}
