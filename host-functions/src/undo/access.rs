@@ -291,7 +291,10 @@ pub(crate) fn is_remark(line: &str) -> bool {
     match line.strip_prefix('#') {
         // For sudo, `#1501` is a user id.
         Some(rest) => !rest.starts_with("include") && !rest.starts_with(char::is_numeric),
-        None => line.is_empty() || line.starts_with("Defaults"),
+        None if line.starts_with("Defaults") => {
+            !["!authenticate", "exempt_group"].iter().any(|setting| line.contains(setting))
+        }
+        None => line.is_empty(),
     }
 }
 
@@ -360,6 +363,7 @@ mod tests {
             ("/home/ops/.ssh/authorized_principals", "ada\nbob", "ada", true),
             ("/etc/ssh/principals/root", "ada\nbob", "ada", true),
             ("/etc/dovecot/users", "bob:$6$salt$hash", "", true),
+            ("/etc/sudoers.d/a", "Defaults:bob !authenticate", "", true),
             ("/etc/sudoers.d/a", "#1501 ALL=(ALL) ALL", "", true),
             ("/etc/wireguard/wg0.conf", "publickey  = a", "", true),
             ("/etc/nginx/users", "bob:$1$salt$hash", "", true),
