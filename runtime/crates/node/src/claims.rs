@@ -46,7 +46,7 @@ impl RunClaims {
                 // The resource is declared, so its claims belong to this owner. That holds even if
                 // this run cannot process it, or its desired state is not known yet.
                 NodeResource::Ended(_) | NodeResource::Deferred(_) => {
-                    admitted.checked_claims(resource).cloned().collect()
+                    resource.all_claims().cloned().collect()
                 }
             };
             directories.add_claims(node, &mut claims);

@@ -68,19 +68,6 @@ impl AdmittedBundle {
 pub type AdmittedProviders = BTreeMap<TypeName, BTreeMap<ProviderName, AdmittedProvider>>;
 
 impl AdmittedBundle {
-    /// Returns the claims of a resource, and of each provider that may run. Nobody has checked those of a refused provider.
-    pub(crate) fn checked_claims<'r>(
-        &self,
-        resource: &'r runtime_model::catalog::Resource,
-    ) -> impl Iterator<Item = &'r runtime_model::catalog::Claim> {
-        let admitted = self.providers.get(&resource.id.type_name);
-        let candidates = resource.providers.iter().flat_map(|providers| &providers.candidates);
-        let added = candidates
-            .filter(move |(name, _)| admitted.is_some_and(|admitted| admitted.contains_key(*name)))
-            .filter_map(|(_, options)| options.added());
-        resource.claims.iter().chain(added.flat_map(|footprint| &footprint.claims))
-    }
-
     /// Returns true if the module of this type, or one of its providers, is not built in.
     pub(crate) fn is_foreign(&self, type_name: &TypeName) -> bool {
         let mut providers = self.providers.get(type_name).into_iter().flat_map(BTreeMap::values);
@@ -132,7 +119,7 @@ pub fn admit(
     facts: &Facts,
     cache: CacheSource<'_>,
 ) -> Result<AdmittedBundle, AdmissionError> {
-    let catalog = match bundle.compiled_catalog() {
+    let mut catalog = match bundle.compiled_catalog() {
         Some(catalog) => Arc::clone(catalog),
         None => Arc::new(bundle.catalog()?),
     };
@@ -160,6 +147,7 @@ pub fn admit(
     let cache = if is_compiled_here { None } else { cache(&catalog.owner) };
     recompute::check(&catalog, &modules, &providers, is_compiled_here, cache.as_ref())?;
     target::check(&catalog.target_facts, facts)?;
+    providers::drop_unchecked_footprints(&mut catalog, &providers);
     let mut notes = of_providers.notes;
     notes.extend(unused_rules(&catalog, policy));
     let provider_preferences = providers::provider_preferences(&catalog, policy);

@@ -156,6 +156,36 @@ pub(super) fn load(
     Ok(providers)
 }
 
+/// Empties the claims and effects that the catalog lists for refused providers. Nobody has checked them, so a bundle
+/// could use them to claim any object, or to keep it from being deleted.
+pub(super) fn drop_unchecked_footprints(catalog: &mut Arc<Catalog>, admitted: &AdmittedProviders) {
+    let is_refused = |type_name: &TypeName, name: &ProviderName| {
+        !admitted.get(type_name).is_some_and(|of_type| of_type.contains_key(name))
+    };
+    let has_refused = |(type_name, known): (&TypeName, &BTreeMap<ProviderName, _>)| {
+        known.keys().any(|name| is_refused(type_name, name))
+    };
+    // A change may copy the whole catalog.
+    if !catalog.providers.iter().any(has_refused) {
+        return;
+    }
+
+    for resource in &mut Arc::make_mut(catalog).resources {
+        for (name, options) in resource.providers.iter_mut().flat_map(|all| &mut all.candidates) {
+            if let ProviderOptions::Compiled { added, .. } | ProviderOptions::Deferred { added, .. } =
+                options
+                && is_refused(&resource.id.type_name, name)
+            {
+                *added = Footprint {
+                    claims: Vec::new(),
+                    effects: Vec::new(),
+                    affected_paths: Vec::new(),
+                };
+            }
+        }
+    }
+}
+
 pub(super) fn admit_provider(
     provider: Provider,
     grant: Grant,
