@@ -371,7 +371,7 @@ fn rollback_after_lock_out_waits_for_space() {
     world.reset(&case(Mounts::None, []));
     let _ = world.apply(&file("own/file", r#"content = "new""#), "--confirm 5s").success();
 
-    world.machine.shell("cat /dev/zero > /data/full || timeout 200 sh -c 'until grep -qs false /var/lib/runtime/undo/*/ended; do sleep 0.2; done'");
+    world.machine.shell("cat /dev/zero > /data/full || timeout 200 sh -c 'until runtime show | grep -q \"undo of.*failed\"; do sleep 0.2; done'");
     assert_eq!(world.machine.read("/data/0/app/own/file"), "new");
 
     world.machine.shell("rm /data/full; timeout 200 sh -c 'until grep -qx old /data/0/app/own/file; do sleep 0.2; done'");
