@@ -22,6 +22,9 @@ const STAND_INS: [(&str, &str); 2] = [
     ("registry.example.org", "localhost:5000"),
 ];
 
+/// Stands in for ntfy. `roles/receiver.sh` starts it on the server.
+const ALERT_RECEIVER: &str = "http://127.0.0.1:8099";
+
 /// A shell of the reader.
 struct Reader {
     directory: PathBuf,
@@ -108,7 +111,7 @@ impl Reader {
         } else if command.starts_with("export ") {
             return self.prelude += &format!("{command}\n");
         }
-        let script = self.prelude.clone() + command;
+        let script = self.prelude.clone() + &command.replace("https://ntfy.sh", ALERT_RECEIVER);
         let (code, output) =
             text_of(Command::new("bash").args(["-c", &script]).current_dir(&self.directory));
         println!("{page}: $ {command}\n{output}");
@@ -155,6 +158,8 @@ fn tutorial_and_jobs_work_as_written() {
         &PEBBLE.replace("www.test shop.test", "example.org www.example.org shop.example.org"),
     );
     node.machine.shell(include_str!("roles/vault.sh"));
+    // A message about a rollback that nobody takes makes `status` warn.
+    node.machine.shell(include_str!("roles/receiver.sh"));
     hosts.write("root.pem", node.machine.read("/root/root.pem"));
     hosts.write("backup.key", node.machine.read("/var/vault/client"));
     let mut reader = Reader::new(&hosts);
