@@ -89,20 +89,21 @@ fn expected(
 #[test]
 #[ignore = "needs root"]
 fn every_kind_converges_or_fails() {
-    // A resource that fails holds back the deletions of its run, so the failing cases get a run of their own.
-    for succeeds in [true, false] {
-        apply_kinds(succeeds);
+    // A resource that fails holds back the deletions of its run, so each group gets a run of its own.
+    for (succeeds, deletes) in [(true, true), (true, false), (false, true), (false, false)] {
+        apply_kinds(succeeds, deletes);
     }
 }
 
-fn apply_kinds(succeeds: bool) {
+fn apply_kinds(succeeds: bool, deletes: bool) {
     let node = InProcessNode::new();
     let mut manifest = String::new();
     let mut cases = Vec::new();
     for found in FOUND {
         for desired in DESIRED {
             for force in [false, true] {
-                if expected(found, desired, force).1.is_ok() != succeeds {
+                let is_success = expected(found, desired, force).1.is_ok();
+                if (is_success, desired == "absent") != (succeeds, deletes) {
                     continue;
                 }
                 let name = format!("{found}_{desired}_{force}");
