@@ -365,7 +365,15 @@ impl HostContext {
             {
                 created.insert(path.clone());
             }
-            let _ = node.recorder().append(&UndoEntry::After { object, state });
+
+            // A foreign module chooses the targets of its links, and its programs can set large extended attributes.
+            let entry = UndoEntry::After { object, state };
+            let fits = |module| {
+                node.recorder().lock().shares.take_later_state(module, size_in_log(&entry))
+            };
+            if self.foreign_module.as_deref().is_none_or(fits) {
+                let _ = node.recorder().append(&entry);
+            }
         }
         self.set_deadline(deadline);
         created

@@ -73,8 +73,24 @@ impl Shares {
         fits
     }
 
+    fn entry_limit(&self) -> u64 {
+        (self.room / 4).clamp(ENTRY_BYTES.0, ENTRY_BYTES.1)
+    }
+
+    /// Takes room for the state in which a change has left an object, and returns false if there is none.
+    /// The limit is twice as high as that for new changes, because the change is made already.
+    pub(super) fn take_later_state(&mut self, module: &str, bytes: u64) -> bool {
+        let limit = 2 * self.entry_limit();
+        let own = &mut self.modules.entry(module.to_owned()).or_default().entry_bytes;
+        let fits = *own + bytes <= limit;
+        if fits {
+            *own += bytes;
+        }
+        fits
+    }
+
     pub(super) fn take_entry(&mut self, module: &str, bytes: u64) -> Result<(), HostCallError> {
-        let limit = (self.room / 4).clamp(ENTRY_BYTES.0, ENTRY_BYTES.1);
+        let limit = self.entry_limit();
         let own = &mut self.modules.entry(module.to_owned()).or_default().entry_bytes;
         if *own + bytes > limit {
             return Err(HostCallError::TooLarge(format!(
@@ -122,6 +138,17 @@ mod tests {
         let copies = [("a", 101), ("a", 100), ("a", 1), ("b", 100), ("c", 1)];
         let taken = copies.map(|(module, bytes)| shares.take_copy(module, bytes));
         assert_eq!(taken, [false, true, false, true, false]);
+    }
+
+    #[test]
+    fn states_after_changes_use_up_the_share() {
+        let mut shares = Shares::new(0);
+        let limit = shares.entry_limit();
+        shares.take_entry("a", limit).unwrap();
+
+        assert_eq!([limit, 1].map(|bytes| shares.take_later_state("a", bytes)), [true, false]);
+        assert!(shares.take_later_state("b", limit));
+        assert!(shares.take_entry("b", 1).is_err());
     }
 
     #[test]
