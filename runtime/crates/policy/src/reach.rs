@@ -111,6 +111,11 @@ impl Reach {
         self.users.is_empty() && !self.reads_secret_files
     }
 
+    /// Returns true if the module is as powerful as root.
+    pub fn is_root(&self) -> bool {
+        self.users.contains("root")
+    }
+
     /// Returns the reach of a module together with the other rules of its policy.
     pub(super) fn in_policy(policy: &Policy, grant: &Grant) -> Self {
         let cause = executable::file_run_by_others(policy, grant).map(|file| {
@@ -119,7 +124,8 @@ impl Reach {
         Self::with_cause(grant, way_to_root(grant).or(cause))
     }
 
-    fn of(grant: &Grant) -> Self {
+    /// Returns the reach of one rule, without regard to the other rules of its policy.
+    pub fn of(grant: &Grant) -> Self {
         Self::with_cause(grant, way_to_root(grant))
     }
 

@@ -538,9 +538,9 @@ impl<'a> ResourceTurn<'a> {
             return false;
         }
 
-        // The records have no limit of size, and a contained module chooses its paths and their content.
+        // The records have no limit of size, and a module with less reach than root chooses its paths and their content.
         let grant = &self.resolved.permissions().grant;
-        if !grant.builtin && !grant.files.code {
+        if !grant.builtin && !runtime_policy::Reach::of(grant).is_root() {
             return true;
         }
 
