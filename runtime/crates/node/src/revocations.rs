@@ -148,7 +148,7 @@ impl Revocations {
         };
 
         // An undo or a person may have given a right back, and a killed run may not have got to it.
-        let mut records: Records = read_json(&revocations.path).unwrap_or_default();
+        let mut records = revocations.read(request)?;
         let present = revocations.present_rights(node, &records);
         records.retain(|digest, _| !present.contains(digest));
 
@@ -162,6 +162,28 @@ impl Revocations {
         }
         revocations.records = Mutex::new(records);
         Ok(revocations)
+    }
+
+    /// Fails if the records exist and cannot be read. The run could then give any access back.
+    fn read(&self, request: &NodeRequest) -> Result<Records, NodeError> {
+        if let Some(records) = read_json(&self.path) {
+            return Ok(records);
+        }
+
+        let is_waived = request.allow_older && request.agent_revision.is_none();
+        if self.has_no_file() || is_waived || request.health_only {
+            return Ok(Records::new());
+        }
+        Err(NodeError::needs_option(
+            "--allow-older",
+            format!("cannot read `{}`, which lists the revoked access", self.path.display()),
+            "restore the file from a backup, or check that the manifest is the newest one, and",
+        ))
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+    fn has_no_file(&self) -> bool {
+        matches!(self.path.try_exists(), Ok(false))
     }
 
     fn lock(&self) -> MutexGuard<'_, Records> {
@@ -370,7 +392,11 @@ impl Revocations {
     }
 
     fn store(&self, records: &Records) -> Result<(), StoreError> {
-        if read_json::<Records>(&self.path).unwrap_or_default() == *records {
+        let is_stored = match read_json::<Records>(&self.path) {
+            Some(stored) => stored == *records,
+            None => records.is_empty() && self.has_no_file(),
+        };
+        if is_stored {
             return Ok(());
         }
         write_json(&self.path, records)
