@@ -1,8 +1,10 @@
 //! Reads and restores the state of a unit, for an [undo](crate::undo).
 
+use std::time::Duration;
+
 use host_access::{join, split};
 use host_base::error::HostCallError;
-use host_drivers::systemd::{FileChange, SystemdJob, Unit, UnitName};
+use host_drivers::systemd::{FileChange, SystemdJob, Unit, UnitName, Wait};
 
 use super::host::to_host_error;
 use crate::context::HostContext;
@@ -10,6 +12,9 @@ use crate::undo::{Extent, ObjectName, ServiceState};
 
 const ENABLED: &str = "enabled";
 const MASKED: &str = "masked";
+
+/// Time that a service must stay active if it does not signal its readiness. An apply watches it just as long.
+const MIN_ACTIVE_TIME: Duration = Duration::from_secs(1);
 
 /// Directories of units, without those that exist only until the next boot. `systemctl enable`
 /// writes to the first.
@@ -227,6 +232,7 @@ impl HostContext {
         }
         if earlier.is_active && !present.is_active {
             self.finish_job(SystemdJob::Start, &name)?;
+            self.require_running(&name)?;
         }
         if differs(MASKED) {
             self.change_unit_file(FileChange::Mask, &name).map(drop)
@@ -240,10 +246,29 @@ impl HostContext {
         if unit.load_state != "loaded" {
             return Ok(());
         }
-        self.finish_job(
-            if is_reload { SystemdJob::ReloadOrRestart } else { SystemdJob::Restart },
-            &name,
-        )
+        let job = if is_reload { SystemdJob::ReloadOrRestart } else { SystemdJob::Restart };
+        self.finish_job(job, &name)?;
+        self.require_running(&name)
+    }
+
+    /// Fails if a service ends right after its start. systemd calls the start of such a service done.
+    fn require_running(&self, name: &UnitName) -> Result<(), HostCallError> {
+        let (_, started) = self.read_unit(name.as_str())?;
+        if started.signals_readiness {
+            return Ok(());
+        }
+
+        let left = MIN_ACTIVE_TIME.saturating_sub(started.active_for.unwrap_or(MIN_ACTIVE_TIME));
+        let wait = Wait { timeout: left, steady: left };
+        let settled = self.node().systemd().settled(name, wait, self.deadline());
+        let unit = settled.map_err(|error| to_host_error(name, error))?;
+        let is_running = matches!(unit.active_state.as_str(), "active" | "reloading");
+        if is_running && unit.restarts <= started.restarts {
+            return Ok(());
+        }
+        Err(HostCallError::Other(format!(
+            "the service does not keep running: see `journalctl -u {name}`"
+        )))
     }
 
     pub(super) fn finish_job(&self, job: SystemdJob, name: &UnitName) -> Result<(), HostCallError> {
