@@ -15,6 +15,7 @@ use zeroize::Zeroizing;
 use super::{Command, checks, requests};
 use crate::context::HostContext;
 use crate::files::{self, FileContent};
+use crate::undo::RecordedValidator;
 
 /// Result of a validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,12 +133,39 @@ impl HostContext {
     pub fn validate(
         &mut self,
         command: &Command,
-        mut planned: Vec<PlannedObject>,
+        planned: Vec<PlannedObject>,
     ) -> Result<ValidatorResult, HostCallError> {
         command.check()?;
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
+        self.run_validator(command, planned)
+    }
+
+    /// Records that `command` has accepted the files of this resource, so that an undo lets it check the restored files too.
+    /// Call it before the change.
+    pub fn record_validator(&self, command: &Command) {
+        // The program of a foreign module could hold up a rollback.
+        if !self.permissions().grant.builtin {
+            return;
+        }
+        let Ok(inputs) = self.inputs(command) else { return };
+
+        let withhold = command.withholds_output() || self.permissions().conceals_content();
+        let command = Command { withhold, ..command.clone() };
+        self.append_validator(RecordedValidator {
+            command,
+            inputs,
+            module: self.recorded_module(),
+        });
+    }
+
+    /// Does the work of [`Self::validate`] for a command that is authorized.
+    pub(crate) fn run_validator(
+        &mut self,
+        command: &Command,
+        mut planned: Vec<PlannedObject>,
+    ) -> Result<ValidatorResult, HostCallError> {
         let denied = &self.permissions().grant.files.deny;
         planned.retain(|object| {
             let path = object.path.as_os_str().as_encoded_bytes();

@@ -18,6 +18,7 @@ use super::DeclaredState;
 use super::login::UndoPass;
 use super::share::ForeignResource;
 use super::state::{Extent, ObjectName, ObjectState};
+use super::validators::RecordedValidator;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -48,6 +49,8 @@ pub(super) enum UndoEntry {
         resource: String,
         service: ObjectName,
     },
+    /// This program has accepted the files of the resource, which is about to change.
+    Validator(String, RecordedValidator),
     /// The resource is about to be refreshed, because these resources have changed.
     Causes(String, Vec<String>),
     /// Written when the object of a third-party module has reached its desired state.
@@ -212,7 +215,11 @@ pub struct Log {
     /// Actions that no undo has made yet, each with its index and resource.
     pub(super) actions: Vec<(usize, String, UndoAction)>,
     /// Services that read what a resource has changed.
-    subscribers: BTreeSet<(String, ObjectName)>,
+    pub(super) subscribers: BTreeSet<(String, ObjectName)>,
+    /// By resource.
+    pub(super) validators: BTreeMap<String, RecordedValidator>,
+    /// True if an undo of this run has ended before, and has left something to do.
+    pub is_retried: bool,
     /// Resources that have ended the access of a person.
     pub(super) leavers: BTreeSet<String>,
     /// Resources whose undo commands give access back.
@@ -256,6 +263,7 @@ impl Log {
         let (mut logins, mut foreign) = (BTreeSet::new(), BTreeMap::new());
         let mut causes = BTreeMap::<String, Vec<String>>::new();
         let mut own_login = None;
+        let mut validators = BTreeMap::new();
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
                 Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
@@ -294,6 +302,9 @@ impl Log {
                 Ok(UndoEntry::Subscriber { resource, service }) => {
                     subscribers.insert((resource, service));
                 }
+                Ok(UndoEntry::Validator(resource, validator)) => {
+                    validators.insert(resource, validator);
+                }
                 Ok(UndoEntry::Declared { resource, state }) => {
                     drop(declared.insert(resource, state))
                 }
@@ -330,6 +341,8 @@ impl Log {
             objects,
             actions,
             subscribers,
+            validators,
+            is_retried: false,
             leavers,
             revokers,
             indivisible,

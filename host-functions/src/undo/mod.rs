@@ -18,6 +18,7 @@ mod restore;
 mod share;
 mod state;
 mod time;
+mod validators;
 
 pub use access::Revocation;
 pub use declared_state::DeclaredState;
@@ -30,6 +31,7 @@ pub use recorder::Recorder;
 pub(crate) use state::{
     Extent, ObjectName, ObjectState, ParentState, PathKind, PathState, ServiceState, TextOrBytes,
 };
+pub(crate) use validators::RecordedValidator;
 
 /// Programs that change nothing which an undo would miss. The host records the mount point of the
 /// first two.

@@ -10,11 +10,12 @@ use host_access::objects::pattern::words;
 use host_access::{Grant, ObjectGrant, SecretLimit, join};
 
 use super::access::{self, Revocation};
-use super::log::{ChangedObject, Log, RecordedCommand, UndoAction};
+use super::log::{ChangedObject, Log, UndoAction};
 use super::other_accounts::LostLogin;
 use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use super::time::{STEP_TIMEOUT, UsedTime};
+use super::validators;
 use crate::context::HostContext;
 use crate::node::Node;
 
@@ -96,6 +97,8 @@ pub struct Undo {
     pub(super) denied: ObjectGrant,
     /// Today's grant of the module that has named an action, by the index of that action.
     pub(super) grants: BTreeMap<usize, Grant>,
+    /// The same for each validator that can run, by resource.
+    pub(super) validator_grants: BTreeMap<String, Grant>,
     /// Paths that a killed attempt at this undo was changing.
     pub(super) interrupted_paths: Vec<Vec<u8>>,
     pub(super) cause: UndoCause,
@@ -202,7 +205,9 @@ impl Undo {
                         false => StepEffect::Run,
                     },
                 ),
-                UndoAction::Repeat(command) if needs_deleted_file(command, &steps) => continue,
+                UndoAction::Repeat(command) if names_deleted_file(&command.line, &steps) => {
+                    continue;
+                }
                 UndoAction::Repeat(command) | UndoAction::Undo(command) => {
                     let checked = policy::check_command(&context, policy, resource, command);
                     (command.shown.clone(), if_granted(checked))
@@ -242,11 +247,17 @@ impl Undo {
             _ => None,
         };
         let interrupted_paths = half_restored.into_iter().filter_map(path).collect();
+        // After a lock-out, the files that the service has read are known to be wrong.
+        let validator_grants = match cause {
+            UndoCause::LockOut => BTreeMap::new(),
+            _ => validators::grants(&context, &log, policy, &steps),
+        };
         Self {
             context,
             log,
             denied,
             grants,
+            validator_grants,
             interrupted_paths,
             cause,
             used_time: UsedTime::default(),
@@ -399,15 +410,10 @@ fn kept_resources(
 }
 
 /// Returns true if the program or a word of an argument is a file that the undo deletes.
-fn needs_deleted_file(command: &RecordedCommand, steps: &[UndoStep]) -> bool {
+pub(super) fn names_deleted_file(line: &[Option<String>], steps: &[UndoStep]) -> bool {
     let mut deleted = steps.iter().filter(|step| step.effect == StepEffect::Delete);
     deleted.any(|step| {
-        command
-            .line
-            .iter()
-            .flatten()
-            .flat_map(|argument| words(argument))
-            .any(|word| word == step.subject)
+        line.iter().flatten().flat_map(|argument| words(argument)).any(|word| word == step.subject)
     })
 }
 

@@ -129,6 +129,7 @@ impl Recorder {
         match entry {
             UndoEntry::After { .. }
             | UndoEntry::Subscriber { .. }
+            | UndoEntry::Validator(..)
             | UndoEntry::Login(_)
             | UndoEntry::OwnLogin(_)
             | UndoEntry::Foreign(..) => Ok(()),

@@ -476,6 +476,8 @@ impl Undo {
     }
 
     fn run_action(&mut self, index: usize) -> Result<(), HostCallError> {
+        self.validate_before(index)?;
+
         let (number, _, action) = self.log.actions[index].clone();
         let unrecorded =
             |error| HostCallError::Other(format!("recording that the step is done: {error}"));

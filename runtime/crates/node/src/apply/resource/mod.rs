@@ -521,6 +521,9 @@ impl<'a> ResourceTurn<'a> {
             }
             (None, RunMode::Apply) => {
                 if self.guard_revocations(attempt, &needed) {
+                    if let Some(Ok(validator)) = needed.validation.as_ref().map(validate::command) {
+                        attempt.host().record_validator(&validator);
+                    }
                     self.change(attempt, reason).await?;
                 }
                 Ok(AfterCheck::Finished)

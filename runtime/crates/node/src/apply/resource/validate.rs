@@ -155,7 +155,7 @@ impl ResourceTurn<'_> {
     }
 }
 
-fn command(validation: &ValidationCommand) -> Result<Command, HostCallError> {
+pub(super) fn command(validation: &ValidationCommand) -> Result<Command, HostCallError> {
     let mut words = validation.command.iter().cloned();
     let program = NodePath::parse(words.next().unwrap_or_default().into_bytes())?;
     let environment = vec![("PATH".to_owned(), GuestText::Plain(VALIDATOR_SEARCH_PATH.to_owned()))];
