@@ -138,8 +138,8 @@ impl Work for Convergence<'_> {
         }
         // A run of health checks applies nothing, so it neither meets nor lifts a hold.
         if !request.health_only {
-            let release = self.release.to_string();
-            let held = undo::check_hold(request, self.owner(), &release, completed_undo.as_ref())?;
+            let completed = completed_undo.as_ref();
+            let held = undo::check_hold(request, &self.admitted, &self.release, completed)?;
             self.admitted.notes.extend(held);
         }
         self.admitted.notes.extend(completed_undo);

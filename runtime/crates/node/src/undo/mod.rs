@@ -17,8 +17,10 @@ use host_access::objects::Domain;
 use host_base::undo_log::LogSettings;
 use host_functions::undo::{Log, Revocation, StepEffect, Undo, UndoCause, UndoPass, UndoStep};
 use runtime_model::author::RunAuthor;
+use runtime_model::canonical;
+use runtime_model::catalog::Catalog;
 use runtime_model::confirm::ConfirmMode;
-use runtime_model::digest::BundleDigest;
+use runtime_model::digest::{BundleDigest, CatalogDigest};
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
@@ -406,24 +408,41 @@ pub(crate) fn release_identity(
     let fingerprint = key.map(|key| {
         key.fingerprint(secrets.iter().map(|(slot, value)| (slot, Some(value.clone()))))
     });
-    Ok(ReleaseIdentity {
-        catalog: admitted.bundle.catalog_digest().to_string(),
-        secrets: fingerprint,
-    })
+    Ok(ReleaseIdentity { catalog: portable_digest(admitted).to_string(), secrets: fingerprint })
 }
 
-/// Refuses an apply of a release that an undo has rolled back, and warns in its plan. Any other apply
-/// lifts the hold.
+/// Returns the digest that the catalog would have if the node had compiled the manifest itself, and not a controller.
+fn portable_digest(admitted: &AdmittedBundle) -> CatalogDigest {
+    let as_if_local = || {
+        let bytes = admitted.bundle.catalog_bytes().ok()?;
+        let mut catalog: Catalog = serde_json::from_slice(&bytes).ok()?;
+        catalog.target_facts.clear();
+        catalog.host = None;
+        Some(CatalogDigest::of(&canonical::bytes(&catalog, bytes.len()).ok()?))
+    };
+
+    let is_for_host = admitted.catalog.host.is_some() || !admitted.catalog.target_facts.is_empty();
+    is_for_host.then(as_if_local).flatten().unwrap_or(admitted.bundle.catalog_digest())
+}
+
+/// Refuses an apply of a release that an undo has rolled back, and warns in its plan.
 ///
 /// The error repeats the note about an undo that this run has `completed`, since no report follows.
 pub(crate) fn check_hold(
     request: &NodeRequest,
-    owner: &OwnerName,
-    release: &str,
+    admitted: &AdmittedBundle,
+    release: &ReleaseIdentity,
     completed: Option<&Note>,
 ) -> Result<Option<Note>, NodeError> {
-    let logs = UndoLogs::of(&request.state_dir)?;
-    if logs.held(owner).contains(release) && !request.again {
+    let owner = &admitted.catalog.owner;
+    let held = UndoLogs::of(&request.state_dir)?.held(owner);
+    let of_version_0_3 = ReleaseIdentity {
+        catalog: admitted.bundle.catalog_digest().to_string(),
+        secrets: release.secrets.clone(),
+    };
+    let is_held = [release, &of_version_0_3].iter().any(|name| held.contains(&name.to_string()));
+
+    if is_held && !request.again {
         let notes = completed
             .into_iter()
             .flat_map(|note| [note.message.clone()].into_iter().chain(note.hint.clone()))
@@ -439,10 +458,17 @@ pub(crate) fn check_hold(
             })),
         };
     }
-    if request.mode == RunMode::Apply {
-        logs.set_held(owner, &BTreeSet::new())?;
+
+    // The agent keeps its own record of the releases that were rolled back.
+    let is_of_agent = request.agent_revision.is_some() || request.is_signed_release;
+    if request.mode == RunMode::Apply && (is_held || is_of_agent) {
+        lift_hold(request, owner)?;
     }
     Ok(None)
+}
+
+fn lift_hold(request: &NodeRequest, owner: &OwnerName) -> Result<(), StoreError> {
+    UndoLogs::of(&request.state_dir)?.set_held(owner, &BTreeSet::new())
 }
 
 /// Makes the host functions and the store record this apply.
@@ -507,6 +533,12 @@ pub(crate) fn end_log(
     let has_changes = entries.is_some_and(|entries| !changed.is_empty() || entries.has_changes());
     let is_certain = has_changes || !changed.is_empty();
     let is_repair = !changed.is_empty() && changed.iter().all(|resource| resource.drift);
+
+    // A colleague or a timer may apply the good version in between, which must not let the bad one back in.
+    if !changed.is_empty() && !is_repair {
+        // A full disk must not cost the report.
+        let _ = lift_hold(request, &report.owner);
+    }
 
     if let Some(log) = own_log() {
         if !is_certain && !is_at_work && uncertain.is_empty() {
