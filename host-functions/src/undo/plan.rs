@@ -160,7 +160,7 @@ impl Undo {
                 packages,
                 cause,
                 lost_login: lost_login.as_ref(),
-                is_resumed: interrupted.is_some(),
+                is_resumed: interrupted.is_some() || log.is_retried,
             };
             steps.extend(planner.step(index, object, half_restored.contains(&object.name)));
             used_time.add(&log, source, began.elapsed());
@@ -340,15 +340,30 @@ impl Undo {
         })
     }
 
-    /// Returns true if only refreshes have failed, or nothing. Another undo of the run could do no more.
+    /// Returns true if only refreshes have failed, or nothing.
     pub fn has_restored_all(&self) -> bool {
-        let is_refresh = |step: &UndoStep| match step.source {
-            LogPosition::Action(index) => !self.log.actions[index].2.is_inverse(),
-            LogPosition::Object(_) => false,
-        };
-        self.steps
-            .iter()
-            .all(|step| !matches!(step.effect, StepEffect::Failed(_)) || is_refresh(step))
+        self.steps.iter().all(|step| !step.has_failed() || self.is_refresh(step))
+    }
+
+    /// Returns true if only refreshes and the starts of services have failed, or nothing.
+    pub fn has_restored_all_but_services(&self) -> bool {
+        let mut failed = self.steps.iter().filter(|step| step.has_failed());
+        failed.all(|step| self.is_refresh(step) || self.is_start(step))
+    }
+
+    /// Returns the steps that restart or reload a service, or that repeat a subscribed command.
+    pub fn refreshes(&self) -> impl Iterator<Item = &UndoStep> {
+        self.steps.iter().filter(|step| self.is_refresh(step))
+    }
+
+    fn is_refresh(&self, step: &UndoStep) -> bool {
+        let LogPosition::Action(index) = step.source else { return false };
+        matches!(self.log.actions[index].2, UndoAction::Refresh { .. } | UndoAction::Repeat(_))
+    }
+
+    fn is_start(&self, step: &UndoStep) -> bool {
+        let LogPosition::Object(index) = step.source else { return false };
+        matches!(&self.log.objects[index].before, ObjectState::Service(state) if state.is_active)
     }
 }
 
@@ -377,6 +392,11 @@ impl UndoStep {
     /// Returns true if the rollback after a lock-out leaves this access of another account revoked.
     pub fn is_kept_for_others(&self) -> bool {
         matches!(&self.effect, StepEffect::Keep(reason) if reason == NOT_FOR_LOGIN)
+    }
+
+    /// Returns true if the undo has tried the step, and the step has failed.
+    pub fn has_failed(&self) -> bool {
+        matches!(self.effect, StepEffect::Failed(_))
     }
 
     /// Returns true if the step changes the node.
@@ -456,7 +476,7 @@ struct Planner<'p> {
     cause: UndoCause,
     /// `None` unless the cause is a lock-out, and the log names the login.
     lost_login: Option<&'p LostLogin>,
-    /// True if a killed undo may have unmounted what the run had mounted.
+    /// True if an earlier attempt at this undo may have unmounted what the run had mounted.
     is_resumed: bool,
 }
 

@@ -181,6 +181,33 @@ impl Store {
         batch.close_obligation(obligation, closing, detail)?;
         batch.commit()
     }
+
+    /// Records how an undo has refreshed `subscriber`. After a failure, the subscriber owes its last refresh again, until
+    /// an apply or another undo makes that refresh.
+    ///
+    /// # Errors
+    /// If the database cannot be written.
+    pub fn note_refresh_of_undo(
+        &mut self,
+        owner: &OwnerName,
+        subscriber: &str,
+        has_failed: bool,
+    ) -> Result<(), StoreError> {
+        const DETAIL: &str = "an undo has restored its files";
+        let sql = if has_failed {
+            "INSERT OR REPLACE INTO obligations (intent, owner, subscriber, status, detail) \
+             SELECT intent, owner, subscriber, 'owed', ?3 FROM obligations \
+             WHERE owner = ?1 AND subscriber = ?2 AND status != 'dropped' AND NOT EXISTS \
+             (SELECT 1 FROM obligations WHERE owner = ?1 AND subscriber = ?2 AND status IN ('pending', 'owed')) \
+             ORDER BY obligation DESC LIMIT 1"
+        } else {
+            "UPDATE obligations SET status = 'refreshed' \
+             WHERE owner = ?1 AND subscriber = ?2 AND status = 'owed' AND detail = ?3"
+        };
+
+        let written = self.view().connection.execute(sql, [owner.as_str(), subscriber, DETAIL]);
+        written.map(drop).map_err(self.view().failed("record the refresh of an undo"))
+    }
 }
 
 fn open_intent(row: &Row<'_>) -> rusqlite::Result<OpenIntent> {

@@ -283,9 +283,14 @@ impl Work for Undoing<'_> {
         };
         made.map_err(unfinished)?;
 
+        // A service that fails twice must not keep the operator from going back further.
+        let gives_up = selection.cause == UndoCause::Operator
+            && selection.is_retry
+            && undo.has_restored_all_but_services();
+
         // After a failed run, the hold must keep a timer from applying the same release again.
         let may_cancel = matches!(selection.cause, UndoCause::Operator | UndoCause::LockOut);
-        has_failed_early.set(!has_begun && !undo.has_restored_all());
+        has_failed_early.set(!has_begun && !gives_up && !undo.has_restored_all());
         if may_cancel && has_failed_early.get() && cancel() {
             let mut report = report_of(&undo.steps);
             report.notes.push(Note {
@@ -317,14 +322,23 @@ impl Work for Undoing<'_> {
                 .read()
                 .is_ok_and(|log| Undo::revoked_access(&session.context.node, &log).is_some());
         let keeps_access = keeps_access || undo.steps.iter().any(UndoStep::is_kept_for_others);
+        let has_failure = undo.steps.iter().any(UndoStep::has_failed);
+        let is_complete = !has_failure || gives_up;
+        for step in undo.refreshes().filter(|step| step.is_change() || step.has_failed()) {
+            store
+                .note_refresh_of_undo(owner, &step.resource, step.has_failed())
+                .map_err(unfinished)?;
+        }
         store
             .record_inverse(&logged_run)
             .and_then(|()| store.apply_inverse(target, &left))
-            .and_then(|()| {
-                UndoLogs::end_undo(&log_directory, undo.has_restored_all() && !keeps_access)
-            })
+            .and_then(|()| UndoLogs::end_undo(&log_directory, is_complete && !keeps_access))
             .map_err(unfinished)?;
-        let report = report_of(&undo.steps);
+
+        let mut report = report_of(&undo.steps);
+        if has_failure && selection.cause == UndoCause::Operator {
+            report.notes.push(note_after_failure(target, is_complete));
+        }
         if let Some(usual_reason) = rollbacks::usual_reason(selection.cause) {
             let rollback = Rollback {
                 owner: owner.clone(),
@@ -346,6 +360,23 @@ impl Work for Undoing<'_> {
 }
 
 const AFTER_CANCELLATION: &str = "remove the cause, and run `runtime undo` again";
+
+/// Says which run the next `undo` takes.
+fn note_after_failure(run: &RunId, is_complete: bool) -> Note {
+    let (message, hint) = if is_complete {
+        (
+            "the undo has failed again, so the next `runtime undo` takes the run before",
+            format!("`runtime undo {run}` tries this run once more"),
+        )
+    } else {
+        (
+            "the undo has failed, so the next `runtime undo` tries this run again",
+            "remove the cause first; to go back further instead, name a run from `runtime history`"
+                .to_owned(),
+        )
+    };
+    Note { kind: None, severity: Severity::Warning, message: message.to_owned(), hint: Some(hint) }
+}
 
 fn cancellation(run: &RunId) -> String {
     format!("the undo of run {run} has failed before its first change, and is cancelled")
@@ -608,6 +639,8 @@ struct Selection<'l> {
     cause: UndoCause,
     /// Log of a killed undo of that run.
     interrupted: Option<&'l StoredLog>,
+    /// True if an earlier undo of that run has left something to do.
+    is_retry: bool,
     /// A later apply that has changed something, and is not undone.
     later: Option<&'l StoredLog>,
     /// All logs after that of the run. `None` if the run has just ended, so that no service can have read its files since.
@@ -648,8 +681,13 @@ impl<'l> Selection<'l> {
         let newer =
             logs.rsplit(|log| log.header.run == target.header.run).next().unwrap_or_default();
         let later = newer.iter().find(|log| log.header.undo.is_none() && !is_undone(logs, log));
+        let is_retry = newer.iter().any(|log| {
+            log.has_succeeded == Some(false)
+                && log.header.undo.as_ref().is_some_and(|undo| undo.of == target.header.run)
+        });
         Ok(Self {
             target,
+            is_retry,
             later,
             newer: Some(newer),
             packages: what.packages || unfinished.is_some_and(|undo| undo.packages),
@@ -666,6 +704,7 @@ impl<'l> Selection<'l> {
     ) -> Result<Undo, StoreError> {
         let interrupted = self.interrupted.map(StoredLog::read).transpose()?;
         let mut log = self.target.read()?;
+        log.is_retried = self.is_retry;
         if let Some(newer) = self.newer {
             let own = newer.iter().filter(|log| log.header.owner == self.target.header.owner);
             let later = own.clone().map(StoredLog::read).collect::<Result<Vec<_>, _>>()?;
@@ -868,9 +907,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
     let has_only = |effect: StepEffect| made.iter().all(|step| step.effect == effect);
     ResourceReport {
         outcome: match mode {
-            _ if steps.iter().any(|step| matches!(step.effect, StepEffect::Failed(_))) => {
-                Outcome::Failed
-            }
+            _ if steps.iter().any(|step| step.has_failed()) => Outcome::Failed,
             _ if !reasons.is_empty() => Outcome::Stuck,
             RunMode::Apply => Outcome::Changed,
             RunMode::Noop => Outcome::WouldChange,
