@@ -59,8 +59,37 @@ pub fn newest_run(
 
     match choose(&runs, &holders, directory, owner) {
         Ok(header) => Ok(Some(header.run.clone())),
+        Err(NoChoice::NothingLeft) => {
+            let own = owner.or(directory.manifest.as_ref().map(|name| &name.owner));
+            let expired = own.map(|own| expired_run(state.view(), &logs, own)).transpose()?;
+            Err(expired.flatten().unwrap_or_else(|| explain(NoChoice::NothingLeft, &runs)))
+        }
         Err(reason) => Err(explain(reason, &runs)),
     }
+}
+
+/// Returns the error for a manifest whose runs have changed something, if the node has none of their logs left.
+fn expired_run(
+    view: &StateView,
+    logs: &[StoredLog],
+    owner: &OwnerName,
+) -> Result<Option<NodeError>, NodeError> {
+    if logs.iter().any(|log| log.header.owner == *owner) {
+        return Ok(None);
+    }
+
+    for record in view.runs(Some(owner), MAX_STORED_RUNS)? {
+        if record.kind == RunKind::Apply && has_reported_change(view, &record)? {
+            let error = ErrorKind::Usage
+                .error(format!(
+                    "run {} of `{owner}` can no longer be rolled back, because the server keeps only the newest changes of all projects",
+                    record.run
+                ))
+                .hint("apply the earlier version of the manifest; `undo { runs }` in the policy keeps more runs");
+            return Ok(Some(error.into()));
+        }
+    }
+    Ok(None)
 }
 
 /// `runs` has the oldest run first. `holders` are the manifests with objects on the node.
