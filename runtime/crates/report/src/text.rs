@@ -167,7 +167,7 @@ pub fn note_lines(note: &Note, palette: &Palette) -> Vec<String> {
 
 /// Returns a line that counts the outcomes: `plan: 2 to create, 1 failed, 5 unchanged`.
 pub fn summary(report: &Report) -> String {
-    let changes: Vec<String> = resource::VERBS
+    let mut changes: Vec<String> = resource::VERBS
         .into_iter()
         .filter_map(|verb| {
             let is_counted = |each: &&ResourceReport| {
@@ -182,6 +182,14 @@ pub fn summary(report: &Report) -> String {
             (count > 0).then_some(words)
         })
         .collect();
+
+    // An undo restores what it can of a stuck resource, which is a change too.
+    let is_in_part =
+        |each: &ResourceReport| each.outcome == Outcome::Stuck && !each.changes.is_empty();
+    if changes.is_empty() && report.is_undo && report.resources.iter().any(is_in_part) {
+        changes.push("partial changes".to_owned());
+    }
+
     let problems = match report.problem_count() {
         0 => String::new(),
         1 => "; 1 problem".to_owned(),
