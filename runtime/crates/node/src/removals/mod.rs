@@ -801,14 +801,16 @@ pub(crate) fn forget(
         .into_iter()
         .rev()
     {
-        let was_file = context.node.file_stamp(&path.0).is_some();
+        let has_existed = context.node.path_exists(&path.0).unwrap_or_default();
         let removed =
             Retirement::new(&context.node, &id.to_string(), context.policy.denied_files())
                 .remove_if_empty(&path.0);
         let ends_as =
             |outcome| reports.iter().any(|report| report.id == *id && report.outcome == outcome);
         let fate = match removed {
-            Ok(true) if was_file && ends_as(Outcome::Unchanged) => "deleted, because it is empty",
+            Ok(true) if has_existed && ends_as(Outcome::Unchanged) => {
+                "deleted, because it is empty"
+            }
             Ok(true) => continue,
             _ if ends_as(Outcome::Skipped) => continue,
             _ => "left in place, because it is not empty",
