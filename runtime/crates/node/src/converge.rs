@@ -709,7 +709,7 @@ impl<'r> Convergence<'r> {
         join.add(interrupted, |row, creation| row.interrupted_creation = Some(creation));
         join.add(settled.unresolved, |row, intent| row.unresolved = Some(intent.reason));
         join.add(settled.recovery_time, |row, time| row.recovery_time = time);
-        join.add(take(&mut kept.needed_by_stuck), |row, stuck| row.needed_by_stuck = Some(stuck));
+        join.add(take(&mut kept.needed_by), |row, dependent| row.needed_by = Some(dependent));
         join.add(kept.untouched.iter().map(|id| (id.clone(), ())), |row, ()| {
             row.is_untouched = true
         });

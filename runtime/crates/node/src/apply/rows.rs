@@ -37,8 +37,8 @@ pub struct Row {
     pub paths_of_old_objects: Vec<Key>,
     /// Reason why the last apply has failed to delete the object. `None` in an apply, which tries again.
     pub failed_deletion: Option<String>,
-    /// The stuck resource that has required the object, so that its deletion must wait.
-    pub needed_by_stuck: Option<ResourceId>,
+    /// Names a resource that stays and needs the object, so that its deletion must wait.
+    pub needed_by: Option<String>,
     /// True for a deletion whose files only runs have changed.
     pub is_untouched: bool,
     /// True for a deletion that waits for the resources which the run expects to refuse.

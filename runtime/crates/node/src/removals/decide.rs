@@ -22,8 +22,8 @@ pub(crate) struct Departure {
     pub is_permanent: bool,
     /// Describes the data that a deletion would destroy.
     pub data: Option<String>,
-    /// A resource that stays, and needs the object.
-    pub dependent: Option<ResourceId>,
+    /// Names a resource that stays, and needs the object.
+    pub dependent: Option<String>,
     /// Describes a change that somebody has made since the last run.
     pub change: Option<String>,
     /// Says why the deletion cannot run, such as a refusal of the policy or a missing secret.
@@ -125,7 +125,7 @@ fn decide_unclaimed(departure: &Departure) -> Fate {
             return Fate::LeaveInPlace(Some(data.clone()));
         }
         if let Some(dependent) = &departure.dependent {
-            return stuck(&format!("`{dependent}` still needs it"));
+            return stuck(&format!("{dependent} still needs it"));
         }
         if let Some(change) = &departure.change {
             return stuck(change);
@@ -165,7 +165,7 @@ mod tests {
                 "shared" => it.heir = Some(Heir::Manifest("base".parse().unwrap(), other.clone())),
                 "permanent" => it.is_permanent = true,
                 "data" => it.data = Some("it holds data".into()),
-                "needed" => it.dependent = Some(other.clone()),
+                "needed" => it.dependent = Some(format!("`{other}`")),
                 "changed" => it.change = Some("somebody has changed it".into()),
                 "denied" => it.obstacle = Some("the policy denies it".into()),
                 unknown => panic!("no fact is called {unknown}"),

@@ -70,8 +70,8 @@ pub(crate) struct KeptObjects {
     pub(crate) stuck: Vec<ResourceReport>,
     /// The facts about each of these objects, before the first change.
     pub(crate) stuck_departures: BTreeMap<ResourceId, Departure>,
-    /// Deletions that must wait, each with the stuck resource that has required its object.
-    pub(crate) needed_by_stuck: BTreeMap<ResourceId, ResourceId>,
+    /// Deletions that must wait, each with the name of the resource that needs its object: a stuck resource, or one of another manifest.
+    pub(crate) needed_by: BTreeMap<ResourceId, String>,
     /// Deletions whose files only runs have changed, so that no module needs to compare them.
     pub(crate) untouched: BTreeSet<ResourceId>,
     pub(crate) gated_access: Vec<GatedAccess>,
@@ -281,6 +281,9 @@ impl Planner<'_> {
                     if is_replaced || survey.is_restored_tree(object) {
                         kept.untouched.insert(id.clone());
                     }
+                    if let Some(dependent) = self.dependent_of_account(object, inventory)? {
+                        kept.needed_by.insert(id.clone(), dependent);
+                    }
                     deleted.push(object);
                 }
                 Fate::LeaveInPlace(None) => {}
@@ -305,7 +308,7 @@ impl Planner<'_> {
                     kept.stuck.push(stuck_report(id, &why, &way_out, owner, claim));
                     kept.stuck_departures.insert(id.clone(), departure.clone());
                     if departure.obstacle.is_some() {
-                        hold_back_required(id, &inventory.recorded, &mut kept.needed_by_stuck);
+                        hold_back_required(id, &inventory.recorded, &mut kept.needed_by);
                     }
                 }
                 Fate::Refuse(rest) => {
@@ -362,6 +365,38 @@ impl Planner<'_> {
         kept.too_many = self.limit_count(inventory, &kept.old.parts, &deleted).err();
         kept.last_way_in = access::keep_way_in(admitted, node, &inventory.recorded, &deleted).err();
         Ok((deletions, notes))
+    }
+
+    /// Names a resource of another manifest that needs this account, such as its SSH key. The run then only locks the account.
+    ///
+    /// Other objects cannot be locked, so another manifest could keep their access alive by needing them.
+    fn dependent_of_account(
+        &self,
+        object: Undeclared<'_>,
+        inventory: &Inventory,
+    ) -> Result<Option<String>, NodeError> {
+        let Some((name, claim)) = object.account().zip(own_claim(object.id, object.claims)) else {
+            return Ok(None);
+        };
+
+        let owners: BTreeSet<_> =
+            inventory.of_other_manifests.iter().map(|holding| &holding.owner).collect();
+        for owner in owners {
+            for (id, record) in self.view.recorded_of(owner)? {
+                // Searching the text first saves loading most modules.
+                if !record.inputs.text().contains(&name) {
+                    continue;
+                }
+                let Ok(TypeModules { module, .. }) = self.modules(&id) else { continue };
+                let description = module.module.description();
+                if module.grant.builtin
+                    && Properties::of_desired(&record.inputs.json(), description).needs(claim)
+                {
+                    return Ok(Some(format!("`{id}` of the manifest `{owner}`")));
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Returns true if the run forgets the object.
@@ -545,13 +580,13 @@ impl Planner<'_> {
 fn hold_back_required(
     stuck: &ResourceId,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
-    needed_by: &mut BTreeMap<ResourceId, ResourceId>,
+    needed_by: &mut BTreeMap<ResourceId, String>,
 ) {
     let mut open = vec![stuck];
     while let Some(id) = open.pop() {
         for required in recorded.get(id).into_iter().flat_map(|recorded| &recorded.removal.requires)
         {
-            if needed_by.insert(required.clone(), stuck.clone()).is_none() {
+            if needed_by.insert(required.clone(), format!("`{stuck}`")).is_none() {
                 open.push(required);
             }
         }

@@ -126,7 +126,7 @@ impl ResourceTurn<'_> {
             gives_access: self.recorded().is_some_and(|recorded| recorded.removal.access.is_some()),
             heir: self.heir_under_other_path().map(Heir::Possible),
             data: self.foreign_entry().map(|entry| format!("it holds `{}`", Key(entry))),
-            dependent: self.declared_dependent().or_else(|| self.row.needed_by_stuck.clone()),
+            dependent: self.declared_dependent().or_else(|| self.row.needed_by.clone()),
             obstacle: self.lacks_secret().then(|| LOST_SECRET.to_owned()),
             ..Departure::default()
         };
@@ -170,7 +170,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns a declared resource that needs the object of this deletion.
-    fn declared_dependent(&self) -> Option<ResourceId> {
+    fn declared_dependent(&self) -> Option<String> {
         let whole = self.resolved.claims().filter(|claim| claim.qualifier.is_empty());
         whole.filter(|claim| self.claimed_object_exists(claim)).find_map(|claim| {
             let name = claim.key.to_string();
@@ -180,7 +180,7 @@ impl ResourceTurn<'_> {
                     && other.state.desired().is_some_and(|state| state.text().contains(&name))
                     && self.run.properties(other).needs(claim)
             })?;
-            Some(dependent.id.clone())
+            Some(format!("`{}`", dependent.id))
         })
     }
 
