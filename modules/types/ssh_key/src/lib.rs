@@ -430,8 +430,17 @@ fn why_sshd_ignores_keys(desired: &Desired) -> NodeResult<Option<String>> {
         let is_closed =
             ![0, found.owner].contains(&user.id) && found.mode & (access << 3 | access) == 0;
         if is_open || is_closed {
+            // The deletion of an account gives its home to root. Nobody knows if the new account is for the same person.
+            let advice = if is_closed && found.owner == 0 && Some(path) == home {
+                format!(
+                    "; if it is the old home of the same person, run `chown -R {}: {path}`, or else move it away",
+                    desired.user.0
+                )
+            } else {
+                String::new()
+            };
             return Ok(Some(format!(
-                "sshd ignores the keys, because `{path}` has the mode {:04o} and the owner {}",
+                "sshd ignores the keys, because `{path}` has the mode {:04o} and the owner {}{advice}",
                 found.mode, found.owner
             )));
         }
