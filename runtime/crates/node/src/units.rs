@@ -102,8 +102,6 @@ pub(crate) fn failure_notes(
 }
 
 /// Returns the unit that a refresh of the resource restarts or reloads.
-///
-/// The effects of providers do not count, because the catalog also lists providers that the policy has refused.
 pub(crate) fn refreshed_unit(resource: &Resource) -> Option<&Key> {
     let is_refreshed = |effect: &&Effect| {
         effect.domain == Domain::Unit.as_str()
