@@ -49,6 +49,7 @@ fn request() -> NodeRequest {
         allow_older: true,
         agent_revision: None,
         contained_commits: Default::default(),
+        checkout: None,
         allow_removals: false,
         origin: None,
         is_signed_release: false,

@@ -26,6 +26,17 @@ fn failed_undo_is_cancelled_unless_it_ends_a_lock_out() {
 }
 
 #[test]
+fn undo_leaves_no_service_broken_in_silence() {
+    run_script(&ServiceTestMachine::systemd_with(SERVER_PACKAGES), "projects/services.sh");
+}
+
+#[test]
+fn colleague_loses_nothing_to_old_checkout_or_other_project() {
+    let node = ServiceTestMachine::systemd_with(&format!("{SERVER_PACKAGES} git"));
+    run_script(&node, "projects/colleagues.sh");
+}
+
+#[test]
 fn clones_of_one_repository_are_one_project() {
     let hosts = Hosts::with(&["web1"], Setup::enter);
     let machine = &hosts.machines[0].1;

@@ -181,6 +181,12 @@ pub fn bundle_file(path: &Path) -> Result<BundleFile, CommandError> {
 
 /// Returns the user of this process, and the commit of the repository around `subject`.
 pub fn author(subject: &Path, environment: &Environment) -> RunAuthor {
+    let commit = checkout(subject).and_then(|checkout| checkout.head());
+    RunAuthor { user: user_name(environment), commit }
+}
+
+/// Returns the login and the computer of the person who runs this program: `ann@laptop`.
+pub fn user_name(environment: &Environment) -> String {
     let user = environment.variable(&["sudo_user", "user", "logname", "username"]);
     let user =
         user.unwrap_or_else(|| if environment.is_root { "root" } else { "unknown" }.to_owned());
@@ -188,8 +194,7 @@ pub fn author(subject: &Path, environment: &Environment) -> RunAuthor {
     let computer = rustix::system::uname().nodename().to_string_lossy().into_owned();
     #[cfg(not(unix))]
     let computer = environment.variable(&["computername"]).unwrap_or_default();
-    let commit = checkout(subject).and_then(|checkout| checkout.head());
-    RunAuthor { user: format!("{user}@{computer}"), commit }
+    format!("{user}@{computer}")
 }
 
 /// Returns the repository around a manifest. A bundle may be older than the repository around it.
@@ -279,7 +284,7 @@ pub fn absolute(path: &Path) -> Result<PathBuf, CommandError> {
 
 /// Returns the user without a commit, since an undo applies no checkout.
 pub fn author_of_undo(environment: &Environment) -> RunAuthor {
-    RunAuthor { commit: None, ..author(Path::new("."), environment) }
+    RunAuthor { user: user_name(environment), commit: None }
 }
 
 #[cfg(test)]

@@ -270,6 +270,7 @@ impl InProcessNode {
             allow_older: false,
             agent_revision: None,
             contained_commits: Default::default(),
+            checkout: None,
             allow_removals: false,
             origin: Some(runtime_model::project::OriginDigest::of(b"site")),
             is_signed_release: false,

@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use runtime_model::author::Commit;
+use runtime_model::author::{Commit, RunAuthor};
 
 use crate::encrypted::spawn_error_message;
 
 /// A directory in a git repository.
+#[derive(Debug)]
 pub struct Checkout {
     directory: PathBuf,
     /// Top of the working tree.
@@ -130,6 +131,46 @@ impl Checkout {
         std::fs::create_dir_all(tree.root().join(".git")).map_err(|error| error.to_string())?;
         Ok(tree)
     }
+}
+
+/// What an earlier apply has brought to a node, and the present run may lack.
+pub struct MissingWork {
+    /// Says who has applied which commit.
+    pub message: String,
+    /// False if the run may have that work in another form, as after a rebase.
+    pub is_certain: bool,
+}
+
+/// Returns what the run of `author` from `checkout` may lack of the apply of `earlier`.
+pub fn missing_work(
+    checkout: Option<&Checkout>,
+    author: &RunAuthor,
+    earlier: &RunAuthor,
+) -> Option<MissingWork> {
+    let commit = earlier.commit.as_ref()?;
+    let is_same_user = earlier.user == author.user;
+
+    let (gap, is_certain) = match checkout {
+        None => ("and this run is not from a checkout", true),
+        Some(checkout) if checkout.lacks(&commit.id) => {
+            if checkout.may_be_shallow() {
+                let gap = "which may be newer than this shallow clone; `git fetch --unshallow` lets the run check that";
+                (gap, false)
+            } else {
+                // People rebase and amend their commits. A second clone under the same login has not had them.
+                let is_rewritten = is_same_user && checkout.has_been_at(&commit.id);
+                ("which this checkout lacks", !is_rewritten)
+            }
+        }
+        Some(_) if commit.is_modified && !is_same_user => (
+            "with uncommitted changes that this checkout may lack",
+            author.commit.as_ref().is_some_and(|own| own.id == commit.id),
+        ),
+        Some(_) => return None,
+    };
+
+    let message = format!("{} has applied the commit {commit}, {gap}", earlier.user);
+    Some(MissingWork { message, is_certain })
 }
 
 /// The files of an earlier revision.

@@ -174,8 +174,8 @@ pub enum NoteKind {
     NotUndone,
     /// An undo has rolled this release back, so an apply would be refused.
     HeldBack,
-    /// This manifest gives revoked access back, so an apply would be refused.
-    RevokedAccess,
+    /// An apply would be refused, for example because it gives revoked access back.
+    Refused,
     /// This undo rolls back the run that began at this time.
     Undoes { run: RunId, began: String },
     /// An object is no longer declared, and is left in place.

@@ -207,7 +207,7 @@ impl Work for Convergence<'_> {
         self.stuck = undeclared::unresolved_reports(&self.admitted, &settled.unresolved);
         // A partial run deletes nothing, so it needs no consent, and reports no stuck object.
         if request.selection.is_everything() {
-            self.limit_removals(&mut kept, id.is_some())?;
+            self.limit_removals(view, &mut kept, id)?;
             self.stuck.append(&mut kept.stuck);
             self.stuck_departures = take(&mut kept.stuck_departures);
             self.gated_access = take(&mut kept.gated_access);
@@ -595,28 +595,46 @@ impl<'r> Convergence<'r> {
         self.admitted.signed.check_versions(self.request, &context.policy)
     }
 
-    /// Refuses an apply whose removals need the operator's consent. A plan only warns of a lock-out, and of another project's objects.
-    fn limit_removals(&mut self, kept: &mut KeptObjects, is_apply: bool) -> Result<(), NodeError> {
-        if self.request.allow_removals {
-            return Ok(());
+    /// Refuses an apply whose removals need the operator's consent. A plan only warns, and not of their mere number.
+    fn limit_removals(
+        &mut self,
+        view: &StateView,
+        kept: &mut KeptObjects,
+        id: Option<&RunId>,
+    ) -> Result<(), NodeError> {
+        let request = self.request;
+        let mut of_others = None;
+        if request.allow_removals {
+            kept.last_way_in = None;
+            kept.too_many = None;
+        } else {
+            of_others = removals::projects::refusal(&self.admitted, self.project(), &kept.deleted);
         }
 
-        // This refusal comes first, because the hints of the others would lead to the loss of another project's objects.
-        let of_others = removals::projects::refusal(&self.admitted, self.project(), &kept.deleted);
-        match (of_others.or(kept.last_way_in.take()), kept.too_many.take()) {
-            (Some(error), _) if is_apply => return Err(error),
-            (Some(error), _) => self.admitted.notes.push(Note {
-                kind: None,
-                severity: Severity::Warning,
-                message: format!("an apply is refused: {error}"),
-                hint: error.hint(),
-            }),
-            // A person has seen the deletions of a saved plan.
-            (None, Some(error)) if is_apply && self.request.approved.is_none() => {
-                return Err(error);
-            }
-            (None, _) => {}
+        // That refusal comes first, because the hints of the others would lead to the loss of another project's objects.
+        if of_others.is_none() && !kept.deleted.is_empty() {
+            of_others = removals::projects::refusal_of_checkout(request, view, self.owner(), id)?;
         }
+
+        match (of_others.or(kept.last_way_in.take()), kept.too_many.take()) {
+            (Some(error), _) => self.refuse(error),
+            // A person has seen the deletions of a saved plan.
+            (None, Some(error)) if id.is_some() && request.approved.is_none() => Err(error),
+            (None, _) => Ok(()),
+        }
+    }
+
+    /// Ends an apply with this error. A plan only warns of it.
+    fn refuse(&mut self, error: NodeError) -> Result<(), NodeError> {
+        if self.request.mode == RunMode::Apply {
+            return Err(error);
+        }
+        self.admitted.notes.push(Note {
+            kind: Some(NoteKind::Refused),
+            severity: Severity::Warning,
+            message: format!("an apply is refused: {error}"),
+            hint: error.hint(),
+        });
         Ok(())
     }
 
@@ -631,15 +649,9 @@ impl<'r> Convergence<'r> {
         let revocations =
             Revocations::open(request, &context.node, self.owner(), release, self.started.clone())?;
 
-        match revocations.refusal_of_run(request, context, &self.admitted.catalog, resolved) {
-            Some(error) if request.mode == RunMode::Apply => return Err(error),
-            Some(error) => self.admitted.notes.push(Note {
-                kind: Some(NoteKind::RevokedAccess),
-                severity: Severity::Warning,
-                message: format!("an apply is refused: {error}"),
-                hint: error.hint(),
-            }),
-            None => {}
+        let catalog = &self.admitted.catalog;
+        if let Some(error) = revocations.refusal_of_run(request, context, catalog, resolved) {
+            self.refuse(error)?;
         }
         Ok(Arc::new(revocations))
     }

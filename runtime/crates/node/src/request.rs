@@ -45,6 +45,12 @@ pub trait ManifestCompiler: fmt::Debug + Send + Sync {
     fn private_files(&self) -> Vec<PathBuf>;
 }
 
+/// The git checkout from which a manifest is applied on the node itself. With `--on`, the controller asks its own checkout.
+pub trait LocalCheckout: fmt::Debug + Send + Sync {
+    /// Says what this checkout certainly lacks of the apply of `earlier`.
+    fn missing_work(&self, earlier: &RunAuthor) -> Option<String>;
+}
+
 /// The revision that the agent applies, compared with the newest revision that it has tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgentRevision {
@@ -100,6 +106,7 @@ pub struct NodeRequest {
     pub agent_revision: Option<AgentRevision>,
     /// Those of the [`revoking_commits`](crate::revoking_commits) that the checkout of the manifest contains.
     pub contained_commits: std::collections::BTreeSet<String>,
+    pub checkout: Option<Arc<dyn LocalCheckout>>,
     /// True to read all files, also those that have not changed since the last run.
     pub full: bool,
     /// True to delete more than half of a manifest's objects, or those of another origin, if they are no longer declared.

@@ -9,6 +9,7 @@ use runtime_command::error::CommandError;
 use runtime_command::exit::Exit;
 use runtime_command::{set_flags, warning};
 use runtime_controller::HostBundle;
+use runtime_controller::git::{MissingWork, missing_work};
 use runtime_controller::manifest::{Host, StepPhase};
 use runtime_controller::remote::protocol::{BootPhase, CommandInput, HostStatus, Invocation};
 use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_error};
@@ -329,9 +330,9 @@ impl HostRun<'_> {
             return (result, None);
         };
         // The host must not leave its service for an apply that it will refuse.
-        let revoked = plan.notes.iter().find(|note| note.kind == Some(NoteKind::RevokedAccess));
+        let of_node = plan.notes.iter().find(|note| note.kind == Some(NoteKind::Refused));
         let refusal = plan.hold().map(|note| (note, Exit::NotConverged));
-        if let Some((note, exit)) = refusal.or(revoked.map(|note| (note, Exit::Refused)))
+        if let Some((note, exit)) = refusal.or(of_node.map(|note| (note, Exit::Refused)))
             && self.settings.apply.is_some()
         {
             let mut refused = HostResult::not_run(&self.host.name, "");
@@ -450,28 +451,11 @@ impl HostRun<'_> {
 
     fn check_commit(&mut self, earlier: RunAuthor, is_grave: bool) -> Result<(), CommandError> {
         let RolloutOptions { is_manifest, checkout, author, .. } = self.settings.options;
-        let RunAuthor { user, commit: Some(commit) } = earlier else { return Ok(()) };
-        let is_same_user = user == author.user;
-        let (gap, is_certain) = match checkout {
-            None => ("and this run is not from a checkout", true),
-            Some(checkout) if checkout.lacks(&commit.id) => match checkout.may_be_shallow() {
-                true => (
-                    "which may be newer than this shallow clone; `git fetch --unshallow` lets the run check that",
-                    false,
-                ),
-                // People rebase and amend their commits. A second clone under the same login has not had them.
-                false if is_same_user && checkout.has_been_at(&commit.id) => {
-                    ("which this checkout lacks", false)
-                }
-                false => ("which this checkout lacks", true),
-            },
-            Some(_) if commit.is_modified && !is_same_user => (
-                "with uncommitted changes that this checkout may lack",
-                author.commit.as_ref().is_some_and(|own| own.id == commit.id),
-            ),
-            Some(_) => return Ok(()),
+        let Some(MissingWork { message, is_certain }) =
+            missing_work(checkout.as_ref(), author, &earlier)
+        else {
+            return Ok(());
         };
-        let message = format!("{user} has applied the commit {commit}, {gap}");
         if !is_certain || !is_manifest || !is_grave {
             self.notes.push(warning(message, None));
             return Ok(());

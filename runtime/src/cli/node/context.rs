@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use runtime_command::environment::Environment;
 use runtime_command::error::{CommandError, usage};
+use runtime_controller::git::{Checkout, missing_work};
 use runtime_controller::{CompileRequest, TargetFacts};
+use runtime_model::author::RunAuthor;
 use runtime_model::report::RunMode;
 use runtime_node::secrets::SECRETS_PATH;
-use runtime_node::{NodeRequest, StateRequest};
+use runtime_node::{LocalCheckout, NodeRequest, StateRequest};
 
 use crate::cli::args::{NodeOptions, RunArgs, StateOptions};
 use crate::cli::context;
@@ -30,6 +32,20 @@ pub fn compile_here_request(
     Ok(CompileRequest { facts, ..context::run_inputs_request(run, environment)? })
 }
 
+#[derive(Debug)]
+struct CheckoutOfUser {
+    checkout: Checkout,
+    user: String,
+}
+
+impl LocalCheckout for CheckoutOfUser {
+    fn missing_work(&self, earlier: &RunAuthor) -> Option<String> {
+        let author = RunAuthor { user: self.user.clone(), commit: self.checkout.head() };
+        let missing = missing_work(Some(&self.checkout), &author, earlier)?;
+        missing.is_certain.then_some(missing.message)
+    }
+}
+
 /// Returns the request for a plan or an apply.
 ///
 /// # Errors
@@ -42,16 +58,20 @@ pub fn run_request(
     let request = node_request(Some(&run.subject), &run.node, mode, environment)?;
 
     let mut contained_commits: BTreeSet<String> = run.contains.iter().cloned().collect();
-    if let Some(checkout) = context::checkout(&run.subject) {
+    let checkout = context::checkout(&run.subject);
+    if let Some(checkout) = &checkout {
         let revoking = runtime_node::revoking_commits(&request.state_dir);
         contained_commits.extend(checkout.contained(revoking));
     }
     // A plan records no author, and needs its commit only to judge revoked access.
     let needs_author = mode == RunMode::Apply || !contained_commits.is_empty();
 
+    let user = context::user_name(environment);
+
     Ok(NodeRequest {
         allow_older: run.allow_older,
         contained_commits,
+        checkout: checkout.map(|checkout| Arc::new(CheckoutOfUser { checkout, user }) as _),
         allow_removals: run.allow_removals,
         origin: run.origin.or_else(|| context::origin(&run.subject)),
         full: run.full,
@@ -107,6 +127,7 @@ pub fn node_request(
         allow_older: false,
         agent_revision: None,
         contained_commits: Default::default(),
+        checkout: None,
         allow_removals: false,
         origin: None,
         is_signed_release: false,

@@ -1,11 +1,13 @@
-//! Keeps a manifest without a name from deleting the objects of another project.
+//! Keeps a run from deleting the objects of another project, and those that a colleague has added since its checkout.
 
 use runtime_model::error::ErrorKind;
-use runtime_model::ids::ResourceId;
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::project::{ProjectId, RunProject};
+use runtime_state::{MAX_STORED_RUNS, RunEnding, RunKind, StateView};
 
 use crate::admission::AdmittedBundle;
 use crate::error::{NodeError, quoted_list};
+use crate::request::NodeRequest;
 
 const MAX_LISTED_OBJECTS: usize = 3;
 
@@ -45,4 +47,40 @@ pub(crate) fn refusal(
         &digits[..6]
     );
     Some(ErrorKind::Refused.error(message).hint(hint).into())
+}
+
+/// Returns the error for a run that deletes something, if its checkout lacks a commit that is in effect on the node.
+pub(crate) fn refusal_of_checkout(
+    request: &NodeRequest,
+    view: &StateView,
+    owner: &OwnerName,
+    own_run: Option<&RunId>,
+) -> Result<Option<NodeError>, NodeError> {
+    let Some(checkout) = &request.checkout else { return Ok(None) };
+    if request.allow_older {
+        return Ok(None);
+    }
+
+    for run in view.runs(Some(owner), MAX_STORED_RUNS)? {
+        let summary = run.summary.unwrap_or_default();
+        let is_partial = summary.left_out > 0;
+        if run.kind != RunKind::Apply
+            || run.ending == Some(RunEnding::Refused)
+            || Some(&run.run) == own_run
+            || (is_partial && summary.changed + summary.failed == 0)
+        {
+            continue;
+        }
+
+        if let Some(message) = run.author.and_then(|author| checkout.missing_work(&author)) {
+            let message = format!("this run would delete objects, but {message}");
+            let advice = "get those changes; to delete the objects on purpose,";
+            return Ok(Some(NodeError::needs_option("--allow-older", message, advice)));
+        }
+        // A complete run has made the node equal to its commit, or has found it so.
+        if !is_partial {
+            break;
+        }
+    }
+    Ok(None)
 }
