@@ -100,13 +100,18 @@ resource "file" "config" {
     KbdInteractiveAuthentication no
     %{ endif ~}
   EOT
-  meta { require = [package.ssh] }
+  meta {
+    require = [package.ssh]
+    # Without this file, sshd would accept passwords again.
+    removed = "keep"
+  }
 }
 
 resource "firewall_rule" "ssh" {
   service = "ssh"
   port    = var.port
   from    = var.from
+  meta { removed = "keep" }
 }
 
 resource "service" "ssh" {

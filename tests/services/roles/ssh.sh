@@ -26,5 +26,6 @@ login -p 2222 10.0.0.2 true; not login -p 2222 -b 10.0.0.9 10.0.0.2 true; not is
 login -p 2222 nobody@10.0.0.2 2>&1 | grep 'publickey,password'
 echo 'Port 2200' > /etc/ssh/sshd_config.d/old.conf; exits 1 apply; grep 'opens another port' output; rm /etc/ssh/sshd_config.d/old.conf
 
-remove
-login 10.0.0.2 true
+# The settings and the port outlive the role, also with `removed = "delete"`.
+echo 'role "firewall" { ssh_port = null }' | { sed 4q site.hcl; cat; } > changed; mv changed site.hcl; runtime apply --allow-removals
+login -p 2222 10.0.0.2 true; login -p 2222 daemon@10.0.0.2 2>&1 | grep -F '(publickey)'
