@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::catalog::RESOURCE_DOMAIN;
 use super::digest::{BundleDigest, ComponentDigest};
 use super::health::HealthReport;
 use super::ids::{OwnerName, ProviderName, ResourceId, RunId};
@@ -252,37 +251,7 @@ pub struct ResourceReport {
     pub limits: Option<ReportedLimits>,
 }
 
-/// Returns the command that makes a node forget an object. That of a command has no claim, so its
-/// resource stands for it.
-fn release_command(
-    owner: &OwnerName,
-    id: &ResourceId,
-    claim: Option<&super::catalog::Claim>,
-) -> String {
-    let mut word = claim.map_or_else(
-        || format!("{RESOURCE_DOMAIN}:{id}"),
-        |claim| format!("{}:{}", claim.domain, claim.key),
-    );
-    if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
-        word = format!("'{}'", word.replace('\'', r"'\''"));
-    }
-    format!("runtime disown {owner} {word}")
-}
-
 impl ResourceReport {
-    /// Returns the report of an object that should go, and cannot. `why` says so and offers a way out.
-    /// The report adds the command that keeps the object, which `claim` names.
-    pub fn stuck(
-        id: ResourceId,
-        why: &str,
-        owner: &OwnerName,
-        claim: Option<&super::catalog::Claim>,
-    ) -> Self {
-        let reason =
-            Some(format!("{why}, or keep it with `{}`", release_command(owner, &id, claim)));
-        Self { outcome: Outcome::Stuck, action: Action::Skip, reason, ..Self::untouched(id) }
-    }
-
     /// Returns true if an apply would try a change. That includes a deletion at which the last one
     /// has failed.
     pub fn is_planned(&self) -> bool {
@@ -295,7 +264,7 @@ impl ResourceReport {
 
     /// Returns true if its module logged a warning.
     pub fn has_warning(&self) -> bool {
-        self.log.iter().any(|message| message.starts_with("warning: "))
+        self.log.iter().any(|line| is_warning(line))
     }
 
     /// Calls `edit` with every text that came from the node or from a module.
@@ -339,6 +308,11 @@ impl ResourceReport {
             limits: None,
         }
     }
+}
+
+/// Returns true if a line of a resource's log has the level of a warning.
+pub fn is_warning(line: &str) -> bool {
+    line.starts_with("warning: ")
 }
 
 fn edit_json(json: &mut Json, edit: &mut dyn FnMut(&mut String)) {

@@ -18,7 +18,7 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::parallel::join;
 use runtime_model::project::{ProjectId, RunProject};
 use runtime_model::report::{
-    Action, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
+    Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
 };
 use runtime_model::saved_plan::{Premises, ReleaseIdentity};
 use runtime_model::secret::SecretValue;
@@ -39,6 +39,7 @@ use crate::apply::{Row, RowJoin};
 use crate::cache_files::CacheFile;
 use crate::claims::RunClaims;
 use crate::context::RunContext;
+use crate::ending::Ending;
 use crate::error::NodeError;
 use crate::error::quoted_list;
 use crate::linked_claims::LinkedClaims;
@@ -986,13 +987,11 @@ fn leave_out(
 ) {
     for (resource, planned) in catalog.resources.iter().zip(&mut resolved.resources) {
         if let Some(&reason) = reasons.get(&resource.id) {
-            *planned = NodeResource::Ended(Box::new(ResourceReport {
-                outcome: Outcome::LeftOut,
-                action: Action::Skip,
+            let ending = Ending::LeftOut {
+                reason: reason.message().to_owned(),
                 is_unselected: reason == Exclusion::NotSelected,
-                reason: Some(reason.message().to_owned()),
-                ..ResourceReport::untouched(resource.id.clone())
-            }));
+            };
+            *planned = NodeResource::Ended(Box::new(ending.into_report(resource.id.clone())));
         }
     }
 }

@@ -12,6 +12,7 @@ use runtime_state::{StateView, StoreError};
 
 use crate::apply::health::check_all;
 use crate::context::RunContext;
+use crate::ending::Ending;
 use crate::request::NodeRequest;
 
 const FILE_NAME: &str = "health-checks";
@@ -61,16 +62,10 @@ pub(crate) fn failures_of_others(
         if let Some(health) =
             check_all(&context.node, &checks).filter(|health| !health.status.is_healthy())
         {
-            let reason = Some(format!(
-                "the health check of the manifest `{owner}` is {}",
-                health.status.as_str()
-            ));
-            failures.push(ResourceReport {
-                outcome: Outcome::Failed,
-                reason,
-                health: Some(health),
-                ..ResourceReport::untouched(id)
-            });
+            let status = health.status.as_str();
+            let reason = format!("the health check of the manifest `{owner}` is {status}");
+            let report = Ending::FailedAfterwards(reason).into_report(id);
+            failures.push(ResourceReport { health: Some(health), ..report });
         }
     }
     Ok(failures)

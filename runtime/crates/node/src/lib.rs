@@ -16,6 +16,7 @@ mod cache_files;
 mod claims;
 mod context;
 mod converge;
+mod ending;
 mod error;
 mod foreign_modules;
 mod known_health;

@@ -12,6 +12,7 @@ use runtime_model::key::Key;
 use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
 use runtime_state::{RunEnding, RunKind, StateView};
 
+use crate::ending::Ending;
 use crate::error::NodeError;
 
 const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(120);
@@ -46,8 +47,8 @@ pub(crate) fn reload(node: &Node, reports: &mut [ResourceReport]) {
         for report in reports {
             let has_converged = matches!(report.outcome, Outcome::Changed | Outcome::Unchanged);
             if has_converged && writers.contains(&report.id.to_string()) {
-                report.outcome = Outcome::Failed;
-                report.reason = Some(format!("systemd has not read its files again: {error}"));
+                let reason = format!("systemd has not read its files again: {error}");
+                Ending::FailedAfterwards(reason).write_to(report);
             }
         }
     }

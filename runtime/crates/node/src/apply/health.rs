@@ -5,6 +5,7 @@
 //! dependencies may still be starting.
 use std::time::Duration;
 
+use crate::ending::Ending;
 use host_access::text::{escape, truncate};
 use host_base::native::{ProcessReport, ProcessStatus};
 use host_functions::Node;
@@ -36,8 +37,8 @@ pub(super) fn check_resource(
         (Outcome::Unchanged | Outcome::Changed, _) => {
             let Some(found) = check_all(&run.node, &due) else { return };
             if !found.status.is_healthy() {
-                report.outcome = Outcome::Failed;
-                report.reason = Some(format!("the health check is {}", found.status.as_str()));
+                let reason = format!("the health check is {}", found.status.as_str());
+                Ending::FailedAfterwards(reason).write_to(report);
             }
             report.health =
                 report.health.take().into_iter().chain([found]).max_by_key(|health| health.status);

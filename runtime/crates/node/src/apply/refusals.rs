@@ -19,6 +19,7 @@ use tokio::runtime::Handle;
 
 use super::{PlannedFiles, Row, RunObserver, WalkOptions, WalkState, walk};
 use crate::admission::AdmittedBundle;
+use crate::ending::Ending;
 use crate::resolve::{NodeResource, ResolvedCatalog, ResolvedResource};
 
 const PACKAGE_QUERY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -176,9 +177,8 @@ fn copy_for_dry_run(plan: &ResolvedCatalog, resources: &[Resource]) -> ResolvedC
                 NodeResource::Resolved(resolved.clone())
             }
             _ => NodeResource::Ended(Box::new(ResourceReport {
-                outcome: Outcome::WouldChange,
                 action: if resource.is_removal { Action::Delete } else { Action::Skip },
-                ..ResourceReport::untouched(resource.id.clone())
+                ..Ending::Planned.into_report(resource.id.clone())
             })),
         });
     }

@@ -5,25 +5,26 @@ use host_base::rehearsal::{RehearsalSettings, settings};
 use host_functions::kernel::ParameterName;
 use runtime_model::catalog::Effect;
 use runtime_model::rehearsal::Facility;
-use runtime_model::report::{Action, Outcome, ResourceReport};
+use runtime_model::report::{Outcome, ResourceReport};
 
+use crate::ending::Ending;
 use crate::resolve::ResolvedResource;
 
 /// Starts of the servers that lie on the machine itself, after their scheme.
 const LOCAL_HOSTS: [&str; 3] = ["127.", "[::1]", "localhost"];
 
-/// Returns the report of a resource that must not run in this copy.
-pub(super) fn decided_report(resolved: &ResolvedResource) -> Option<ResourceReport> {
-    let (settings, address) = (settings()?, resolved.id().to_string());
-    let mut report = ResourceReport::untouched(resolved.id().clone());
+/// Returns the ending of a resource that must not run in this copy.
+pub(super) fn decided_ending(resolved: &ResolvedResource) -> Option<Ending> {
+    let settings = settings()?;
+    let address = resolved.id().to_string();
+
     if settings.settled.contains(&address) {
-        report.outcome = Outcome::Unchanged;
+        Some(Ending::Unchanged)
     } else if has_need(resolved, Facility::Device) {
-        mark_not_rehearsed(&mut report, "it needs a block device");
+        Some(Ending::NotRehearsed("it needs a block device".to_owned()))
     } else {
-        mark_not_rehearsed(&mut report, settings.impossible.get(&address)?);
+        settings.impossible.get(&address).cloned().map(Ending::NotRehearsed)
     }
-    Some(report)
 }
 
 /// Marks a resource that has failed in this copy as not rehearsed, if it needs the kernel or the network.
@@ -55,7 +56,8 @@ pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceR
         report.failure.take().into_iter().flat_map(|failure| [Some(failure.message), failure.hint]);
     let texts = Vec::from_iter(failure.flatten().chain(report.reason.take()));
     report.log.extend(texts.into_iter().map(|text| format!("in the copy: {text}")));
-    mark_not_rehearsed(report, reason);
+    report.health = None;
+    Ending::NotRehearsed(reason.to_owned()).write_to(report);
 }
 
 fn has_need(resolved: &ResolvedResource, facility: Facility) -> bool {
@@ -77,11 +79,6 @@ fn is_remote(server: &str) -> bool {
     host.is_some_and(|host| {
         !host.contains('*') && !LOCAL_HOSTS.iter().any(|local| host.starts_with(local))
     })
-}
-
-fn mark_not_rehearsed(report: &mut ResourceReport, reason: &str) {
-    (report.outcome, report.action) = (Outcome::NotRehearsed, Action::Skip);
-    (report.reason, report.health) = (Some(reason.to_owned()), None);
 }
 
 #[cfg(test)]

@@ -6,11 +6,12 @@ use std::time::Duration;
 use runtime_model::catalog::{CatalogState, Edge};
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
-use runtime_model::report::{Action, Outcome, ResourceReport};
+use runtime_model::report::ResourceReport;
 use runtime_state::journal::IntendedState;
 use runtime_state::journal::ResourceRecord;
 
 use crate::admission::AdmittedBundle;
+use crate::ending::Ending;
 
 /// A row has the position of its resource in the catalog. A plan and an apply make the same rows.
 #[derive(Clone, Default)]
@@ -48,16 +49,12 @@ pub struct Row {
 impl Row {
     /// Returns the report of the resource if an interrupted change blocks it.
     pub(super) fn unresolved_report(&self, id: &ResourceId) -> Option<Box<ResourceReport>> {
-        let reason = Some(format!(
-            "an interrupted change is not recovered yet: {}",
-            self.unresolved.as_ref()?
-        ));
-        Some(Box::new(ResourceReport {
-            outcome: Outcome::Unresolved,
-            action: Action::Skip,
-            reason,
-            ..ResourceReport::untouched(id.clone())
-        }))
+        Some(Box::new(self.unresolved_ending()?.into_report(id.clone())))
+    }
+
+    pub(super) fn unresolved_ending(&self) -> Option<Ending> {
+        let why = self.unresolved.as_ref()?;
+        Some(Ending::Unresolved(format!("an interrupted change is not recovered yet: {why}")))
     }
 }
 

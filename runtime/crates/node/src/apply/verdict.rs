@@ -4,14 +4,21 @@
 //! allowed any change, and corrects the report.
 
 use runtime_engine::{AttemptError, GuestCallError, GuestChange, LifecycleError};
-use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase};
+use runtime_model::report::{EffectClass, Failure, ReportedPhase};
+
+use crate::ending::Ending;
 
 /// Outcome of a resource after a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FailureVerdict {
-    /// [`Outcome::Failed`] or [`Outcome::Refused`].
-    pub(super) outcome: Outcome,
+    pub(super) is_refusal: bool,
     pub(super) failure: Failure,
+}
+
+impl From<FailureVerdict> for Ending {
+    fn from(verdict: FailureVerdict) -> Self {
+        Self::of_failure(verdict.failure, verdict.is_refusal)
+    }
 }
 
 /// Changes and denials that the host observed in an attempt.
@@ -93,7 +100,7 @@ pub(super) fn refusal(
 ) -> FailureVerdict {
     let effect = corrected_effect(EffectClass::BeforeChange, activity.changed);
     let failure = Failure { hint, ..plain_failure(module, phase, effect, message) };
-    FailureVerdict { outcome: Outcome::Refused, failure }
+    FailureVerdict { is_refusal: true, failure }
 }
 
 /// Returns the verdict on a check that requests a shared action without permission. Continuing
@@ -104,7 +111,7 @@ pub(super) fn unpermitted_action(module: &str, action: &str, why: &str) -> Failu
         hint: Some("this is a bug in the module".into()),
         ..plain_failure(module, ReportedPhase::Check, EffectClass::BeforeChange, message)
     };
-    FailureVerdict { outcome: Outcome::Failed, failure }
+    FailureVerdict { is_refusal: false, failure }
 }
 
 /// Returns the verdict on a refresh that moved the object out of its desired state.
@@ -135,9 +142,9 @@ pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> FailureVer
             "the change does not produce the desired state, or another program reverted it; the next run tries again".into(),
         ),
         limit: None,
- is_change_in_check: false,
+        is_change_in_check: false,
     };
-    FailureVerdict { outcome: Outcome::Failed, failure }
+    FailureVerdict { is_refusal: false, failure }
 }
 
 fn of_call(
@@ -152,7 +159,7 @@ fn of_call(
         limit: error.fault.limit(),
         ..plain_failure(module, phase, effect, error.to_string())
     };
-    with_denial(FailureVerdict { outcome: Outcome::Failed, failure }, activity)
+    with_denial(FailureVerdict { is_refusal: false, failure }, activity)
 }
 
 fn of_module(
@@ -171,14 +178,14 @@ fn of_module(
         limit: None,
         is_change_in_check: false,
     };
-    let verdict = FailureVerdict { outcome: Outcome::Failed, failure };
+    let verdict = FailureVerdict { is_refusal: false, failure };
     if error.denied { with_denial(verdict, activity) } else { verdict }
 }
 
 /// Turns a failure after a denial into a refusal with the host's message.
 fn with_denial(mut verdict: FailureVerdict, activity: &AttemptActivity) -> FailureVerdict {
     if let Some(denial) = &activity.denial {
-        verdict.outcome = Outcome::Refused;
+        verdict.is_refusal = true;
         verdict.failure.message.clone_from(&denial.message);
         verdict.failure.hint.clone_from(&denial.hint);
     }
@@ -195,13 +202,9 @@ fn corrected_effect(reported: EffectClass, changed: bool) -> EffectClass {
     }
 }
 
-/// Turns the report of a resource that cannot be planned into a failure that has changed nothing.
-pub(super) fn fail_unplanned(report: &mut runtime_model::report::ResourceReport) {
-    report.outcome = Outcome::Failed;
-    let (module, message) =
-        (report.id.type_name.as_str(), report.reason.take().unwrap_or_default());
-    report.failure =
-        Some(plain_failure(module, ReportedPhase::Check, EffectClass::BeforeChange, message));
+/// Returns the ending of a resource that an apply cannot plan: a failure that has changed nothing.
+pub(super) fn unplanned(module: &str, reason: String) -> Ending {
+    Ending::Failed(plain_failure(module, ReportedPhase::Check, EffectClass::BeforeChange, reason))
 }
 
 #[cfg(test)]
@@ -239,13 +242,10 @@ mod tests {
             module_error(EffectClass::BeforeChange, true),
             &activity,
         );
-        assert_eq!(
-            (verdict.outcome, verdict.failure.hint.as_deref()),
-            (Outcome::Refused, Some("rule"))
-        );
+        assert_eq!((verdict.is_refusal, verdict.failure.hint.as_deref()), (true, Some("rule")));
         let trap = GuestCallError { module: "file".into(), function: "check", fault: Fault::Stack };
         let verdict = of_error("file", ReportedPhase::Check, AttemptError::Call(trap), &activity);
-        assert_eq!(verdict.outcome, Outcome::Refused);
+        assert!(verdict.is_refusal);
     }
 
     #[test]
@@ -275,6 +275,6 @@ mod tests {
             AttemptError::Call(GuestCallError { module: "file".into(), function: "check", fault });
         let verdict = of_error("file", ReportedPhase::Check, error, &AttemptActivity::default());
         assert_eq!(verdict.failure.limit.as_deref(), Some("deadline 50ms"));
-        assert_eq!(verdict.outcome, Outcome::Failed);
+        assert!(!verdict.is_refusal);
     }
 }

@@ -165,7 +165,13 @@ impl GatedAccess {
                 id: id.clone(),
                 is_always_skipped,
                 heirs: heirs.map(|(heir, _)| (*heir).clone()).collect(),
-                report: ResourceReport::stuck(address, why, &admitted.catalog.owner, Some(claim)),
+                report: super::stuck_unless_disowned(
+                    &address,
+                    why,
+                    &admitted.catalog.owner,
+                    Some(claim),
+                )
+                .into_report(address),
             })
         };
         let gated = resources.iter().filter_map(|resource| {

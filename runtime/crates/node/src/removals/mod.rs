@@ -26,7 +26,7 @@ use host_access::{Domain, PATH};
 use host_functions::retire::Retirement;
 use host_functions::retire::unit_at;
 use runtime_engine::on_large_stack;
-use runtime_model::catalog::{Catalog, CatalogModule, Claim, Resource};
+use runtime_model::catalog::{Catalog, CatalogModule, Claim, RESOURCE_DOMAIN, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
@@ -53,6 +53,7 @@ use crate::admission::{
 use crate::apply::Row;
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
+use crate::ending::Ending;
 use crate::error::NodeError;
 use crate::resolve::{TypeModules, denial, drop_exclusions, last_refresh, removal};
 
@@ -305,7 +306,8 @@ impl Planner<'_> {
                 Fate::Stuck { why, way_out } => {
                     kept.noted.insert(id.clone());
                     kept.retained.insert(id.clone());
-                    kept.stuck.push(stuck_report(id, &why, &way_out, owner, claim));
+                    let ending = stuck_ending(id, &why, &way_out, owner, claim);
+                    kept.stuck.push(ending.into_report(id.clone()));
                     kept.stuck_departures.insert(id.clone(), departure.clone());
                     if departure.obstacle.is_some() {
                         hold_back_required(id, &inventory.recorded, &mut kept.needed_by);
@@ -593,20 +595,37 @@ fn hold_back_required(
     }
 }
 
-/// Returns the report of an object that is no longer declared, and stuck.
-pub(crate) fn stuck_report(
+/// Returns the ending of an object that is no longer declared, and stuck.
+pub(crate) fn stuck_ending(
     id: &ResourceId,
     why: &str,
     way_out: &str,
     owner: &OwnerName,
     claim: Option<&Claim>,
-) -> ResourceReport {
-    ResourceReport::stuck(
-        id.clone(),
+) -> Ending {
+    stuck_unless_disowned(
+        id,
         &format!("it is no longer declared, but {why}; {way_out}"),
         owner,
         claim,
     )
+}
+
+/// Adds the command that keeps the object to `why`. The object of a command has no claim, so its resource stands for it.
+fn stuck_unless_disowned(
+    id: &ResourceId,
+    why: &str,
+    owner: &OwnerName,
+    claim: Option<&Claim>,
+) -> Ending {
+    let mut word = match claim {
+        Some(claim) => format!("{}:{}", claim.domain, claim.key),
+        None => format!("{RESOURCE_DOMAIN}:{id}"),
+    };
+    if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
+        word = format!("'{}'", word.replace('\'', r"'\''"));
+    }
+    Ending::Stuck(format!("{why}, or keep it with `runtime disown {owner} {word}`"))
 }
 
 fn left_in_place_note(id: &ResourceId, why: &str) -> Note {

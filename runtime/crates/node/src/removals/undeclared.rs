@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use host_access::PATH;
 use runtime_model::catalog::{Catalog, CatalogState, Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{Action, Note, NoteKind, Outcome, ResourceReport, Severity};
+use runtime_model::report::{Note, NoteKind, ResourceReport, Severity};
 use runtime_state::journal::{CloseReason, ObligationStatus};
 use runtime_state::{StateView, Store};
 
 use crate::admission::AdmittedBundle;
 use crate::apply::UnresolvedIntent;
+use crate::ending::Ending;
 use crate::error::NodeError;
 use crate::removals::KeptObjects;
 use crate::removals::dropped_roles::{self, dropped_role, is_last_refresh, object_name};
@@ -60,14 +61,10 @@ pub(crate) fn unresolved_reports(
 ) -> Vec<ResourceReport> {
     let declared = LazyCell::new(|| declared_ids(admitted));
     let left = unresolved.iter().filter(|(id, _)| !declared.0.contains(id));
-    left.map(|(id, why)| ResourceReport {
-        outcome: Outcome::Unresolved,
-        action: Action::Skip,
-        reason: Some(format!(
-            "no longer declared, and an interrupted change is not recovered yet: {}",
-            why.reason
-        )),
-        ..ResourceReport::untouched(id.clone())
+    left.map(|(id, UnresolvedIntent { reason, .. })| {
+        let reason =
+            format!("no longer declared, and an interrupted change is not recovered yet: {reason}");
+        Ending::Unresolved(reason).into_report(id.clone())
     })
     .collect()
 }

@@ -1,34 +1,38 @@
 //! Errors of resolving a resource on this node.
 
 use runtime_model::catalog::Resource;
-use runtime_model::report::{Action, EffectClass, Failure, Outcome, ReportedPhase, ResourceReport};
+use runtime_model::report::{EffectClass, Failure, ReportedPhase, ResourceReport};
 use runtime_policy::Refusal;
 
+use crate::ending::Ending;
+
 pub(super) struct ResolveError {
-    pub(super) outcome: Outcome,
+    pub(super) is_refusal: bool,
     pub(super) message: String,
     pub(super) hint: Option<String>,
 }
 
 impl ResolveError {
     pub(super) fn failed(message: impl Into<String>) -> Self {
-        Self { outcome: Outcome::Failed, message: message.into(), hint: None }
+        Self { is_refusal: false, message: message.into(), hint: None }
     }
 
     /// Creates an error for a component that gives another result here than on the controller.
     pub(super) fn refused(message: impl Into<String>) -> Self {
-        Self::failed(message).with_outcome_and_hint(
-            Outcome::Refused,
-            "compile the manifest with `--target` and the facts of this node",
-        )
+        let hint = "compile the manifest with `--target` and the facts of this node";
+        Self::failed(message).into_refusal().with_hint(hint)
     }
 
     pub(super) fn of_policy(refusal: &Refusal) -> Self {
-        Self { outcome: Outcome::Refused, message: refusal.reason.clone(), hint: refusal.hint() }
+        Self { is_refusal: true, message: refusal.reason.clone(), hint: refusal.hint() }
     }
 
-    pub(super) fn with_outcome_and_hint(self, outcome: Outcome, hint: impl Into<String>) -> Self {
-        Self { outcome, hint: Some(hint.into()), ..self }
+    pub(super) fn into_refusal(self) -> Self {
+        Self { is_refusal: true, ..self }
+    }
+
+    pub(super) fn with_hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
     }
 
     /// Returns the report of `resource`, which ends with this error.
@@ -43,12 +47,6 @@ impl ResolveError {
             limit: None,
             is_change_in_check: false,
         };
-        let report = ResourceReport::untouched(resource.id.clone());
-        Box::new(ResourceReport {
-            outcome: self.outcome,
-            action: Action::Skip,
-            failure: Some(failure),
-            ..report
-        })
+        Box::new(Ending::of_failure(failure, self.is_refusal).into_report(resource.id.clone()))
     }
 }

@@ -5,10 +5,11 @@ use std::rc::Rc;
 use runtime_language::{NodeValue, evaluate_on_node};
 use runtime_model::catalog::Resource;
 use runtime_model::expression::Expression;
-use runtime_model::report::{Action, Outcome, ResourceReport};
+use runtime_model::report::ResourceReport;
 use serde_json::Value as Json;
 
 use super::attributes::{AttributeScope, NodeValues};
+use crate::ending::Ending;
 
 /// Returns the reason why the gate of `resource` is closed, or `None` if it is open.
 ///
@@ -34,13 +35,7 @@ pub(super) fn closed_reason(
 
 /// Returns the report of a resource whose gate is closed.
 pub(super) fn skipped_report(resource: &Resource, reason: String) -> Box<ResourceReport> {
-    Box::new(ResourceReport {
-        outcome: Outcome::Skipped,
-        is_unselected: true,
-        action: Action::Skip,
-        reason: Some(reason),
-        ..ResourceReport::untouched(resource.id.clone())
-    })
+    Box::new(Ending::Unselected(reason).into_report(resource.id.clone()))
 }
 
 fn evaluate_condition(

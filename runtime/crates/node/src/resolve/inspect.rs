@@ -15,11 +15,12 @@ use runtime_engine::{
 };
 use runtime_model::catalog::Claim;
 use runtime_model::ids::TypeName;
-use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, ResourceReport};
+use runtime_model::report::{EffectClass, Failure, ReportedPhase, ResourceReport};
 use runtime_policy::Refusal;
 use tokio::runtime::Handle;
 
 use super::{NodeResource, ResolvedResource, RunAssets, TypeGroups};
+use crate::ending::Ending;
 
 /// Data for an inspection.
 pub(super) struct Inspection<'a> {
@@ -208,7 +209,7 @@ fn trusted_answer<T>(
 
 /// Reason why an inspection failed, or why its result was refused.
 struct InspectionFailure {
-    outcome: Outcome,
+    is_refusal: bool,
     attribute: Option<String>,
     message: String,
     hint: Option<String>,
@@ -233,7 +234,7 @@ impl InspectionFailure {
         };
         match denial {
             Some(denial) => Self {
-                outcome: Outcome::Refused,
+                is_refusal: true,
                 message: denial.to_string(),
                 hint: denial.hint(),
                 ..failed
@@ -243,7 +244,7 @@ impl InspectionFailure {
     }
 
     fn refused(message: String, hint: Option<String>) -> Self {
-        Self { outcome: Outcome::Refused, attribute: None, message, hint, limit: None }
+        Self { is_refusal: true, attribute: None, message, hint, limit: None }
     }
 
     fn missing_capability(capability: &str) -> Self {
@@ -251,7 +252,7 @@ impl InspectionFailure {
             "this node does not support `{}`, which the resource needs",
             escape(capability)
         );
-        Self { outcome: Outcome::Failed, attribute: None, message, hint: None, limit: None }
+        Self { is_refusal: false, attribute: None, message, hint: None, limit: None }
     }
 
     fn undeclared(claim: &Claim) -> Self {
@@ -276,24 +277,23 @@ impl InspectionFailure {
             limit: self.limit.clone(),
             is_change_in_check: false,
         };
-        Box::new(ResourceReport {
-            outcome: self.outcome,
-            failure: Some(failure),
-            ..resolved.report()
-        })
+
+        let mut report = resolved.report();
+        Ending::of_failure(failure, self.is_refusal).write_to(&mut report);
+        Box::new(report)
     }
 }
 
 impl From<GuestCallError> for InspectionFailure {
     fn from(error: GuestCallError) -> Self {
         let (hint, limit) = (error.fault.hint(), error.fault.limit());
-        Self { outcome: Outcome::Failed, attribute: None, message: error.to_string(), hint, limit }
+        Self { is_refusal: false, attribute: None, message: error.to_string(), hint, limit }
     }
 }
 
 impl From<ModuleDiagnostic> for InspectionFailure {
     fn from(ModuleDiagnostic { attribute, message, hint }: ModuleDiagnostic) -> Self {
-        Self { outcome: Outcome::Failed, attribute, message, hint, limit: None }
+        Self { is_refusal: false, attribute, message, hint, limit: None }
     }
 }
 

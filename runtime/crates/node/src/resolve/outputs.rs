@@ -11,10 +11,11 @@ use runtime_model::catalog::Resource;
 use runtime_model::description::{Output, Selectors};
 use runtime_model::expression::{Expression, ExpressionKind};
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{Action, Outcome, ResourceReport};
+use runtime_model::report::ResourceReport;
 use serde_json::{Value as Json, json};
 
 use super::error::ResolveError;
+use crate::ending::Ending;
 
 /// Outputs of a resource that has ended successfully.
 pub enum AvailableOutputs {
@@ -108,17 +109,9 @@ impl UnknownOutput {
     pub(super) fn report(&self, resource: &Resource, selectors: &Selectors) -> Box<ResourceReport> {
         let Self { resource: read, output, why } = self;
         let name = format!("`{read}.{output}`");
-        let ended = |outcome, reason: String| {
-            let report = ResourceReport::untouched(resource.id.clone());
-            Box::new(ResourceReport {
-                outcome,
-                action: Action::Skip,
-                reason: Some(reason),
-                ..report
-            })
-        };
-        let failed = |outcome, message: String, hint: &str| {
-            ResolveError::failed(message).with_outcome_and_hint(outcome, hint).report(resource)
+        let ended = |ending: Ending| Box::new(ending.into_report(resource.id.clone()));
+        let failed = |message: String, hint: &str| {
+            ResolveError::failed(message).with_hint(hint).report(resource)
         };
         let again = "the outputs are recorded when the module changes the object";
         match why {
@@ -132,34 +125,31 @@ impl UnknownOutput {
                     reason +=
                         &format!("; another value of {} replaces the object", names.join(" or "));
                 }
-                let report = ended(Outcome::CannotPlan, reason);
+                let report = ended(Ending::CannotPlan(reason));
                 Box::new(ResourceReport { may_replace, ..*report })
             }
             UnknownReason::Skipped => {
                 let reason = format!(
                     "reads {name}, but `{read}` is skipped, and no earlier run recorded its outputs"
                 );
-                ended(Outcome::Unmet, reason)
+                ended(Ending::Unmet(reason))
             }
-            UnknownReason::NotFinished => failed(
-                Outcome::Refused,
-                format!("reads {name}, but the bundle does not order `{read}` first"),
-                "compile the manifest again",
-            ),
+            UnknownReason::NotFinished => {
+                let message = format!("reads {name}, but the bundle does not order `{read}` first");
+                let error = ResolveError::failed(message).into_refusal();
+                error.with_hint("compile the manifest again").report(resource)
+            }
             UnknownReason::NoneReturned => failed(
-                Outcome::Failed,
                 format!(
                     "reads {name}, but `{read}` returned no outputs, and no earlier run recorded any"
                 ),
                 again,
             ),
             UnknownReason::NotRecorded => failed(
-                Outcome::Failed,
                 format!("reads {name}, which no earlier run recorded"),
                 "sensitive outputs, and outputs with the text of a secret, are never recorded; another version of the module may have recorded fewer outputs",
             ),
             UnknownReason::OtherType => failed(
-                Outcome::Failed,
                 format!(
                     "reads {name}, but the value that an earlier run recorded has the wrong type"
                 ),

@@ -18,7 +18,7 @@ use runtime_model::catalog::{Effect, OptionsSemantics, ProviderOptions, Resource
 use runtime_model::description::Attribute;
 use runtime_model::desired_state::RecordedProvider;
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
-use runtime_model::report::{Action, Outcome, ResourceReport};
+use runtime_model::report::ResourceReport;
 use runtime_model::secret;
 use serde_json::Value as Json;
 
@@ -30,6 +30,7 @@ use super::error::ResolveError;
 use super::permissions;
 use super::resolved::ResolvedResource;
 use crate::admission::AdmittedProvider;
+use crate::ending::Ending;
 
 /// Provider of a resource, with separate permissions for its host calls.
 #[derive(Clone)]
@@ -158,20 +159,17 @@ fn selection_failure_report(
 ) -> Box<ResourceReport> {
     let error = ResolveError::failed(why.to_string());
     match &why {
-        ProviderSelectionError::None(reason) => Box::new(ResourceReport {
-            outcome: Outcome::NoProvider,
-            action: Action::Skip,
-            reason: Some(reason.clone()),
-            ..ResourceReport::untouched(resource.id.clone())
-        }),
+        ProviderSelectionError::None(reason) => {
+            Box::new(Ending::NoProvider(reason.clone()).into_report(resource.id.clone()))
+        }
         ProviderSelectionError::Ambiguous { .. } => {
             let rule = format!("provider \"{}\" {{\n  use = \"NAME\"\n}}", resource.id.type_name);
             let hint = format!("select one in the policy file:\n{rule}");
-            error.with_outcome_and_hint(Outcome::Failed, hint).report(resource)
+            error.with_hint(hint).report(resource)
         }
         ProviderSelectionError::Forbidden(_) => {
             let hint = "remove `meta { provider }`, or allow the provider in the policy file";
-            error.with_outcome_and_hint(Outcome::Refused, hint).report(resource)
+            error.into_refusal().with_hint(hint).report(resource)
         }
     }
 }

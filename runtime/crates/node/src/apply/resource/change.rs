@@ -3,58 +3,89 @@
 
 use std::time::Instant;
 
-use runtime_engine::{Attempt, AttemptError, GuestChange, LifecycleContext, Verification};
+use runtime_engine::{ApplyOutcome, Attempt, AttemptError, LifecycleContext, Verification};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::report::{Action, EffectClass, Outcome, RefreshEnding, ReportedPhase};
+use runtime_model::report::{Action, EffectClass, RefreshEnding, ReportedPhase};
 use runtime_state::journal::{
-    CloseReason, IntentOperation, IntentOutcome, IntentToken, JournalError, NewIntent, Settlement,
+    CloseReason, IntentOperation, IntentOutcome, IntentToken, JournalError, NewIntent,
+    OpenObligation, Settlement,
 };
-use serde_json::Value as Json;
 
 use super::ResourceTurn;
+use super::decide::Conclusion;
 use crate::apply::gate::open_gate;
+use crate::apply::verdict::FailureVerdict;
 use crate::apply::{journal_action, verdict};
+use crate::ending::Ending;
 
-/// Result of a change.
-enum ChangeResult {
-    Converged {
-        outputs: Option<Json>,
-        observed: Option<CanonicalJson>,
-        /// True if the change had the effect of a refresh.
-        handled_refresh: bool,
-        /// True if nothing had to change on the node.
-        unchanged: bool,
-        output: Option<String>,
-    },
-    NotConverged(Vec<GuestChange>),
-    /// The host denied a change, and the module ignored the denial.
-    Denied(ReportedPhase),
-    Failed(ReportedPhase, AttemptError),
+/// A change that the module has made and verified.
+struct Converged {
+    outcome: ApplyOutcome,
+    observed: Option<CanonicalJson>,
 }
 
 impl ResourceTurn<'_> {
     pub(super) async fn change(
         &mut self,
         attempt: &mut Attempt,
-        mut reason: LifecycleContext,
-    ) -> Result<(), JournalError> {
-        if !self.may_change(attempt, &reason).await? || !self.prepare_deletion() {
-            return Ok(());
+        mut context: LifecycleContext,
+        needs_reboot: bool,
+    ) -> Result<Conclusion, JournalError> {
+        if let Some(verdict) = self.last_objection(attempt, &context).await? {
+            return Ok(verdict.into());
         }
+        if let Err(stuck) = self.prepare_deletion() {
+            return Ok(stuck.into());
+        }
+
         self.note_missing_parts().await;
         self.note_earlier_group();
         // Read before the change, which can only handle the refreshes that are owed by then.
         let owed = self.owed_refreshes().await?;
+
         let operation = IntentOperation::Converge(journal_action(self.report.action));
-        self.run.request_reboot(self.resolved, self.needs_reboot);
+        self.run.request_reboot(self.resolved, needs_reboot);
         let token = self.run.journal().intend(self.new_intent(operation)).await?;
-        reason.staging_name = Some(token.staging_name().to_string());
+        context.staging_name = Some(token.staging_name().to_string());
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted
         // change.
         open_gate(attempt.host(), &token);
+
+        self.record_for_undo(attempt);
+        let result = self.apply_and_verify(attempt, &context).await;
+        if result.is_ok() {
+            attempt.host().record_declared_state(self.resolved.desired.text());
+        }
+        self.created.paths.extend(attempt.host().end_change());
+
+        let is_handled = result.as_ref().is_ok_and(|converged| converged.outcome.handled_refresh);
+        let handled = if is_handled { owed.as_slice() } else { &[] };
+        let conclusion = match result {
+            Ok(converged) => self.settle_success(token, converged, handled)?.into(),
+            Err(verdict) => self.settle_failed_change(token, verdict).await?,
+        };
+        if let Some(reason) = attempt.host().still_at_work() {
+            return Ok(Conclusion { ending: Ending::Unresolved(reason.to_owned()), ..conclusion });
+        }
+
+        if conclusion.ending.failure().is_some() || owed.is_empty() {
+            return Ok(conclusion);
+        }
+        if is_handled {
+            self.note_refresh(&owed, RefreshEnding::Handled);
+            return Ok(conclusion);
+        }
+        context.staging_name = None;
+        let of_refresh = self.refresh_after_change(attempt, owed, context).await?;
+        Ok(of_refresh.map_or(conclusion, Conclusion::from))
+    }
+
+    /// Records what an undo must know about the resource, besides the states of its objects.
+    fn record_for_undo(&self, attempt: &mut Attempt) {
         for unit in &self.row.subscribed_units {
             attempt.host().record_subscriber(unit);
         }
+
         let module = self.resolved.module();
         if self.report.action == Action::Delete
             && module.is_builtin()
@@ -62,135 +93,112 @@ impl ResourceTurn<'_> {
         {
             attempt.host().record_revoker();
         }
-        let result = self.apply_and_verify(attempt, &reason).await;
-        if matches!(result, ChangeResult::Converged { .. }) {
-            attempt.host().record_declared_state(self.resolved.desired.text());
-        }
-        self.created_paths.extend(attempt.host().end_change());
-        let handled = matches!(result, ChangeResult::Converged { handled_refresh: true, .. });
-        let closes = if handled {
-            owed.iter().map(|owed| (owed.obligation, CloseReason::Handled)).collect()
-        } else {
-            Vec::new()
-        };
-        self.settle(token, result, closes, attempt)?;
-        let changed_nothing = self
-            .report
-            .failure
-            .as_ref()
-            .is_some_and(|failure| failure.effect == EffectClass::BeforeChange);
-        self.has_obstacle = changed_nothing && self.report.outcome == Outcome::Failed;
-        let creates = matches!(self.report.action, Action::Create | Action::Replace);
-        if creates && self.has_object_rules() && self.report.failure.is_some() && !changed_nothing {
-            self.started = Instant::now();
-            self.record_if_intended(self.resolved.desired_with_provider.clone(), true).await?;
-        }
-        if let Some(reason) = attempt.host().still_at_work() {
-            self.report.outcome = Outcome::Unresolved;
-            self.report.reason = Some(reason.to_owned());
-            self.report.failure = None;
-        }
-        if !matches!(self.report.outcome, Outcome::Changed | Outcome::Unchanged) || owed.is_empty()
-        {
-            return Ok(());
-        }
-        if handled {
-            self.note_refresh(&owed, RefreshEnding::Handled);
-            return Ok(());
-        }
-        reason.staging_name = None;
-        self.refresh_after_change(attempt, owed, reason).await
     }
 
     async fn apply_and_verify(
-        &mut self,
+        &self,
         attempt: &mut Attempt,
-        reason: &LifecycleContext,
-    ) -> ChangeResult {
-        let outcome = match attempt.apply(reason).await {
-            Ok(outcome) => outcome,
-            Err(error) => return ChangeResult::Failed(ReportedPhase::Apply, error),
+        context: &LifecycleContext,
+    ) -> Result<Converged, FailureVerdict> {
+        let applied = attempt.apply(context).await;
+        let outcome = self.answer_of(ReportedPhase::Apply, applied, attempt)?;
+
+        let verified = attempt.verify(context).await;
+        let observed = match self.answer_of(ReportedPhase::Verify, verified, attempt)? {
+            Verification::Converged(observed) => observed,
+            Verification::NotConverged(changes) => {
+                return Err(verdict::not_converged(self.module(), &changes));
+            }
         };
-        if attempt.host().denied_change().is_some() {
-            return ChangeResult::Denied(ReportedPhase::Apply);
-        }
-        match attempt.verify(reason).await {
+
+        self.check_id(outcome.outputs.as_ref())
+            .map_err(|error| self.failed_call(ReportedPhase::Apply, error.into(), attempt))?;
+        Ok(Converged { outcome, observed })
+    }
+
+    /// Returns the answer of a call that may change the node. No answer counts after the host has denied a change.
+    pub(super) fn answer_of<T>(
+        &self,
+        phase: ReportedPhase,
+        result: Result<T, AttemptError>,
+        attempt: &mut Attempt,
+    ) -> Result<T, FailureVerdict> {
+        match result {
+            Err(error) => Err(self.failed_call(phase, error, attempt)),
             Ok(_) if attempt.host().denied_change().is_some() => {
-                ChangeResult::Denied(ReportedPhase::Verify)
+                Err(self.ignored_denial(phase, attempt))
             }
-            Ok(Verification::Converged(observed)) => {
-                match self.check_id(outcome.outputs.as_ref()) {
-                    Ok(()) => ChangeResult::Converged {
-                        outputs: outcome.outputs,
-                        observed,
-                        handled_refresh: outcome.handled_refresh,
-                        unchanged: outcome.unchanged,
-                        output: outcome.output,
-                    },
-                    Err(error) => ChangeResult::Failed(ReportedPhase::Apply, error.into()),
-                }
-            }
-            Ok(Verification::NotConverged(changes)) => ChangeResult::NotConverged(changes),
-            Err(error) => ChangeResult::Failed(ReportedPhase::Verify, error),
+            Ok(answer) => Ok(answer),
         }
     }
 
-    fn settle(
+    /// `handled` are the refreshes whose effect the change has had.
+    fn settle_success(
         &mut self,
         token: IntentToken,
-        result: ChangeResult,
-        closes: Vec<(i64, CloseReason)>,
-        attempt: &mut Attempt,
-    ) -> Result<(), JournalError> {
-        let settlement = match result {
-            ChangeResult::Converged { outputs, observed, unchanged, output, .. } => {
-                let ending = self.report_success(unchanged);
-                self.report.log.extend(output);
-                self.outputs.clone_from(&outputs);
-                // The earlier record of an undeclared object stays until the run forgets it.
-                let record = (!self.resolved.is_removal() || self.is_replacement)
-                    .then(|| self.record(outputs, observed));
-                self.new_record.clone_from(&record);
-                Settlement { ending, record, detail: None, closes }
-            }
-            ChangeResult::NotConverged(changes) => {
-                self.fail(verdict::not_converged(self.module(), &changes));
-                self.failed_settlement()
-            }
-            ChangeResult::Denied(phase) => {
-                self.fail_denied(phase, attempt);
-                self.failed_settlement()
-            }
-            ChangeResult::Failed(phase, error) => {
-                self.fail_call(phase, error, attempt);
-                self.failed_settlement()
-            }
-        };
-        self.run.journal().settle(token, settlement)
+        Converged { outcome, observed }: Converged,
+        handled: &[OpenObligation],
+    ) -> Result<Ending, JournalError> {
+        let (ending, of_intent) = self.note_success(outcome.unchanged);
+        self.report.log.extend(outcome.output);
+        self.outputs.clone_from(&outcome.outputs);
+
+        // The earlier record of an undeclared object stays until the run forgets it.
+        let record = (!self.resolved.is_removal() || self.is_replacement)
+            .then(|| self.record_after(&ending, outcome.outputs, observed));
+        self.new_record.clone_from(&record);
+
+        let closes = handled.iter().map(|owed| (owed.obligation, CloseReason::Handled)).collect();
+        let settlement = Settlement { ending: of_intent, record, detail: None, closes };
+        self.run.journal().settle(token, settlement)?;
+        Ok(ending)
     }
 
-    /// Reports a change that succeeded, or found that nothing had to change. In the second case,
-    /// the returned ending drops the refreshes that the change would have caused.
-    pub(super) fn report_success(&mut self, unchanged: bool) -> IntentOutcome {
-        if !unchanged {
-            self.report.outcome = Outcome::Changed;
-            return IntentOutcome::Done;
+    async fn settle_failed_change(
+        &mut self,
+        token: IntentToken,
+        verdict: FailureVerdict,
+    ) -> Result<Conclusion, JournalError> {
+        let has_changed_nothing = verdict.failure.effect == EffectClass::BeforeChange;
+        let ending = self.settle_failure(token, verdict)?;
+        if has_changed_nothing {
+            return Ok(Conclusion::at_obstacle(ending, self.run.mode));
         }
-        (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
-        self.report.changes.clear();
-        IntentOutcome::NotStarted
+
+        if matches!(self.report.action, Action::Create | Action::Replace) && self.has_object_rules()
+        {
+            self.started = Instant::now();
+            self.record_if_intended(self.resolved.desired_with_provider.clone(), true).await?;
+        }
+        Ok(ending.into())
     }
 
-    pub(super) fn failed_settlement(&self) -> Settlement {
-        let failure = self.report.failure.as_ref().expect("a failed resource has a failure");
-        let mut detail = failure.message.clone();
+    /// Returns the endings of the resource and of its intent, after a change that has succeeded or has found that nothing
+    /// had to change. In the second case, the intent drops the refreshes that the change would have caused.
+    pub(super) fn note_success(&mut self, unchanged: bool) -> (Ending, IntentOutcome) {
+        if !unchanged {
+            return (Ending::Changed, IntentOutcome::Done);
+        }
+        self.note_no_change();
+        (Ending::Unchanged, IntentOutcome::NotStarted)
+    }
+
+    pub(super) fn settle_failure(
+        &self,
+        token: IntentToken,
+        verdict: FailureVerdict,
+    ) -> Result<Ending, JournalError> {
+        let mut detail = verdict.failure.message.clone();
         self.run.node.known_secrets().mask(&mut detail);
-        Settlement {
-            ending: failure.effect.into(),
+
+        let settlement = Settlement {
+            ending: verdict.failure.effect.into(),
             record: None,
             detail: Some(detail),
             closes: Vec::new(),
-        }
+        };
+        self.run.journal().settle(token, settlement)?;
+        Ok(verdict.into())
     }
 
     pub(super) fn new_intent(&self, operation: IntentOperation) -> NewIntent {

@@ -6,6 +6,7 @@
 
 mod approval;
 mod change;
+mod decide;
 mod identity;
 mod irreversible;
 mod parts;
@@ -19,7 +20,8 @@ mod trace;
 mod validate;
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError};
 use std::time::Instant;
 
 use host_access::PATH;
@@ -30,18 +32,21 @@ use runtime_engine::{
     LifecycleContext, RequiredChanges, ValidationCommand,
 };
 use runtime_model::catalog::{Claim, REST_QUALIFIER, Resource};
-use runtime_model::description::ABSENT;
 use runtime_model::key::Key;
-use runtime_model::report::{Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode};
+use runtime_model::report::{
+    Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode, is_warning,
+};
 use runtime_policy::Refusal;
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
 pub(super) use trace::repeated_check;
 
+use self::decide::{Answer, Conclusion, Doubts, Found, Next};
 use super::run::WalkState;
 use super::verdict::FailureVerdict;
 use super::{denials, group, health, verdict};
 use crate::admission::AdmittedModule;
+use crate::ending::Ending;
 use crate::resolve::{DeferredResource, ResolvedResource};
 
 /// Processes `resolved` and returns the result.
@@ -53,21 +58,27 @@ pub(super) async fn process(
     resolved: &Arc<ResolvedResource>,
 ) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
-    if let Some(report) = super::rehearsal::decided_report(resolved) {
-        return Ok(TurnResult { report, outputs: None, has_obstacle: false });
+    if let Some(ending) = super::rehearsal::decided_ending(resolved) {
+        return Ok(ending.into_report(resolved.id().clone()).into());
     }
+    if let Some(report) = run.rows[resolved.index].unresolved_report(resolved.id()) {
+        return Ok((*report).into());
+    }
+
     let with_recovery = started.checked_sub(run.rows[resolved.index].recovery_time);
     let mut turn = ResourceTurn::new(run, resolved, with_recovery.unwrap_or(started));
-    turn.converge().await?;
+    let Conclusion { ending, has_obstacle } = turn.converge().await?;
     turn.trace_next_check().await;
-    turn.note_replacement();
+    turn.with_replacement(ending).write_to(&mut turn.report);
+
     if let Some(validation) = turn.postponed_validation.take() {
         let mut postponed =
-            run.postponed_validations.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            run.postponed_validations.lock().unwrap_or_else(PoisonError::into_inner);
         postponed.insert(resolved.id().clone(), (Arc::clone(resolved), validation));
     }
     health::check_resource(run, resolved.health(), None, &mut turn.report);
     super::rehearsal::excuse_failure(resolved, &mut turn.report);
+
     if run.mode == RunMode::Noop
         && matches!(turn.report.outcome, Outcome::WouldChange | Outcome::CannotPlan)
         && run.may_end_login(resolved)
@@ -78,8 +89,9 @@ pub(super) async fn process(
     if turn.report.outcome == Outcome::WouldChange {
         turn.outputs = turn.lasting_outputs();
     }
+
     turn.report.duration_us = elapsed_microseconds(started);
-    Ok(TurnResult { report: turn.report, outputs: turn.outputs, has_obstacle: turn.has_obstacle })
+    Ok(TurnResult { report: turn.report, outputs: turn.outputs, has_obstacle })
 }
 
 /// Resolves a deferred resource, then processes it.
@@ -98,7 +110,7 @@ pub(super) async fn process_deferred(
         Err(report) if report.outcome == Outcome::CannotPlan => {
             pending::compare_known_inputs(run, deferred, *report).await
         }
-        Err(report) => TurnResult { report: *report, outputs: None, has_obstacle: false },
+        Err(report) => (*report).into(),
     };
     ended.report.duration_us = elapsed_microseconds(started);
     Ok(ended)
@@ -118,12 +130,11 @@ pub(super) async fn check_again(
         attempt.host().has_new_secrets = false;
         let reason = turn.check_context();
         if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&resolved.desired, &reason).await {
-            report.outcome = Outcome::Failed;
-            report.reason = Some(format!(
+            let reason = format!(
                 "`{}` no longer holds: the resources that edit this file contradict each other",
                 resolved.id()
-            ));
-            return;
+            );
+            return Ending::FailedAfterwards(reason).write_to(report);
         }
     }
 }
@@ -137,7 +148,7 @@ pub(super) async fn validate_afterwards(
     let turn = ResourceTurn::new(run, resolved, Instant::now());
     let Ok(mut attempt) = turn.attempt().await else { return };
     if let Some(failure) = turn.validate_written(&mut attempt, validation) {
-        (report.outcome, report.failure) = (Outcome::Failed, Some(failure));
+        Ending::Failed(failure).write_to(report);
     }
 }
 
@@ -148,6 +159,12 @@ pub(super) struct TurnResult {
     /// True if nothing was changed because of an obstacle that other resources may still remove.
     /// The resource is then retried after them.
     pub(super) has_obstacle: bool,
+}
+
+impl From<ResourceReport> for TurnResult {
+    fn from(report: ResourceReport) -> Self {
+        Self { report, outputs: None, has_obstacle: false }
+    }
 }
 
 fn elapsed_microseconds(since: Instant) -> u64 {
@@ -162,21 +179,16 @@ struct ResourceTurn<'a> {
     recorded: Option<Cow<'a, ResourceRecord>>,
     /// Start of the deadline.
     started: Instant,
-    /// Time just before the last check, on the clock of `SharedActions`.
-    last_check_tick: u64,
     requested_actions: Vec<String>,
     /// Control group for the programs of the resource.
     group: Option<ControlGroup>,
     report: ResourceReport,
     outputs: Option<Json>,
-    has_obstacle: bool,
     /// True if this turn deletes the object that another one replaces.
     is_replacement: bool,
     /// True if another object than the recorded one has its name, and the resource manages that
     /// from now on.
     is_adopted: bool,
-    /// True if the recorded object gives way to one with another name, or in another place.
-    is_relocation: bool,
     /// Stable id of the object that the last check has found.
     found_id: Option<String>,
     /// Stable id of the adopted object that this turn deletes for a replacement.
@@ -188,25 +200,33 @@ struct ResourceTurn<'a> {
     /// True if the calls of the last check could be repeated, but its arguments or answers are
     /// outdated.
     needs_trace: bool,
-    /// True if the module says that its change needs a reboot.
-    needs_reboot: bool,
     postponed_validation: Option<ValidationCommand>,
     /// State that this turn has recorded.
     new_record: Option<ResourceRecord>,
+    created: Created,
+}
+
+/// What a turn has added to the node, so that a later deletion takes no more than that.
+#[derive(Default)]
+struct Created {
+    paths: BTreeSet<Vec<u8>>,
     /// Claims on the listed parts of a file that were missing before the change.
-    missing_parts: Vec<Claim>,
+    parts: Vec<Claim>,
     /// Id of the group that had the name of a new user already.
     earlier_group: Option<u32>,
-    /// Paths that this turn has created.
-    created_paths: std::collections::BTreeSet<Vec<u8>>,
 }
 
 /// Next step after a check.
 enum AfterCheck {
-    /// The resource has ended.
-    Finished,
+    End(Conclusion),
     /// A shared action was performed first. A new instance checks the resource again.
     CheckAgain,
+}
+
+impl<C: Into<Conclusion>> From<C> for AfterCheck {
+    fn from(conclusion: C) -> Self {
+        Self::End(conclusion.into())
+    }
 }
 
 impl<'a> ResourceTurn<'a> {
@@ -217,128 +237,130 @@ impl<'a> ResourceTurn<'a> {
             row: &run.rows[resolved.index],
             recorded: run.rows[resolved.index].record.as_ref().map(Cow::Borrowed),
             started,
-            last_check_tick: 0,
             requested_actions: Vec::new(),
             group: group::control_group_for(resolved),
             report: resolved.report(),
             outputs: None,
-            has_obstacle: false,
             is_replacement: false,
             is_adopted: false,
-            is_relocation: false,
             found_id: None,
             adopted_id: None,
             written_files: Vec::new(),
             replaced: None,
             needs_trace: false,
-            needs_reboot: false,
             postponed_validation: None,
             new_record: None,
-            missing_parts: Vec::new(),
-            earlier_group: None,
-            created_paths: [].into(),
+            created: Created::default(),
         }
     }
 
-    async fn converge(&mut self) -> Result<(), JournalError> {
-        if let Some(report) = self.row.unresolved_report(self.resolved.id()) {
-            self.report = *report;
-            return Ok(());
-        }
+    /// Takes the resource through its gates, in their order.
+    async fn converge(&mut self) -> Result<Conclusion, JournalError> {
         if self.run.health_only {
-            self.report.outcome = Outcome::Unchanged;
-            return Ok(());
+            return Ok(Ending::Unchanged.into());
         }
         self.report.limits = Some(self.resolved.reported_limits());
         if let Some(why) = &self.row.incompatibility {
-            self.fail(self.check_refusal(why.clone(), None));
-            return Ok(());
+            return Ok(self.check_refusal(why.clone(), None).into());
         }
+
         self.warn_of_servers();
         self.warn_of_late_secret();
         self.recover_record().await?;
-        if self.end_if_object_stays().await {
-            return Ok(());
+        if let Some(ending) = self.ending_if_object_stays().await {
+            return Ok(ending.into());
         }
+
         // The trace is from before the failed change, about which the module has to be told.
         if !self.row.follows_failure && self.repeat_check().await? {
-            return self.report_open_obligations().await;
+            self.report_open_obligations().await?;
+            return Ok(Ending::Unchanged.into());
         }
+
         // After the deletion, nothing tells the id and the home of the account.
         let departing_user = self.departing_user();
         self.run.traces.module_starts();
-        loop {
-            let mut attempt = match self.attempt().await {
-                Ok(attempt) => attempt,
-                Err(error) => {
-                    let activity = verdict::AttemptActivity::default();
-                    self.fail(verdict::of_error(
-                        self.module(),
-                        ReportedPhase::Check,
-                        error.into(),
-                        &activity,
-                    ));
-                    break;
-                }
-            };
-            let next = self.check(&mut attempt).await;
-            self.note_written_files(attempt.host().node_source.is_some());
-            if self.follows_overlapping_deletion() {
-                self.expect_earlier_change("this run first deletes an object that overlaps it");
+        let conclusion = loop {
+            if let AfterCheck::End(conclusion) = self.call_module().await? {
+                break conclusion;
             }
-            if let Some(MissingAnswer::Undecided(cause)) = attempt.host().missing_answer.take()
-                && self.report.outcome == Outcome::WouldChange
-            {
-                (self.report.is_undecided, self.report.incomplete_preview, self.report.drift) =
-                    (true, Some(cause), false);
-            }
-            self.note_memory(attempt.memory_used());
-            self.report.log.extend(attempt.host().take_log());
-            if let Some(reason) = attempt.host().shortfall.take()
-                && matches!(self.report.outcome, Outcome::Changed | Outcome::Unchanged)
-            {
-                (self.report.outcome, self.report.reason) = (Outcome::Stuck, Some(reason));
-            }
-            if let AfterCheck::Finished = next? {
-                break;
-            }
-        }
-        // The check and the verification of a module give the same warnings.
-        let mut warnings = std::collections::BTreeSet::new();
-        self.report
-            .log
-            .retain(|line| !line.starts_with("warning: ") || warnings.insert(line.clone()));
-        self.finish_deletion(departing_user);
+        };
+        self.drop_repeated_warnings();
+        let conclusion = self.finish_deletion(conclusion, departing_user);
         self.run.traces.module_ended();
-        self.report_open_obligations().await
+
+        self.report_open_obligations().await?;
+        Ok(conclusion)
     }
 
-    /// A copy follows a source that this run changes. That is no drift, and a plan cannot compare the two yet.
-    fn note_written_files(&mut self, is_copy: bool) {
-        let mut written =
-            self.run.written_files.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        if is_copy
-            && self.resolved.resource().effects.iter().any(|effect| written.contains(&effect.key))
-        {
-            self.expect_earlier_change("this run changes its source first");
-            if self.report.is_undecided {
-                written.extend(self.resolved.claims().map(|claim| claim.key.clone()));
+    /// Lets a new instance of the module check the resource, and does what follows from its answer.
+    async fn call_module(&mut self) -> Result<AfterCheck, JournalError> {
+        let mut attempt = match self.attempt().await {
+            Ok(attempt) => attempt,
+            Err(error) => {
+                let activity = verdict::AttemptActivity::default();
+                let phase = ReportedPhase::Check;
+                return Ok(verdict::of_error(self.module(), phase, error.into(), &activity).into());
             }
+        };
+
+        let after = self.check(&mut attempt).await?;
+        self.note_memory(attempt.memory_used());
+        self.report.log.extend(attempt.host().take_log());
+
+        let mut earlier_change = None;
+        let is_copy = attempt.host().node_source.is_some() && self.has_changed_source();
+        if self.follows_overlapping_deletion() {
+            earlier_change = Some("this run first deletes an object that overlaps it");
+        } else if is_copy {
+            earlier_change = Some("this run changes its source first");
+        }
+        // What follows from an earlier change of this run is no drift.
+        self.report.drift &= earlier_change.is_none();
+
+        let AfterCheck::End(Conclusion { ending, has_obstacle }) = after else {
+            self.note_written_files(false);
+            return Ok(after);
+        };
+        let doubts = Doubts {
+            earlier_change: if self.run.mode == RunMode::Noop { earlier_change } else { None },
+            missing_answer: attempt.host().missing_answer.take(),
+            shortfall: attempt.host().shortfall.take(),
+        };
+        let is_open = doubts.earlier_change.is_some() && ending.outcome().meets_requirement();
+        if is_open {
+            self.expect_any_change();
+        }
+        self.note_written_files(is_open && is_copy);
+        Ok(Conclusion { ending: decide::with_doubts(ending, doubts), has_obstacle }.into())
+    }
+
+    /// The check and the verification of a module give the same warnings.
+    fn drop_repeated_warnings(&mut self) {
+        let mut warnings = BTreeSet::new();
+        self.report.log.retain(|line| !is_warning(line) || warnings.insert(line.clone()));
+    }
+
+    fn has_changed_source(&self) -> bool {
+        let written = self.run.written_files.lock().unwrap_or_else(PoisonError::into_inner);
+        self.resolved.resource().effects.iter().any(|effect| written.contains(&effect.key))
+    }
+
+    /// Tells later copies which files this resource changes. With `may_write_all`, a plan does not know which.
+    fn note_written_files(&self, may_write_all: bool) {
+        let mut written = self.run.written_files.lock().unwrap_or_else(PoisonError::into_inner);
+        if may_write_all {
+            written.extend(self.resolved.claims().map(|claim| claim.key.clone()));
         }
         written.extend(self.written_files.iter().cloned());
     }
 
-    /// Notes that an earlier step of this run decides what the resource has to do.
-    fn expect_earlier_change(&mut self, why: &str) {
-        self.report.drift = false;
-        if self.run.mode == RunMode::Noop && self.report.outcome.meets_requirement() {
-            self.report.changes.clear();
-            self.report.incomplete_preview = Some(why.to_owned());
-            (self.report.outcome, self.report.is_undecided) = (Outcome::WouldChange, true);
-            if self.report.action == Action::Unchanged {
-                self.report.action = Action::Update;
-                self.report_planned_refresh(false);
-            }
+    /// Drops what a plan has found, since the node will be different at the turn of the resource.
+    fn expect_any_change(&mut self) {
+        self.report.changes.clear();
+        if self.report.action == Action::Unchanged {
+            self.report.action = Action::Update;
+            self.report_planned_refresh(false);
         }
     }
 
@@ -380,171 +402,143 @@ impl<'a> ResourceTurn<'a> {
     }
 
     async fn check(&mut self, attempt: &mut Attempt) -> Result<AfterCheck, JournalError> {
-        self.last_check_tick = self.run.shared_actions.now();
+        let checked_at = self.run.shared_actions.now();
         let object = match self.recorded_object(attempt).await {
             Ok(object) => object,
-            Err(verdict) => {
-                self.fail(verdict);
-                return Ok(AfterCheck::Finished);
-            }
+            Err(verdict) => return Ok(verdict.into()),
         };
-        let follows_failure = self.row.follows_failure;
-        let reason = LifecycleContext {
+
+        let context = LifecycleContext {
             prior: self.prior(),
-            follows_failure,
+            follows_failure: self.row.follows_failure,
             is_removal: self.is_undeclared(),
             performed: self.requested_actions.clone(),
             ..LifecycleContext::default()
         };
-        if self.run.mode == RunMode::Apply && trace::is_traceable(self.resolved) {
-            attempt.host().start_trace();
+        let result = self.check_with_trace(attempt, &context).await;
+        if let Some(conclusion) = self.distrust_check(attempt) {
+            return Ok(conclusion.into());
         }
-        let result = attempt.check(&self.resolved.desired, &reason).await;
-        let (calls, remaining_ms) = (attempt.host().take_trace(), attempt.last_remaining_ms());
-        self.needs_trace = calls
-            .is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms));
-        // Before the result is used, since a module can ignore a denial and answer anyway.
+
+        match self.needed_replacement(object, &result) {
+            Ok(None) => {}
+            Ok(Some(replacement)) => return self.replace(attempt, replacement, &result).await,
+            Err(verdict) => return Ok(verdict.into()),
+        }
+
+        let found = Found {
+            mode: self.run.mode,
+            is_undeclared: self.is_undeclared(),
+            follows_nested_deletion: result.is_err() && self.follows_nested_deletion(),
+        };
+        let answer = match result {
+            Ok(result) => Answer::Result(result),
+            Err(error) => Answer::Error {
+                text: error.to_string(),
+                verdict: self.failed_call(ReportedPhase::Check, error, attempt),
+            },
+        };
+        match decide::after_check(found, answer) {
+            Next::End(conclusion) => Ok(conclusion.into()),
+            Next::KeepInSync(reading) => Ok(self.in_sync(attempt, reading, context).await?.into()),
+            Next::Change(needed) => self.needs_apply(attempt, needed, context, checked_at).await,
+        }
+    }
+
+    /// Returns the end of a resource whose module has answered, if that answer must not be used.
+    fn distrust_check(&mut self, attempt: &mut Attempt) -> Option<Conclusion> {
+        // A module can ignore a denial, and answer anyway.
         if let Some(verdict) = denials::refuse_write_in_check(self.module(), attempt) {
-            self.fail(verdict);
-            return Ok(AfterCheck::Finished);
+            return Some(verdict.into());
         }
-        // Only a built-in module learns that its program had no answer.
-        if !self.resolved.admitted().grant.builtin
-            && let Some(missing) = attempt.host().missing_answer.clone()
-        {
-            self.discard_check(missing);
-            return Ok(AfterCheck::Finished);
-        }
-        match self.replacing_changes(object, &result) {
-            Ok(changes) if changes.is_empty() => {}
-            Ok(changes) => return self.replace(attempt, changes, &result).await,
-            Err(verdict) => {
-                self.fail(verdict);
-                return Ok(AfterCheck::Finished);
-            }
-        }
-        match result {
-            Err(error) if self.run.mode == RunMode::Noop && self.follows_nested_deletion() => {
-                self.end(
-                    Outcome::CannotPlan,
-                    Action::Skip,
-                    format!("an old value must be deleted first: {error}"),
-                );
-            }
-            Err(error) => {
-                self.fail_call(ReportedPhase::Check, error, attempt);
-                self.note_obstacle();
-            }
-            Ok(CheckResult::InSync(reading)) => self.in_sync(attempt, reading, reason).await?,
-            Ok(CheckResult::Skipped(why)) if self.is_undeclared() => self.leave_in_place(&why),
-            Ok(CheckResult::Skipped(reason)) => self.end(Outcome::Skipped, Action::Skip, reason),
-            Ok(CheckResult::CannotPlan(reason)) => {
-                self.end(Outcome::CannotPlan, Action::Skip, reason);
-                self.note_obstacle();
-            }
-            Ok(CheckResult::NeedsApply(needed)) => {
-                return self.needs_apply(attempt, needed, reason).await;
-            }
-        }
-        Ok(AfterCheck::Finished)
-    }
 
-    /// Ends the resource without the result of its check, which rests on a wrong picture of the node.
-    fn discard_check(&mut self, missing: MissingAnswer) {
-        match missing {
-            MissingAnswer::Blind(message) => {
-                self.fail(self.check_refusal(message, None));
-                self.note_obstacle();
-            }
-            MissingAnswer::Undecided(_) => {
-                let is_deletion = self.resolved.desired.json()["ensure"] == ABSENT;
-                self.report.outcome = Outcome::WouldChange;
-                self.report.action = if is_deletion { Action::Delete } else { Action::Skip };
+        // Only a built-in module learns that its program had no answer. Another one has a wrong picture of the node.
+        if self.resolved.admitted().grant.builtin {
+            return None;
+        }
+        match attempt.host().missing_answer.clone()? {
+            MissingAnswer::Blind(message) => Some(self.check_refusal(message, None).into()),
+            MissingAnswer::Undecided(cause) => {
+                self.report.action = if self.is_absent() { Action::Delete } else { Action::Skip };
+                Some(Ending::Undecided(cause).into())
             }
         }
-    }
-
-    /// Requests another attempt once other resources have changed the node, after a failure that
-    /// has changed nothing. A missing file or program may come from a package of the same manifest.
-    fn note_obstacle(&mut self) {
-        let may_succeed = matches!(self.report.outcome, Outcome::Failed | Outcome::CannotPlan);
-        self.has_obstacle = may_succeed && self.run.mode == RunMode::Apply;
     }
 
     async fn in_sync(
         &mut self,
         attempt: &mut Attempt,
         reading: InSyncReading,
-        reason: LifecycleContext,
-    ) -> Result<(), JournalError> {
+        context: LifecycleContext,
+    ) -> Result<Ending, JournalError> {
         // An earlier check found differences, but a shared action has removed them.
-        self.report.changes.clear();
-        (self.report.action, self.report.incomplete_preview, self.report.drift) =
-            (Action::Unchanged, None, false);
-        self.report.outcome = Outcome::Unchanged;
+        self.note_no_change();
+        self.report.incomplete_preview = None;
+        self.report.drift = false;
+
         self.outputs.clone_from(&reading.outputs);
         self.warn_of_foreign_object();
         self.warn_of_earlier_command();
         let refreshable = reading.refreshable;
         self.record_unchanged(reading)?;
-        self.refresh_in_sync(attempt, refreshable, reason).await
+        self.refresh_in_sync(attempt, refreshable, context).await
     }
 
+    /// `checked_at` is the time just before the check, on the clock of `SharedActions`.
     async fn needs_apply(
         &mut self,
         attempt: &mut Attempt,
         needed: RequiredChanges,
-        reason: LifecycleContext,
+        context: LifecycleContext,
+        checked_at: u64,
     ) -> Result<AfterCheck, JournalError> {
         self.note_required_changes(&needed, attempt);
         if let Some(verdict) = self.missing_grant(&needed).or_else(|| self.approval_refusal()) {
-            self.fail(verdict);
-            return Ok(AfterCheck::Finished);
+            return Ok(verdict.into());
         }
         if let Some(validation) = &needed.validation
             && !self.postpones_validation(validation)
             && let Err(verdict) = self.validate(attempt, validation, &needed.planned)
         {
-            self.fail(verdict);
-            self.note_obstacle();
-            return Ok(AfterCheck::Finished);
+            return Ok(Conclusion::at_obstacle(verdict.into(), self.run.mode).into());
         }
-        self.report
-            .prerequisites
-            .extend(self.units_to_stop().iter().map(|unit| format!("stop and disable {unit}")));
-        match (needed.prerequisite.clone(), self.run.mode) {
-            (Some(action), mode) => self.prerequisite(attempt, action, mode, reason).await,
-            (None, RunMode::Noop) => {
-                self.report.outcome = Outcome::WouldChange;
-                self.report_planned_refresh(needed.handles_refresh);
-                Ok(AfterCheck::Finished)
-            }
-            (None, RunMode::Apply) => {
-                if self.guard_revocations(attempt, &needed) {
-                    if let Some(Ok(validator)) = needed.validation.as_ref().map(validate::command) {
-                        attempt.host().record_validator(&validator);
-                    }
-                    self.change(attempt, reason).await?;
-                }
-                Ok(AfterCheck::Finished)
-            }
+
+        let stops = self.units_to_stop().into_iter().map(|unit| format!("stop and disable {unit}"));
+        self.report.prerequisites.extend(stops);
+        if let Some(action) = needed.prerequisite.clone() {
+            return self.prerequisite(attempt, action, context, checked_at).await;
         }
+        if self.run.mode == RunMode::Noop {
+            self.report_planned_refresh(needed.handles_refresh);
+            return Ok(Ending::Planned.into());
+        }
+
+        if let Err(verdict) = self.guard_revocations(attempt, &needed) {
+            return Ok(verdict.into());
+        }
+        if let Some(Ok(validator)) = needed.validation.as_ref().map(validate::command) {
+            attempt.host().record_validator(&validator);
+        }
+        Ok(self.change(attempt, context, needed.needs_reboot).await?.into())
     }
 
-    /// Returns false after refusing a change that gives revoked access back. Otherwise notes what the change could revoke.
-    fn guard_revocations(&mut self, attempt: &mut Attempt, needed: &RequiredChanges) -> bool {
+    /// Refuses a change that gives revoked access back. Otherwise notes what the change could revoke.
+    fn guard_revocations(
+        &self,
+        attempt: &mut Attempt,
+        needed: &RequiredChanges,
+    ) -> Result<(), FailureVerdict> {
         let WalkState { revocations, node, .. } = &**self.run;
         if let Some(error) =
             revocations.refusal_of_change(self.resolved, needed, attempt.host(), node)
         {
-            self.fail(self.check_refusal(error.to_string(), error.hint()));
-            return false;
+            return Err(self.check_refusal(error.to_string(), error.hint()));
         }
 
         // The records have no limit of size, and a module with less reach than root chooses its paths and their content.
         let grant = &self.resolved.permissions().grant;
         if !grant.builtin && !runtime_policy::Reach::of(grant).is_root() {
-            return true;
+            return Ok(());
         }
 
         let planned =
@@ -554,7 +548,7 @@ impl<'a> ResourceTurn<'a> {
         if revocations.note_rights_at_stake(node, self.resolved, needed, files, declared) {
             attempt.host().record_own_login();
         }
-        true
+        Ok(())
     }
 
     /// Returns the verdict on a change that the host would have to deny halfway.
@@ -568,7 +562,6 @@ impl<'a> ResourceTurn<'a> {
 
     fn note_required_changes(&mut self, needed: &RequiredChanges, attempt: &mut Attempt) {
         self.report.action = needed.action;
-        self.needs_reboot = needed.needs_reboot;
         if needed.needs_reboot && self.run.mode == RunMode::Noop {
             self.run.plans_reboot.store(true, std::sync::atomic::Ordering::Relaxed);
         }
@@ -609,22 +602,22 @@ impl<'a> ResourceTurn<'a> {
         self.report.drift = self.recorded().is_some_and(is_drift);
     }
 
-    /// Returns true if the resource may be changed now. Repeats the safety checks that depend on
+    /// Returns a verdict if the resource must not be changed now. Repeats the safety checks that depend on
     /// the node, as it may have changed since the plan. Adds new claims, unless policy or another
     /// resource prevents it.
-    async fn may_change(
+    async fn last_objection(
         &mut self,
         attempt: &mut Attempt,
         reason: &LifecycleContext,
-    ) -> Result<bool, JournalError> {
+    ) -> Result<Option<FailureVerdict>, JournalError> {
         // The rollback must be armed before the change that may cut the connection.
         if self.run.may_end_login(self.resolved) {
             if let Err(error) = self.run.confirmation.guard_login() {
-                self.fail(self.check_refusal(error.to_string(), error.hint()));
-                return Ok(false);
+                return Ok(Some(self.check_refusal(error.to_string(), error.hint())));
             }
             attempt.host().record_login_resource();
         }
+
         let found = self.run.inspect_again(attempt, self.resolved, reason).await;
         self.started = attempt.started();
         let activity = denials::attempt_activity(attempt);
@@ -639,14 +632,13 @@ impl<'a> ResourceTurn<'a> {
             Ok((_, Some(reason))) => to_verdict(Refusal { reason, rule: None }),
             Ok((claims, None)) => match self.run.add_claims(self.resolved, claims).await? {
                 Some(refusal) => to_verdict(refusal),
-                None => return Ok(true),
+                None => return Ok(None),
             },
             Err(error) => {
                 verdict::of_error(self.module(), ReportedPhase::Inspect, error, &activity)
             }
         };
-        self.fail(verdict);
-        Ok(false)
+        Ok(Some(verdict))
     }
 
     /// Returns the verdict on a change that the host does not make.
@@ -668,30 +660,29 @@ impl<'a> ResourceTurn<'a> {
         self.resolved.id().type_name.as_str()
     }
 
-    fn end(&mut self, outcome: Outcome, action: Action, reason: String) {
-        self.report.outcome = outcome;
-        self.report.action = action;
-        self.report.reason = Some(reason);
+    fn note_no_change(&mut self) {
+        self.report.action = Action::Unchanged;
+        self.report.changes.clear();
     }
 
-    fn fail_call(&mut self, phase: ReportedPhase, error: AttemptError, attempt: &mut Attempt) {
+    fn failed_call(
+        &self,
+        phase: ReportedPhase,
+        error: AttemptError,
+        attempt: &mut Attempt,
+    ) -> FailureVerdict {
         let activity = denials::attempt_activity(attempt);
         let mut verdict = verdict::of_error(self.module(), phase, error, &activity);
         // A module may report the end of its time in its own words.
         if verdict.failure.hint.is_none() && attempt.host().remaining().is_zero() {
             verdict.failure.hint = Some(runtime_engine::Fault::DEADLINE_HINT.to_owned());
         }
-        self.fail(verdict);
+        verdict
     }
 
-    fn fail_denied(&mut self, phase: ReportedPhase, attempt: &mut Attempt) {
-        let activity = denials::attempt_activity(attempt);
-        self.fail(verdict::of_denial(self.module(), phase, &activity));
-    }
-
-    fn fail(&mut self, verdict: FailureVerdict) {
-        self.report.outcome = verdict.outcome;
-        self.report.failure = Some(verdict.failure);
+    /// Returns the verdict on a module that has ignored the denial of a change.
+    fn ignored_denial(&self, phase: ReportedPhase, attempt: &mut Attempt) -> FailureVerdict {
+        verdict::of_denial(self.module(), phase, &denials::attempt_activity(attempt))
     }
 }
 

@@ -42,7 +42,7 @@ impl ResourceTurn<'_> {
                 attempt.check(&inputs, &LifecycleContext::default()).await
                 && needed.action == Action::Create
             {
-                self.missing_parts.extend(claims);
+                self.created.parts.extend(claims);
             }
         }
     }
@@ -60,7 +60,7 @@ impl ResourceTurn<'_> {
             .filter(|claim| {
                 is_created
                     || gives_access
-                    || self.missing_parts.contains(claim)
+                    || self.created.parts.contains(claim)
                     || self.run.created_parts.contains(claim)
             })
             .cloned()

@@ -7,11 +7,12 @@ use std::time::Instant;
 use runtime_engine::CheckResult;
 use runtime_model::description::is_within;
 use runtime_model::key::Key;
-use runtime_model::report::{Action, Change, Outcome, ResourceReport};
+use runtime_model::report::{Action, Change, ResourceReport};
 
 use super::{ResourceTurn, TurnResult};
 use crate::apply::denials;
 use crate::apply::run::WalkState;
+use crate::ending::Ending;
 use crate::resolve::DeferredResource;
 
 /// Adds the changes that are certain to the report of a resource that is `waiting` for outputs.
@@ -20,7 +21,7 @@ pub(super) async fn compare_known_inputs(
     deferred: &DeferredResource,
     waiting: ResourceReport,
 ) -> TurnResult {
-    let mut ended = TurnResult { report: waiting, outputs: None, has_obstacle: false };
+    let mut ended = TurnResult::from(waiting);
     let Some(resolved) =
         deferred.assume().filter(|resolved| run.rows[resolved.index].incompatibility.is_none())
     else {
@@ -28,10 +29,12 @@ pub(super) async fn compare_known_inputs(
     };
     let mut turn = ResourceTurn::new(run, &resolved, Instant::now());
     // A command must not get a value that nobody has declared, not even its guard.
-    let is_compared = resolved.resource().any_program_effect("query").is_none()
-        && turn.compare_known_inputs().await.is_some();
+    let has_query = resolved.resource().any_program_effect("query").is_some();
+    let compared = if has_query { None } else { turn.compare_known_inputs().await };
     turn.save_premises();
-    if is_compared {
+
+    if let Some(ending) = compared {
+        ending.write_to(&mut turn.report);
         ended.outputs =
             if ended.report.may_replace.is_empty() { turn.lasting_outputs() } else { None };
         let ResourceReport { reason, may_replace, .. } = ended.report;
@@ -62,7 +65,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns `None` if the check has no answer, which may be due to an assumed value.
-    async fn compare_known_inputs(&mut self) -> Option<()> {
+    async fn compare_known_inputs(&mut self) -> Option<Ending> {
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await.ok()?;
         let result = attempt.check(&self.resolved.desired, &self.check_context()).await;
@@ -77,7 +80,7 @@ impl ResourceTurn<'_> {
             }
             _ => return None,
         }
-        self.report.outcome = Outcome::WouldChange;
+
         let is_file = |path: &&Key| self.run.node.file_stamp(&path.0).is_some();
         self.written_files.extend(
             self.resolved
@@ -94,20 +97,18 @@ impl ResourceTurn<'_> {
         changes.iter_mut().for_each(|change| change.diff = None);
         let is_certain =
             !changes.is_empty() || matches!(self.report.action, Action::Create | Action::Delete);
-        (self.report.action, self.report.changes) =
-            (if is_certain { self.report.action } else { Action::Unchanged }, changes);
-        let replacing = if is_certain || self.selectors().can_replace() {
-            self.replacing_changes(object, &result)
-        } else {
-            Ok(Vec::new())
-        };
-        match replacing {
-            Ok(changes) if changes.is_empty() => {}
-            Ok(changes) => {
-                self.plan_replacement(changes).map_or_else(|verdict| self.fail(verdict), drop)
-            }
-            Err(verdict) => self.fail(verdict),
+        self.report.changes = changes;
+        if !is_certain {
+            self.report.action = Action::Unchanged;
         }
-        Some(())
+        if !is_certain && !self.selectors().can_replace() {
+            return Some(Ending::Planned);
+        }
+
+        let planned = match self.needed_replacement(object, &result) {
+            Ok(Some(replacement)) => self.plan_replacement(replacement).map(drop),
+            other => other.map(drop),
+        };
+        Some(planned.map_or_else(Ending::from, |()| Ending::Planned))
     }
 }

@@ -5,83 +5,61 @@
 //! finds out if it is still needed.
 
 use runtime_engine::{Attempt, LifecycleContext};
-use runtime_model::report::{Outcome, ReportedPhase, RunMode};
+use runtime_model::report::{ReportedPhase, RunMode};
 use runtime_state::journal::{IntentOperation, IntentOutcome, JournalError, Settlement};
 
-use super::{AfterCheck, ResourceTurn};
+use super::{AfterCheck, ResourceTurn, decide};
 use crate::apply::gate::open_gate;
-use crate::apply::verdict;
-
-/// Maximum number of times that one resource can request the same action.
-const MAX_REQUESTS_PER_ACTION: usize = 3;
+use crate::ending::Ending;
 
 impl ResourceTurn<'_> {
+    /// `checked_at` is the time just before the check that has asked for the action.
     pub(super) async fn prerequisite(
         &mut self,
         attempt: &mut Attempt,
         action: String,
-        mode: RunMode,
-        reason: LifecycleContext,
+        context: LifecycleContext,
+        checked_at: u64,
     ) -> Result<AfterCheck, JournalError> {
-        if let Some(why) = self.request_denial(&action) {
-            self.fail(verdict::unpermitted_action(self.module(), &action, why));
-            return Ok(AfterCheck::Finished);
-        }
-        self.report.prerequisites.push(action.clone());
-        if mode == RunMode::Noop {
-            self.report.outcome = Outcome::WouldChange;
-            self.report_planned_refresh(false);
-            return Ok(AfterCheck::Finished);
-        }
-        self.requested_actions.push(action.clone());
         let run = self.run;
-        let Some(mut permit) = run.shared_actions.take(&action, self.last_check_tick).await else {
+        let declared = self.resolved.prerequisites();
+        if let Some(verdict) =
+            decide::refusal_of_action(self.module(), &action, declared, &self.requested_actions)
+        {
+            return Ok(verdict.into());
+        }
+
+        self.report.prerequisites.push(action.clone());
+        if run.mode == RunMode::Noop {
+            self.report_planned_refresh(false);
+            return Ok(Ending::Planned.into());
+        }
+
+        // Another resource may have performed the action since the check.
+        self.requested_actions.push(action.clone());
+        let Some(mut permit) = run.shared_actions.take(&action, checked_at).await else {
             return Ok(AfterCheck::CheckAgain);
         };
-        if !self.may_change(attempt, &reason).await? {
-            return Ok(AfterCheck::Finished);
+        if let Some(verdict) = self.last_objection(attempt, &context).await? {
+            return Ok(verdict.into());
         }
-        let token =
-            run.journal().intend(self.new_intent(IntentOperation::Perform(action.clone()))).await?;
+
+        let intent = self.new_intent(IntentOperation::Perform(action.clone()));
+        let token = run.journal().intend(intent).await?;
         permit.begin();
         open_gate(attempt.host(), &token);
-        let performed = attempt.perform(&action, &self.resolved.desired, &reason).await;
-        let denied = attempt.host().denied_change().is_some();
-        let settlement = match performed {
-            Ok(outcome) if !denied => {
-                self.report.log.extend(outcome.output);
-                Settlement {
-                    ending: IntentOutcome::Done,
-                    record: None,
-                    detail: None,
-                    closes: Vec::new(),
-                }
-            }
-            Ok(_) => {
-                self.fail_denied(ReportedPhase::Perform, attempt);
-                self.failed_settlement()
-            }
-            Err(error) => {
-                self.fail_call(ReportedPhase::Perform, error, attempt);
-                self.failed_settlement()
-            }
-        };
-        run.journal().settle(token, settlement)?;
-        Ok(if self.report.failure.is_some() {
-            AfterCheck::Finished
-        } else {
-            AfterCheck::CheckAgain
-        })
-    }
+        let performed = attempt.perform(&action, &self.resolved.desired, &context).await;
 
-    /// Returns the reason why the resource must not request `action`, or `None` if it may.
-    fn request_denial(&self, action: &str) -> Option<&'static str> {
-        if !self.resolved.prerequisites().iter().any(|declared| declared == action) {
-            return Some("which its `validate` does not list as a prerequisite");
+        match self.answer_of(ReportedPhase::Perform, performed, attempt) {
+            Ok(outcome) => {
+                self.report.log.extend(outcome.output);
+                let ending = IntentOutcome::Done;
+                let settlement =
+                    Settlement { ending, record: None, detail: None, closes: Vec::new() };
+                run.journal().settle(token, settlement)?;
+                Ok(AfterCheck::CheckAgain)
+            }
+            Err(verdict) => Ok(self.settle_failure(token, verdict)?.into()),
         }
-        // Repeats are allowed, because another resource may make the action necessary again. For
-        // example, a new repository requires another update of the package index.
-        let times = self.requested_actions.iter().filter(|requested| *requested == action).count();
-        (times >= MAX_REQUESTS_PER_ACTION).then_some("which has already run for this resource")
     }
 }

@@ -12,16 +12,28 @@ use runtime_model::description::{ABSENT, Description};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::key::Key;
 use runtime_model::project::ProjectId;
-use runtime_model::report::{Action, Outcome, RunMode};
+use runtime_model::report::{Action, RunMode};
 use runtime_state::journal::{JournalError, Removal, ResourceRecord};
 use serde_json::Value as Json;
 
 use super::ResourceTurn;
+use super::decide::{Provenance, counts_as_created};
+use crate::ending::Ending;
 use crate::removals::history::own_claim;
 
 impl ResourceTurn<'_> {
+    /// Returns the record of an object that this turn has not changed.
     pub(super) fn record(
         &self,
+        outputs: Option<Json>,
+        observed: Option<CanonicalJson>,
+    ) -> ResourceRecord {
+        self.record_after(&Ending::Unchanged, outputs, observed)
+    }
+
+    pub(super) fn record_after(
+        &self,
+        ending: &Ending,
         outputs: Option<Json>,
         observed: Option<CanonicalJson>,
     ) -> ResourceRecord {
@@ -35,7 +47,7 @@ impl ResourceTurn<'_> {
             }),
             observed,
             secrets: self.run.fingerprints.of(self.resolved),
-            removal: self.removal(),
+            removal: self.removal(ending),
             converged: true,
         }
     }
@@ -62,24 +74,23 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns what a later run needs to delete the object.
-    fn removal(&self) -> Removal {
-        let is_created = match self.report.action {
-            Action::Create => true,
-            Action::Delete => false,
-            _ if self.resolved.resource().adopts && !self.is_absent() => true,
-            _ if self.report.outcome == Outcome::Changed && self.is_command() => true,
-            _ if self.is_adopted => false,
-            _ => match self.recorded() {
-                Some(recorded) => recorded.removal.is_created && self.names_object_of(recorded),
-                // Somebody else may have made it since. That loses nothing only where a deletion
-                // compares the whole object.
-                None => {
-                    !self.has_object_rules()
-                        && self.resolved.module().is_builtin()
-                        && self.row.interrupted_creation.is_some()
-                }
-            },
+    fn removal(&self, ending: &Ending) -> Removal {
+        let was_created = |recorded: &ResourceRecord| {
+            recorded.removal.is_created && self.names_object_of(recorded)
         };
+        let provenance = Provenance {
+            adopts: self.resolved.resource().adopts && !self.is_absent(),
+            has_run_command: *ending == Ending::Changed && self.is_command(),
+            is_other_object: self.is_adopted,
+            was_created: self.recorded().map(was_created),
+            // Somebody else may have made it since. That loses nothing only where a deletion
+            // compares the whole object.
+            follows_killed_creation: self.row.interrupted_creation.is_some()
+                && !self.has_object_rules()
+                && self.resolved.module().is_builtin(),
+        };
+        let is_created = counts_as_created(self.report.action, provenance);
+
         let mut removal = Removal {
             is_created,
             project: self.project(),
@@ -96,7 +107,7 @@ impl ResourceTurn<'_> {
             self.report.action == Action::Unchanged
                 || self.run.node.path_exists(&path.0).unwrap_or(true)
         };
-        let new = self.created_paths.iter().cloned().map(Key);
+        let new = self.created.paths.iter().cloned().map(Key);
         removal.created_paths = earlier
             .into_iter()
             .flatten()

@@ -7,12 +7,11 @@
 use std::collections::BTreeSet;
 
 use runtime_engine::{
-    Attempt, AttemptError, CheckResult, GuestChange, InSyncReading, LifecycleContext,
-    OperationReason,
+    ApplyOutcome, Attempt, CheckResult, InSyncReading, LifecycleContext, OperationReason,
 };
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{Outcome, Refresh, RefreshEnding, ReportedPhase, RunMode};
+use runtime_model::report::{Refresh, RefreshEnding, ReportedPhase, RunMode};
 use runtime_state::journal::{
     CloseReason, IntentOperation, IntentOutcome, JournalError, OpenObligation, Settlement,
 };
@@ -20,25 +19,17 @@ use serde_json::Value as Json;
 
 use super::ResourceTurn;
 use crate::apply::gate::open_gate;
-use crate::apply::verdict;
+use crate::apply::verdict::{self, FailureVerdict};
+use crate::ending::Ending;
 
-/// Result of a refresh.
-enum RefreshResult {
-    /// The refresh ran, and the object is still in its desired state. `outputs` is `None` if the
-    /// module returned none.
-    Done {
-        /// True if nothing had to change on the node.
-        unchanged: bool,
-        output: Option<String>,
-        outputs: Option<Json>,
-        observed: Option<CanonicalJson>,
-    },
-    /// There was nothing to refresh.
-    NothingToRefresh,
-    /// The refresh ran, and the object is no longer in its desired state.
-    NotAsDesired(Vec<GuestChange>),
-    Denied(ReportedPhase),
-    Failed(ReportedPhase, AttemptError),
+/// A refresh that has run, and has left the object in its desired state.
+struct Refreshed {
+    /// True if nothing had to change on the node.
+    unchanged: bool,
+    output: Option<String>,
+    /// `None` if the module returned none.
+    outputs: Option<Json>,
+    observed: Option<CanonicalJson>,
 }
 
 impl ResourceTurn<'_> {
@@ -56,48 +47,55 @@ impl ResourceTurn<'_> {
         attempt: &mut Attempt,
         refreshable: bool,
         context: LifecycleContext,
-    ) -> Result<(), JournalError> {
+    ) -> Result<Ending, JournalError> {
         if self.run.mode == RunMode::Noop {
             let because_of = self.run.subscriptions.planned_refresh_sources(self.resolved.id());
-            if !because_of.is_empty() {
-                let ending =
-                    if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
-                self.report.outcome =
-                    if refreshable { Outcome::WouldChange } else { Outcome::Unchanged };
-                self.report.refresh = Some(Refresh { because_of, ending });
+            if because_of.is_empty() {
+                return Ok(Ending::Unchanged);
             }
-            return Ok(());
+            let ending = if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
+            self.report.refresh = Some(Refresh { because_of, ending });
+            return Ok(if refreshable { Ending::Planned } else { Ending::Unchanged });
         }
+
         let owed = self.owed_refreshes().await?;
-        match (owed.is_empty(), self.resolved.accepts_refresh() && refreshable) {
-            (true, _) => Ok(()),
-            (false, true) => self.refresh(attempt, owed, context).await,
-            (false, false) => self.close_without_refresh(&owed),
+        if owed.is_empty() {
+            return Ok(Ending::Unchanged);
         }
+        let of_refresh = self.refresh_or_close(attempt, owed, refreshable, context).await?;
+        Ok(of_refresh.unwrap_or(Ending::Unchanged))
     }
 
-    /// Refreshes a resource after a change that did not have the effect of a refresh.
+    /// Refreshes a resource after a change that did not have the effect of a refresh. Returns `None` if no refresh has run.
     pub(super) async fn refresh_after_change(
         &mut self,
         attempt: &mut Attempt,
         owed: Vec<OpenObligation>,
         context: LifecycleContext,
-    ) -> Result<(), JournalError> {
+    ) -> Result<Option<Ending>, JournalError> {
         match attempt.check(&self.resolved.desired, &context).await {
-            Ok(CheckResult::InSync(reading))
-                if self.resolved.accepts_refresh() && reading.refreshable =>
-            {
-                self.refresh(attempt, owed, context).await
+            Ok(CheckResult::InSync(reading)) => {
+                self.refresh_or_close(attempt, owed, reading.refreshable, context).await
             }
-            Ok(CheckResult::InSync(_)) => self.close_without_refresh(&owed),
             // The change was just verified, so something else modified the object. The next run
             // reports it.
-            Ok(_) => Ok(()),
-            Err(error) => {
-                self.fail_call(ReportedPhase::Refresh, error, attempt);
-                Ok(())
-            }
+            Ok(_) => Ok(None),
+            Err(error) => Ok(Some(self.failed_call(ReportedPhase::Refresh, error, attempt).into())),
         }
+    }
+
+    async fn refresh_or_close(
+        &mut self,
+        attempt: &mut Attempt,
+        owed: Vec<OpenObligation>,
+        refreshable: bool,
+        context: LifecycleContext,
+    ) -> Result<Option<Ending>, JournalError> {
+        if self.resolved.accepts_refresh() && refreshable {
+            return self.refresh(attempt, owed, context).await;
+        }
+        self.close_without_refresh(&owed)?;
+        Ok(None)
     }
 
     /// Closes obligations that require no refresh of this resource.
@@ -112,102 +110,84 @@ impl ResourceTurn<'_> {
         Ok(())
     }
 
+    /// Returns `None` if the module has found nothing to refresh.
     async fn refresh(
         &mut self,
         attempt: &mut Attempt,
         owed: Vec<OpenObligation>,
         mut context: LifecycleContext,
-    ) -> Result<(), JournalError> {
-        if !self.may_change(attempt, &context).await? {
-            return Ok(());
+    ) -> Result<Option<Ending>, JournalError> {
+        if let Some(verdict) = self.last_objection(attempt, &context).await? {
+            return Ok(Some(verdict.into()));
         }
+
         context.reason = Some(OperationReason::Refresh);
         context.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
         self.run.request_reboot(self.resolved, false);
         let token = self.run.journal().intend(self.new_intent(IntentOperation::Refresh)).await?;
         context.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
+
         attempt.host().begin_refresh(context.changed.iter().map(ToString::to_string).collect());
         let result = self.refresh_and_check(attempt, &context).await;
-        if matches!(result, RefreshResult::Done { .. }) {
+        if matches!(result, Ok(Some(_))) {
             attempt.host().record_declared_state(self.resolved.desired.text());
         }
-        self.created_paths.extend(attempt.host().end_change());
-        let closed = |closing| owed.iter().map(|owed| (owed.obligation, closing)).collect();
-        let settlement = match result {
-            RefreshResult::Done { unchanged, output, outputs, observed } => {
-                let ending = self.report_success(unchanged);
+        self.created.paths.extend(attempt.host().end_change());
+
+        let settlement = |ending, record, closing| {
+            let closes = owed.iter().map(|owed| (owed.obligation, closing)).collect();
+            Settlement { ending, record, detail: None, closes }
+        };
+        match result {
+            Ok(Some(Refreshed { unchanged, output, outputs, observed })) => {
+                let (ending, of_intent) = self.note_success(unchanged);
                 self.report.log.extend(output);
                 self.note_refresh(&owed, RefreshEnding::Refreshed);
                 self.outputs =
                     outputs.or(self.outputs.take()).or_else(|| self.recorded()?.outputs.clone());
-                let record = Some(self.record(self.outputs.clone(), observed));
-                Settlement { ending, record, detail: None, closes: closed(CloseReason::Refreshed) }
+
+                let record = self.record_after(&ending, self.outputs.clone(), observed);
+                let settlement = settlement(of_intent, Some(record), CloseReason::Refreshed);
+                self.run.journal().settle(token, settlement)?;
+                Ok(Some(ending))
             }
-            RefreshResult::NothingToRefresh => {
+            Ok(None) => {
                 self.note_refresh(&owed, RefreshEnding::Suppressed);
-                Settlement {
-                    ending: IntentOutcome::NotStarted,
-                    record: None,
-                    detail: None,
-                    closes: closed(CloseReason::Suppressed),
-                }
+                let settlement =
+                    settlement(IntentOutcome::NotStarted, None, CloseReason::Suppressed);
+                self.run.journal().settle(token, settlement)?;
+                Ok(None)
             }
-            RefreshResult::NotAsDesired(changes) => {
-                self.fail(verdict::diverged_after_refresh(self.module(), &changes));
-                self.failed_settlement()
-            }
-            RefreshResult::Denied(phase) => {
-                self.fail_denied(phase, attempt);
-                self.failed_settlement()
-            }
-            RefreshResult::Failed(phase, error) => {
-                self.fail_call(phase, error, attempt);
-                self.failed_settlement()
-            }
-        };
-        self.run.journal().settle(token, settlement)
+            Err(verdict) => self.settle_failure(token, verdict).map(Some),
+        }
     }
 
     async fn refresh_and_check(
-        &mut self,
+        &self,
         attempt: &mut Attempt,
         context: &LifecycleContext,
-    ) -> RefreshResult {
-        let outcome = match attempt.refresh(&self.resolved.desired, context).await {
-            Ok(outcome) => outcome,
-            Err(error) => return RefreshResult::Failed(ReportedPhase::Refresh, error),
-        };
-        if attempt.host().denied_change().is_some() {
-            return RefreshResult::Denied(ReportedPhase::Refresh);
+    ) -> Result<Option<Refreshed>, FailureVerdict> {
+        let refreshed = attempt.refresh(&self.resolved.desired, context).await;
+        let ApplyOutcome { executed, unchanged, output, outputs, .. } =
+            self.answer_of(ReportedPhase::Refresh, refreshed, attempt)?;
+        if !executed && !attempt.host().may_have_changed() {
+            return Ok(None);
         }
-        if !outcome.executed && !attempt.host().may_have_changed() {
-            return RefreshResult::NothingToRefresh;
-        }
-        let (unchanged, output) = (outcome.unchanged, outcome.output);
-        match attempt.check(&self.resolved.desired, context).await {
-            Ok(_) if attempt.host().denied_change().is_some() => {
-                RefreshResult::Denied(ReportedPhase::Verify)
-            }
+
+        let checked = attempt.check(&self.resolved.desired, context).await;
+        let reading = match self.answer_of(ReportedPhase::Verify, checked, attempt)? {
             // A shared action alone is no difference: systemd wants a reload while another resource enables its unit.
-            Ok(CheckResult::NeedsApply(needed))
+            CheckResult::NeedsApply(needed)
                 if !needed.changes.is_empty() || needed.prerequisite.is_none() =>
             {
-                RefreshResult::NotAsDesired(needed.changes)
+                return Err(verdict::diverged_after_refresh(self.module(), &needed.changes));
             }
-            Ok(CheckResult::InSync(InSyncReading { outputs, observed, .. })) => {
-                RefreshResult::Done {
-                    unchanged,
-                    output,
-                    outputs: outputs.or(outcome.outputs),
-                    observed,
-                }
-            }
-            Ok(_) => {
-                RefreshResult::Done { unchanged, output, outputs: outcome.outputs, observed: None }
-            }
-            Err(error) => RefreshResult::Failed(ReportedPhase::Verify, error),
-        }
+            CheckResult::InSync(reading) => reading,
+            _ => InSyncReading::default(),
+        };
+        let outputs = reading.outputs.or(outputs);
+        Ok(Some(Refreshed { unchanged, output, outputs, observed: reading.observed }))
     }
 
     /// In a dry run (noop), reports the refresh that would follow the change.

@@ -11,14 +11,16 @@ use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use runtime_model::rehearsal::Facility;
-use runtime_model::report::{Action, EffectClass, Outcome, ResourceReport, RunMode};
+use runtime_model::report::{Action, ResourceReport, RunMode};
 use runtime_model::secret::has_slot;
 use runtime_state::journal::Removal;
 
 use super::ResourceTurn;
+use super::decide::{self, Conclusion, Deletion};
 use super::identity::other_object_reason;
+use crate::ending::Ending;
 use crate::removals::decide::{Departure, Fate, Heir, REMOVE_BY_HAND, decide};
-use crate::removals::{commands, is_nested, may_share_objects, stuck_report};
+use crate::removals::{commands, is_nested, may_share_objects, stuck_ending};
 use crate::resolve::is_configuration_slot;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
@@ -90,7 +92,8 @@ impl ResourceTurn<'_> {
     /// Notes the group that a new user will share its name with.
     pub(super) fn note_earlier_group(&mut self) {
         let name = if self.report.action == Action::Create { self.user_name() } else { None };
-        self.earlier_group = name.and_then(|name| Some(self.run.node.group(&name).ok()??.id));
+        self.created.earlier_group =
+            name.and_then(|name| Some(self.run.node.group(&name).ok()??.id));
     }
 
     /// Completes the record of a user. Its home is not among the paths that a deletion removes.
@@ -102,7 +105,8 @@ impl ResourceTurn<'_> {
             None
         };
         removal.user_id = self.run.node.user(&name).ok().flatten().map(|user| user.id);
-        removal.earlier_group = earlier.map_or(self.earlier_group, |earlier| earlier.earlier_group);
+        removal.earlier_group =
+            earlier.map_or(self.created.earlier_group, |earlier| earlier.earlier_group);
         removal.created_paths.clear();
         let changes_id = self
             .report
@@ -115,11 +119,12 @@ impl ResourceTurn<'_> {
             || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
     }
 
-    /// Ends the turn and returns true if the object stays.
-    pub(super) async fn end_if_object_stays(&mut self) -> bool {
+    /// Returns the ending of an undeclared object that stays.
+    pub(super) async fn ending_if_object_stays(&mut self) -> Option<Ending> {
         if !self.is_undeclared() {
-            return false;
+            return None;
         }
+
         let mut departure = Departure {
             // The first decision has found that the object should go.
             is_created: true,
@@ -134,21 +139,12 @@ impl ResourceTurn<'_> {
         if decide(&departure) == Fate::Delete && !departure.gives_access && !self.row.is_untouched {
             departure.change = self.change_since_last_run().await;
         }
-        match decide(&departure) {
-            Fate::Delete => return false,
-            Fate::LeaveInPlace(why) => self.leave_in_place(&why.unwrap_or_default()),
-            Fate::Stuck { why, .. } | Fate::Refuse(why) => self.report_stuck(&why),
-        }
-        true
-    }
 
-    pub(super) fn leave_in_place(&mut self, why: &str) {
-        self.end(
-            Outcome::Skipped,
-            Action::Skip,
-            format!("no longer declared, left in place because {why}"),
-        );
-        self.report.is_left_in_place = true;
+        match decide(&departure) {
+            Fate::Delete => None,
+            Fate::LeaveInPlace(why) => Some(Ending::LeftInPlace(why.unwrap_or_default())),
+            Fate::Stuck { why, .. } | Fate::Refuse(why) => Some(self.give_up(&why)),
+        }
     }
 
     /// Returns a resource that declares the object of this deletion under another path. This run may have moved their mount.
@@ -235,19 +231,17 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Reports an object that should have gone. An account is locked instead.
-    fn report_stuck(&mut self, why: &str) {
+    /// Returns the ending of an object that should have gone, and drops its changes from the report. An account is locked instead.
+    fn give_up(&mut self, why: &str) -> Ending {
+        let id = self.resolved.id();
         let lock = self.account_to_delete().map(|name| self.lock_account(&name));
-        let claim = self
-            .resolved
-            .claims()
-            .find(|claim| claim.qualifier.is_empty())
-            .or(self.resolved.claims().next());
         let log = lock.into_iter().chain(std::mem::take(&mut self.report.log)).collect();
-        self.report = ResourceReport {
-            log,
-            ..stuck_report(self.resolved.id(), why, REMOVE_BY_HAND, &self.run.owner, claim)
-        };
+        self.report =
+            ResourceReport { log, action: Action::Skip, ..ResourceReport::untouched(id.clone()) };
+
+        let whole = self.resolved.claims().find(|claim| claim.qualifier.is_empty());
+        let claim = whole.or(self.resolved.claims().next());
+        stuck_ending(id, why, REMOVE_BY_HAND, &self.run.owner, claim)
     }
 
     /// Returns an entry of the resource's directory that no resource of this run deletes.
@@ -314,10 +308,10 @@ impl ResourceTurn<'_> {
     }
 
     /// Stops and disables [`units_to_stop`](Self::units_to_stop), and removes the empty directories
-    /// that would keep one from going. Returns false if a unit runs on.
-    pub(super) fn prepare_deletion(&mut self) -> bool {
+    /// that would keep one from going. Fails if a unit runs on.
+    pub(super) fn prepare_deletion(&mut self) -> Result<(), Ending> {
         if !self.is_undeclared() {
-            return true;
+            return Ok(());
         }
         let mut retirement = self.retirement();
         let units = self.units_to_stop();
@@ -335,8 +329,7 @@ impl ResourceTurn<'_> {
         let starters: Vec<String> = starters.filter(starts_one).map(str::to_owned).collect();
         for unit in starters.into_iter().chain(units) {
             if let Err(error) = retirement.stop_unit(&unit) {
-                self.report_stuck(&format!("`{unit}` cannot be stopped: {error}"));
-                return false;
+                return Err(self.give_up(&format!("`{unit}` cannot be stopped: {error}")));
             }
         }
         let paths = self.resolved.claims().filter(|claim| claim.domain == PATH);
@@ -351,7 +344,7 @@ impl ResourceTurn<'_> {
             .filter(|path| directories.iter().any(|directory| path.starts_with(directory)));
         // If one stays, the module says so.
         inner.for_each(|path| drop(retirement.remove_if_empty(path)));
-        true
+        Ok(())
     }
 
     /// Returns the account of this resource, which this turn may delete.
@@ -381,84 +374,103 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Completes a deletion, or reports that the object stays. `departing_user` is the account as
-    /// it was before.
-    pub(super) fn finish_deletion(&mut self, departing_user: Option<User>) {
+    /// Completes a deletion, or says that the object stays. `departing_user` is the account as it was before.
+    pub(super) fn finish_deletion(
+        &mut self,
+        conclusion: Conclusion,
+        departing_user: Option<User>,
+    ) -> Conclusion {
         if !self.is_undeclared() {
-            // An account that is declared absent must not stay open because its user is logged in.
-            let has_failed =
-                self.report.outcome == Outcome::Failed && self.report.action == Action::Delete;
-            if let Some(name) = self.user_name()
-                && has_failed
-                && self.run.mode == RunMode::Apply
-            {
-                self.report.log.push(self.lock_account(&name));
-            }
-            if (self.report.outcome, self.report.action) == (Outcome::Changed, Action::Delete)
-                && let Some(user) = departing_user
-                && !self.is_declared_by_others(&Key::from(user.home.as_str()))
-            {
-                self.give_files_to_root(&user);
-            }
-            return;
+            self.finish_declared_deletion(&conclusion.ending, departing_user);
+            return conclusion;
         }
-        let failure = self.report.failure.as_ref();
-        let has_changed_nothing = failure
-            .is_some_and(|failure| failure.effect == EffectClass::BeforeChange)
-            && self.run.approval.is_none();
-        let mut retirement = self.retirement();
-        match (self.report.outcome, departing_user) {
-            (Outcome::Changed, Some(user)) => {
-                let name = self.account_to_delete().unwrap_or_default();
-                let is_own_group = |claim: &Claim| {
-                    claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes()
-                };
-                let declared_group =
-                    self.resolved.declared_by_others().any(is_own_group).then_some(user.group);
-                if let Some(id) = self
-                    .recorded()
-                    .and_then(|recorded| recorded.removal.earlier_group)
-                    .or(declared_group)
-                {
-                    let error = retirement.recreate_group(&name, id).err();
-                    self.report.log.extend(error.map(|error| {
-                        format!("warning: the group {name} is gone with the user: {error}")
-                    }));
-                }
-                let home = Key::from(user.home.as_str());
-                if self.is_declared_by_others(&home) {
-                    self.report
-                        .log
-                        .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));
-                }
-                self.give_files_to_root(&user);
+
+        let deletion = Deletion {
+            mode: self.run.mode,
+            is_account: departing_user.is_some(),
+            has_saved_plan: self.run.approval.is_some(),
+        };
+        if let Some(why) = decide::stuck_reason(deletion, &conclusion.ending) {
+            let ending = self.give_up(why);
+            if self.run.mode == RunMode::Apply && conclusion.ending.failure().is_some() {
+                self.report.action = Action::Delete;
             }
-            (Outcome::Failed | Outcome::Refused, departing_user)
-                if has_changed_nothing
-                    || (departing_user.is_some() && self.report.outcome == Outcome::Failed) =>
-            {
-                self.report_stuck(
-                    &failure.map(|failure| failure.message.clone()).unwrap_or_default(),
-                );
-                self.report.action =
-                    if self.run.mode == RunMode::Apply { Action::Delete } else { Action::Skip };
-                self.has_obstacle &= departing_user.is_none();
-            }
-            (Outcome::WouldChange, _) if let Some(reason) = &self.row.failed_deletion => {
-                (self.report.outcome, self.report.reason) = (Outcome::Stuck, Some(reason.clone()));
-                self.report
-                    .log
-                    .push("the last apply has found that; the next one tries again".to_owned());
-            }
-            (Outcome::WouldChange, _) if self.may_be_replaced_first() => {
-                self.report.incomplete_preview =
-                    Some("its successor may replace it first".to_owned());
-            }
-            (Outcome::CannotPlan, None) if self.run.mode == RunMode::Apply => {
-                self.report_stuck(&self.report.reason.clone().unwrap_or_default())
+            return Conclusion {
+                ending,
+                has_obstacle: conclusion.has_obstacle && !deletion.is_account,
+            };
+        }
+
+        match (&conclusion.ending, departing_user) {
+            (Ending::Changed, Some(user)) => self.clean_up_after_account(&user),
+            (Ending::Planned | Ending::Undecided(_), _) => {
+                return self.planned_deletion(conclusion.ending).into();
             }
             _ => {}
         }
+        conclusion
+    }
+
+    /// Adds to the plan of a deletion what the run knows beyond its check.
+    fn planned_deletion(&mut self, ending: Ending) -> Ending {
+        const REPLACED_FIRST: &str = "its successor may replace it first";
+
+        if let Some(reason) = &self.row.failed_deletion {
+            let line = "the last apply has found that; the next one tries again";
+            self.report.log.push(line.to_owned());
+            return Ending::Stuck(reason.clone());
+        }
+        match ending {
+            _ if !self.may_be_replaced_first() => ending,
+            Ending::Undecided(_) => Ending::Undecided(REPLACED_FIRST.to_owned()),
+            _ => Ending::Expected(REPLACED_FIRST.to_owned()),
+        }
+    }
+
+    fn finish_declared_deletion(&mut self, ending: &Ending, departing_user: Option<User>) {
+        if self.report.action != Action::Delete {
+            return;
+        }
+
+        // An account that is declared absent must not stay open because its user is logged in.
+        if matches!(ending, Ending::Failed(_))
+            && self.run.mode == RunMode::Apply
+            && let Some(name) = self.user_name()
+        {
+            self.report.log.push(self.lock_account(&name));
+        }
+
+        if *ending == Ending::Changed
+            && let Some(user) = departing_user
+            && !self.is_declared_by_others(&Key::from(user.home.as_str()))
+        {
+            self.give_files_to_root(&user);
+        }
+    }
+
+    fn clean_up_after_account(&mut self, user: &User) {
+        let name = self.account_to_delete().unwrap_or_default();
+        let is_own_group = |claim: &Claim| {
+            claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes()
+        };
+        let declared_group =
+            self.resolved.declared_by_others().any(is_own_group).then_some(user.group);
+        let earlier_group = self.recorded().and_then(|recorded| recorded.removal.earlier_group);
+        if let Some(id) = earlier_group.or(declared_group)
+            && let Err(error) = self.retirement().recreate_group(&name, id)
+        {
+            self.report
+                .log
+                .push(format!("warning: the group {name} is gone with the user: {error}"));
+        }
+
+        let home = Key::from(user.home.as_str());
+        if self.is_declared_by_others(&home) {
+            self.report.log.push(format!(
+                "warning: `{home}` passes to no other user; give it to the new one with `permissions`"
+            ));
+        }
+        self.give_files_to_root(user);
     }
 
     /// Describes how the object differs from what the last run recorded, if it does.

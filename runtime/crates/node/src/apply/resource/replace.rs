@@ -4,71 +4,82 @@
 //! leaves a record without an object, so the next one creates it.
 
 use runtime_engine::declaration::comparison::StateComparison;
-use runtime_engine::{Attempt, AttemptError, CheckResult, DefinitionError};
+use runtime_engine::{Attempt, AttemptError, CheckResult, DefinitionError, RequiredChanges};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
 use runtime_model::description::ABSENT;
-use runtime_model::report::{Action, Change, EffectClass, Outcome, RunMode};
+use runtime_model::report::{Action, Change, RunMode};
 use runtime_state::journal::JournalError;
 
+use super::decide::{self, Identity, Sighting, identify};
 use super::identity::{ADOPT_HINT, RecordedObject, other_object_reason};
 use super::{AfterCheck, ResourceTurn};
 use crate::apply::verdict::FailureVerdict;
+use crate::ending::Ending;
 use crate::resolve::ResolvedResource;
 
+/// The reason to replace an object.
+pub(super) struct Replacement {
+    changes: Vec<Change>,
+    /// True if the recorded object gives way to one with another name, or in another place.
+    is_relocation: bool,
+}
+
 impl ResourceTurn<'_> {
-    /// Returns the changes for which the host must replace the object, after a check with this
-    /// result.
+    /// Returns the reason why the host must replace the object, after a check with this result.
     ///
     /// # Errors
     /// If the check has found an object that the resource may not change in this way.
-    pub(super) fn replacing_changes(
+    pub(super) fn needed_replacement(
         &mut self,
         object: RecordedObject,
         result: &Result<CheckResult, AttemptError>,
-    ) -> Result<Vec<Change>, FailureVerdict> {
+    ) -> Result<Option<Replacement>, FailureVerdict> {
         let needed = match result {
             Ok(CheckResult::InSync(_)) => None,
             Ok(CheckResult::NeedsApply(needed)) => Some(needed),
-            _ => return Ok(Vec::new()),
+            _ => return Ok(None),
         };
         self.found_id = self.id_found_by(result);
-        let (action, adopts) = (
-            needed.map_or(Action::Unchanged, |needed| needed.action),
-            self.resolved.resource().adopts,
-        );
+        let action = needed.map_or(Action::Unchanged, |needed| needed.action);
+
         let (relocating, is_same_claim) = self.relocating_changes(&object)?;
-        if self.is_absent() && is_same_claim && !relocating.is_empty() {
-            let message = format!(
-                "the recorded object has another `{}`, so this declaration does not find it",
-                relocating[0].attribute
-            );
-            return Err(self.refusal(message, "delete it with its recorded values first"));
-        }
-        self.is_relocation = !relocating.is_empty() && !self.is_absent();
-        if self.is_relocation {
-            let is_same_object =
-                if self.found_id.is_some() { self.has_recorded_id() } else { is_same_claim };
-            let is_taken = action != Action::Create && !is_same_object && !adopts;
-            return if is_taken {
-                Err(self.replacement_refusal(
-                    &relocating,
-                    "another object is in the new place",
-                    ADOPT_HINT,
-                ))
-            } else {
-                Ok(relocating)
-            };
-        }
         let is_other = self.finds_other_object(&object, result)
             || (self.replaced.is_some() && needed.is_some() && action != Action::Create);
-        if is_other
-            && (self.run.approval.is_some() && needed.is_none()
-                || !adopts && (needed.is_some() || self.changes_replacing_input()?))
-        {
-            return Err(self.refusal(other_object_reason(self.selectors()), ADOPT_HINT));
+        let sighting = Sighting {
+            action: needed.map(|needed| needed.action),
+            adopts: self.resolved.resource().adopts,
+            is_absent: self.is_absent(),
+            is_moved: !relocating.is_empty(),
+            is_same_claim,
+            has_recorded_id: self.found_id.is_some().then(|| self.has_recorded_id()),
+            is_other,
+            has_replacing_edit: is_other && needed.is_none() && self.changes_replacing_input()?,
+            has_saved_plan: self.run.approval.is_some(),
+        };
+
+        match identify(sighting) {
+            Identity::Recorded => self.is_adopted = false,
+            Identity::Other => self.is_adopted = true,
+            Identity::Moved => {
+                return Ok(Some(Replacement { changes: relocating, is_relocation: true }));
+            }
+            Identity::Missed => {
+                let message = format!(
+                    "the recorded object has another `{}`, so this declaration does not find it",
+                    relocating[0].attribute
+                );
+                return Err(self.refusal(message, "delete it with its recorded values first"));
+            }
+            Identity::PlaceTaken => {
+                let why = "another object is in the new place";
+                return Err(self.replacement_refusal(&relocating, why, ADOPT_HINT));
+            }
+            Identity::Untouchable => {
+                return Err(self.refusal(other_object_reason(self.selectors()), ADOPT_HINT));
+            }
         }
-        self.is_adopted = is_other;
+
         if let Some(needed) = needed
             && action == Action::Replace
         {
@@ -79,8 +90,20 @@ impl ResourceTurn<'_> {
             )?;
         }
         if !self.follows_rules() || !matches!(action, Action::Unchanged | Action::Update) {
-            return Ok(Vec::new());
+            return Ok(None);
         }
+
+        let changes = self.changes_by_rules(&object, result, needed)?;
+        Ok((!changes.is_empty()).then_some(Replacement { changes, is_relocation: false }))
+    }
+
+    /// Returns the changes for which the rules of the type replace the object in its place.
+    fn changes_by_rules(
+        &self,
+        object: &RecordedObject,
+        result: &Result<CheckResult, AttemptError>,
+        needed: Option<&RequiredChanges>,
+    ) -> Result<Vec<Change>, FailureVerdict> {
         // The record of another object says nothing about this one.
         let prior = if self.own_record().is_some() { self.prior() } else { None };
         let recorded = prior.as_ref().map(|prior| prior.inputs.json());
@@ -104,7 +127,7 @@ impl ResourceTurn<'_> {
             let differences = comparison
                 .replacing(None, recorded, found)
                 .map_err(|error| self.rule_failure(&error))?;
-            if !differences.is_empty() && !adopts {
+            if !differences.is_empty() && !self.resolved.resource().adopts {
                 return Err(self.replacement_refusal(
                     &changes,
                     &format!("its `{}` is not the recorded one", differences[0].attribute),
@@ -113,7 +136,7 @@ impl ResourceTurn<'_> {
             }
         }
         if let (Some(recorded), RecordedObject::Same(observed)) =
-            (prior.and_then(|prior| prior.outputs), &object)
+            (prior.and_then(|prior| prior.outputs), object)
         {
             changes.extend(
                 comparison
@@ -231,21 +254,23 @@ impl ResourceTurn<'_> {
         self.refusal(replacement_message(changes.iter().map(|change| &change.attribute), why), hint)
     }
 
-    /// Reports a replacement because of `changes`, and returns the resource that deletes the old
+    /// Reports a replacement, and returns the resource that deletes the old
     /// object.
     pub(super) fn plan_replacement(
         &mut self,
-        changes: Vec<Change>,
+        Replacement { changes, is_relocation }: Replacement,
     ) -> Result<ResolvedResource, FailureVerdict> {
-        (self.report.action, self.report.changes) = (Action::Replace, changes);
-        let recorded = if self.is_relocation { self.recorded() } else { self.own_record() };
+        self.report.action = Action::Replace;
+        self.report.changes = changes;
+
+        let recorded = if is_relocation { self.recorded() } else { self.own_record() };
         let is_foreign = !self.resolved.resource().adopts
             && !recorded.is_some_and(|recorded| recorded.removal.is_created);
         self.check_replacement(
             self.report.changes.iter().map(|change| &change.attribute),
             is_foreign,
         )?;
-        if self.is_relocation && self.would_misdirect_credentials() {
+        if is_relocation && self.would_misdirect_credentials() {
             let hint = "first declare it with `ensure = \"absent\"` on the old server, or keep it there with `runtime disown`";
             return Err(self.replacement_refusal(
                 &self.report.changes,
@@ -282,7 +307,7 @@ impl ResourceTurn<'_> {
     pub(super) async fn replace(
         &mut self,
         attempt: &mut Attempt,
-        changes: Vec<Change>,
+        replacement: Replacement,
         result: &Result<CheckResult, AttemptError>,
     ) -> Result<AfterCheck, JournalError> {
         let (validation, planned) = match result {
@@ -293,55 +318,42 @@ impl ResourceTurn<'_> {
             _ => (None, &[][..]),
         };
         // The old object must still be there if the new one is not valid.
-        let removal = self.plan_replacement(changes).and_then(|removal| {
+        let removal = self.plan_replacement(replacement).and_then(|removal| {
             validation
                 .map_or(Ok(()), |validation| self.validate(attempt, validation, planned))
                 .map(|()| removal)
         });
-        let Ok(removal) = removal.map_err(|verdict| self.fail(verdict)) else {
-            return Ok(AfterCheck::Finished);
+        let removal = match removal {
+            Ok(removal) => removal,
+            Err(verdict) => return Ok(verdict.into()),
         };
         if self.run.mode == RunMode::Noop {
-            self.report.outcome = Outcome::WouldChange;
             self.report_planned_refresh(false);
-            return Ok(AfterCheck::Finished);
+            return Ok(Ending::Planned.into());
         }
+
         let mut deletion = ResourceTurn {
             is_replacement: true,
             recorded: self.recorded.clone(),
             adopted_id: self.adopted_id.take(),
             ..ResourceTurn::new(self.run, &removal, self.started)
         };
-        Box::pin(deletion.converge()).await?;
-        let report = deletion.report;
-        self.report.log.extend(report.log);
-        if matches!(report.outcome, Outcome::Changed | Outcome::Unchanged) {
-            self.replaced = Some(std::mem::take(&mut self.report.changes));
-            return Ok(AfterCheck::CheckAgain);
+        let ending = Box::pin(deletion.converge()).await?.ending;
+        self.report.log.extend(deletion.report.log);
+        if !matches!(ending, Ending::Changed | Ending::Unchanged) {
+            return Ok(ending.into());
         }
-        let reason = if report.failure.is_none() { report.reason } else { None };
-        (self.report.outcome, self.report.reason, self.report.failure) =
-            (report.outcome, reason, report.failure);
-        Ok(AfterCheck::Finished)
+
+        self.replaced = Some(std::mem::take(&mut self.report.changes));
+        Ok(AfterCheck::CheckAgain)
     }
 
-    /// Completes the report of a replacement.
-    pub(super) fn note_replacement(&mut self) {
-        let Some(changes) = self.replaced.take() else { return };
-        (self.report.action, self.report.changes) = (Action::Replace, changes);
-        match &mut self.report.failure {
-            Some(failure) => {
-                failure.message +=
-                    "; the old object is deleted, and the next run creates the new one";
-                if failure.effect == EffectClass::BeforeChange {
-                    failure.effect = EffectClass::PartialChange;
-                }
-            }
-            None if self.report.outcome == Outcome::Unchanged => {
-                self.report.outcome = Outcome::Changed
-            }
-            None => {}
-        }
+    /// Reports the deletion and the creation of a replacement as one change.
+    pub(super) fn with_replacement(&mut self, ending: Ending) -> Ending {
+        let Some(changes) = self.replaced.take() else { return ending };
+        self.report.action = Action::Replace;
+        self.report.changes = changes;
+        decide::after_replacement(ending)
     }
 }
 

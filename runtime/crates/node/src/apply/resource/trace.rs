@@ -4,9 +4,9 @@ use std::time::Instant;
 
 use host_functions::trace::Trace;
 use runtime_engine::{
-    AttemptError, CheckResult, InSyncReading, LifecycleContext, milliseconds_left,
+    Attempt, AttemptError, CheckResult, InSyncReading, LifecycleContext, milliseconds_left,
 };
-use runtime_model::report::{Action, Outcome, RunMode};
+use runtime_model::report::RunMode;
 use runtime_state::journal::{JournalError, ResourceRecord};
 
 use super::ResourceTurn;
@@ -35,7 +35,7 @@ pub(in crate::apply) fn repeated_check(
 }
 
 /// Returns true if the result of a check follows from the state on record and from its host calls.
-pub(super) fn is_traceable(resolved: &ResolvedResource) -> bool {
+fn is_traceable(resolved: &ResolvedResource) -> bool {
     let description = resolved.module().description();
     let has_recorded_object = description.selectors.stable_id.is_some()
         || description.outputs.iter().any(|output| output.sensitive);
@@ -55,8 +55,7 @@ fn is_as_recorded(run: &WalkState, resolved: &ResolvedResource, recorded: &Resou
 }
 
 impl ResourceTurn<'_> {
-    /// Ends the resource as unchanged if its trace still holds and no refresh is due. Returns true
-    /// then.
+    /// Returns true if the resource is unchanged, because its trace still holds and no refresh is due.
     pub(super) async fn repeat_check(&mut self) -> Result<bool, JournalError> {
         let Some(trace) = repeated_check(self.run, self.resolved, self.started) else {
             return Ok(false);
@@ -70,7 +69,7 @@ impl ResourceTurn<'_> {
         if is_owed {
             return Ok(false);
         }
-        (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
+
         let observed = self.recorded().and_then(|recorded| recorded.observed.clone());
         self.record_unchanged(InSyncReading {
             observed,
@@ -84,9 +83,27 @@ impl ResourceTurn<'_> {
         Ok(true)
     }
 
+    /// Calls the check of the module. An apply keeps its host calls for later runs.
+    pub(super) async fn check_with_trace(
+        &mut self,
+        attempt: &mut Attempt,
+        context: &LifecycleContext,
+    ) -> Result<CheckResult, AttemptError> {
+        if self.run.mode == RunMode::Apply && is_traceable(self.resolved) {
+            attempt.host().start_trace();
+        }
+        let result = attempt.check(&self.resolved.desired, context).await;
+
+        let calls = attempt.host().take_trace();
+        let remaining_ms = attempt.last_remaining_ms();
+        self.needs_trace = calls
+            .is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms));
+        result
+    }
+
     /// Keeps the calls of a check that found nothing to do, if the next one will have the same
     /// arguments. Returns true then.
-    pub(super) fn keep_trace(
+    fn keep_trace(
         &self,
         calls: Trace,
         result: &Result<CheckResult, AttemptError>,

@@ -9,7 +9,7 @@ use host_functions::files::FileContent;
 use host_functions::processes::{Command, GuestText, ValidatorResult};
 use runtime_engine::{Attempt, ValidationCommand};
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, RunMode};
+use runtime_model::report::{EffectClass, Failure, ReportedPhase, RunMode};
 
 use super::ResourceTurn;
 use crate::apply::preview;
@@ -151,7 +151,7 @@ impl ResourceTurn<'_> {
             limit: None,
             is_change_in_check: false,
         };
-        FailureVerdict { outcome: Outcome::Failed, failure }
+        FailureVerdict { is_refusal: false, failure }
     }
 }
 
