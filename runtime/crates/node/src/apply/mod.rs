@@ -6,6 +6,7 @@
 
 mod approval;
 mod denials;
+mod forecast;
 mod gate;
 mod group;
 pub(crate) mod health;

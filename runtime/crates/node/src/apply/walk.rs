@@ -5,27 +5,27 @@
 //! the next. One lock protects the shared state. No thread holds it while it processes a resource.
 //! Further threads take the places of resources that wait for a package transaction.
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use host_access::{Domain, PATH};
+use host_access::Domain;
 use runtime_model::catalog::{
-    Catalog, Claim, DIRECTORY_QUALIFIER, EXCLUSIVE_QUALIFIER, Effect, PARALLEL_QUALIFIER,
+    Catalog, DIRECTORY_QUALIFIER, EXCLUSIVE_QUALIFIER, Effect, PARALLEL_QUALIFIER,
     PERMISSIONS_QUALIFIER, Resource,
 };
-use runtime_model::description::Role;
 use runtime_model::health::HealthTime;
 use runtime_model::key::Key;
-use runtime_model::report::{Action, Outcome, ReportedPhase, ResourceReport, RunMode};
+use runtime_model::report::{Outcome, ResourceReport, RunMode};
 use runtime_state::journal::JournalError;
 use tokio::runtime::Handle;
 
+use super::forecast::{Forecaster, PlanSoFar};
 use super::resource::TurnResult;
 use super::run::WalkState;
 use super::schedule::{Schedule, UnmetResource};
 use super::{RunObserver, resource, verdict};
+use crate::ending::Ending;
 use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Settings of a walk.
@@ -80,9 +80,8 @@ pub fn walk(
         editors,
         runs_command: false,
         exclusive,
-        foreign,
         runs_exclusive: false,
-        missing_directories: BTreeMap::new(),
+        forecaster: Forecaster::new(foreign),
         changed_count: 0,
         postponed: VecDeque::new(),
         journal_error: None,
@@ -306,16 +305,6 @@ fn has_final_check(resource: &Resource) -> bool {
     resource.health.iter().any(|check| check.when == Some(HealthTime::End))
 }
 
-fn is_mutating(effect: &Effect) -> bool {
-    effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect"))
-}
-
-/// Returns true if the resource may put a link above `directory`.
-fn is_link_above(run: &WalkState, resource: &Resource, directory: &[u8]) -> bool {
-    let is_above = resource.affected_paths.iter().any(|path| directory.starts_with(&path.0));
-    is_above && run.properties(resource).declares(Role::LinkTarget)
-}
-
 struct Walk<'a> {
     run: &'a Arc<WalkState>,
     catalog: &'a Catalog,
@@ -334,11 +323,8 @@ struct Walk<'a> {
     /// Resources that run while no other does. A program of a foreign module could read a secret file
     /// that appears after its start, since only existing ones are hidden.
     exclusive: BTreeSet<usize>,
-    /// Resources whose type or provider is not built in.
-    foreign: BTreeSet<usize>,
     runs_exclusive: bool,
-    /// Directories of new objects in a plan. True for one that nothing creates.
-    missing_directories: BTreeMap<Vec<u8>, bool>,
+    forecaster: Forecaster,
     /// Number of resources that have changed the node.
     changed_count: usize,
     /// Resources that an obstacle stopped, with their result. They
@@ -382,10 +368,7 @@ impl Walk<'_> {
                     // An unsettled operation takes precedence over the result of the resolution.
                     let report =
                         self.run.rows[index].unresolved_report(&report.id).unwrap_or(report);
-                    self.finish(
-                        index,
-                        Ok(TurnResult { report: *report, outputs: None, has_obstacle: false }),
-                    );
+                    self.finish(index, Ok((*report).into()));
                     continue;
                 }
                 NodeResource::Resolved(resolved) => JobInput::Resolved(resolved.into()),
@@ -466,9 +449,7 @@ impl Walk<'_> {
             self.finish(job.index, Ok(ended));
         }
         for index in self.schedule.abandon() {
-            let report =
-                self.unstarted_report(index, Outcome::NotReached, "the run stopped early".into());
-            self.store_report(index, report);
+            self.end_unstarted(index, Ending::NotReached("the run stopped early".into()));
         }
         self.run_final_checks();
         match self.journal_error {
@@ -510,20 +491,21 @@ impl Walk<'_> {
     fn finish(&mut self, index: usize, ended: Result<TurnResult, JournalError>) {
         match ended {
             Ok(mut ended) => {
-                if self.is_unknown(&ended) && self.plan_may_provide(index) {
-                    (ended.report.outcome, ended.report.incomplete_preview) =
-                        (Outcome::WouldChange, ended.report.reason.take());
-                }
-                // A plan checks each resource against a node that lacks the changes planned before it.
                 if self.run.mode == RunMode::Noop {
-                    self.mark_pending_check(index, &mut ended.report);
-                    self.mark_outdated_query(index, &mut ended);
-                    self.mark_outdated_input(index, &mut ended.report);
-                    self.check_directory(index, &mut ended.report);
+                    let plan = PlanSoFar {
+                        run: self.run,
+                        resources: &self.catalog.resources,
+                        schedule: &self.schedule,
+                        reports: &self.reports,
+                    };
+                    self.forecaster.revise(&plan, index, &mut ended);
                 } else if ended.report.outcome == Outcome::CannotPlan {
                     // No later change of this run can bring what the resource lacks.
-                    verdict::fail_unplanned(&mut ended.report);
+                    let report = &mut ended.report;
+                    let reason = report.reason.take().unwrap_or_default();
+                    verdict::unplanned(report.id.type_name.as_str(), reason).write_to(report);
                 }
+
                 let report = self.run.note_outputs(index, ended);
                 let outcome = report.outcome;
                 self.changed_count += usize::from(outcome == Outcome::Changed);
@@ -545,214 +527,30 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns a resource that the one at `index` requires, and that this plan would change.
-    fn changing_prerequisite(&self, index: usize) -> Option<&ResourceReport> {
-        let required = self.schedule.transitive_prerequisites(index).into_iter();
-        let mut reports = required.filter_map(|other| self.reports[other].as_ref());
-        reports.find(|report| report.outcome == Outcome::WouldChange)
-    }
-
-    /// Reports a failed check as a change if this plan may bring what it lacks.
-    fn mark_pending_check(&self, index: usize, report: &mut ResourceReport) {
-        // A built-in type names a missing file itself, so its other failures are real.
-        let may_lack_something = self.foreign.contains(&index)
-            || self.catalog.resources[index].servers().next().is_some();
-        if report.outcome == Outcome::Failed
-            && may_lack_something
-            && let Some(changing) = self.changing_prerequisite(index)
-            && let Some(failure) = report
-                .failure
-                .take_if(|failure| failure.phase == ReportedPhase::Check && failure.limit.is_none())
-        {
-            let preview = format!("known after `{}`; now: {}", changing.id, failure.message);
-            (report.outcome, report.action) = (Outcome::WouldChange, Action::Skip);
-            (report.incomplete_preview, report.reason) = (Some(preview), None);
-        }
-    }
-
-    /// Hides the outputs of a resource that only reads and comes after a change of this plan,
-    /// because the apply may get another one.
-    fn mark_outdated_query(&self, index: usize, ended: &mut TurnResult) {
-        let only_reads = self.catalog.resources[index].all_claims().next().is_none()
-            && !self.catalog.resources[index].effects.iter().any(is_mutating);
-        if !only_reads || ended.outputs.is_none() || ended.report.outcome != Outcome::Unchanged {
-            return;
-        }
-        if let Some(changing) = self.changing_prerequisite(index) {
-            ended.report.incomplete_preview =
-                Some(format!("the answer is known only after the change of `{}`", changing.id));
-            (ended.report.outcome, ended.outputs) = (Outcome::WouldChange, None);
-        }
-    }
-
-    /// Reports a change for a resource whose program has read a file that this plan would change first.
-    fn mark_outdated_input(&self, index: usize, report: &mut ResourceReport) {
-        let effects = &self.catalog.resources[index].effects;
-        let has_program = effects.iter().any(|effect| effect.domain == Domain::Process.as_str());
-        let inputs =
-            effects.iter().filter(|effect| effect.domain == PATH && effect.actions == ["read"]);
-        let inputs = Vec::from_iter(inputs.map(|effect| effect.key.0.as_slice()));
-        if !has_program
-            || inputs.is_empty()
-            || !matches!(report.outcome, Outcome::Unchanged | Outcome::Skipped)
-        {
-            return;
-        }
-        let covers = |tree: &[u8], path: &[u8]| {
-            tree == path || tree.strip_suffix(b"**").is_some_and(|prefix| path.starts_with(prefix))
-        };
-        let is_input = |claim: &Claim| {
-            claim.domain == PATH
-                && inputs
-                    .iter()
-                    .any(|input| covers(input, &claim.key.0) || covers(&claim.key.0, input))
-        };
-        let mut writers = self.schedule.transitive_prerequisites(index).into_iter();
-        let writer = writers.find(|other| {
-            self.reports[*other]
-                .as_ref()
-                .is_some_and(|report| report.outcome == Outcome::WouldChange)
-                && self.catalog.resources[*other].claims.iter().any(is_input)
-        });
-        if let Some(writer) = writer {
-            let preview = format!("known after `{}`", self.catalog.resources[writer].id);
-            (report.outcome, report.action) = (Outcome::WouldChange, Action::Skip);
-            (report.incomplete_preview, report.reason) = (Some(preview), None);
-        }
-    }
-
-    /// Reports a new object whose directory neither exists nor can come from the manifest.
-    fn check_directory(&mut self, index: usize, report: &mut ResourceReport) {
-        let (resources, node) = (&self.catalog.resources, &self.run.node);
-        let is_new = report.outcome == Outcome::WouldChange && report.action == Action::Create;
-        let [path] = resources[index].affected_paths.as_slice() else { return };
-        let is_file = resources[index].claims.iter().any(|claim| claim.key == *path);
-        let Some(slash) = path
-            .0
-            .iter()
-            .rposition(|byte| *byte == b'/')
-            .filter(|slash| is_new && is_file && *slash > 0)
-        else {
-            return;
-        };
-        let directory = &path.0[..slash];
-        let real = LazyCell::new(|| node.real_directory(directory).unwrap_or_default());
-        let may_create = |effect: &Effect| match effect.domain.as_str() {
-            PATH => {
-                let tree =
-                    effect.key.0.strip_suffix(b"**").filter(|tree| directory.starts_with(tree));
-                is_mutating(effect)
-                    && (effect.key.0 == directory || effect.key.0 == *real || tree.is_some())
-            }
-            _ => is_mutating(effect),
-        };
-        let is_missing = self.missing_directories.entry(directory.to_vec()).or_insert_with(|| {
-            matches!(node.path_exists(directory), Ok(false))
-                && !resources.iter().any(|resource| {
-                    resource.providers.is_some()
-                        || resource.effects.iter().any(may_create)
-                        || is_link_above(self.run, resource, directory)
-                })
-        });
-        if *is_missing {
-            let directory = Key(directory.to_vec());
-            report.reason =
-                Some(format!("the directory `{directory}` does not exist; declare it as well"));
-            (report.outcome, report.action, report.changes) =
-                (Outcome::CannotPlan, Action::Skip, Vec::new());
-        }
-    }
-
     /// Returns true if a plan cannot tell what the resource needs.
     fn is_unknown(&self, ended: &TurnResult) -> bool {
         self.run.mode == RunMode::Noop && ended.report.outcome == Outcome::CannotPlan
     }
 
-    /// Returns the names of the objects that the resource at `index` uses: paths, programs and accounts.
-    fn used_objects(&self, index: usize) -> BTreeSet<Vec<u8>> {
-        const NEEDED: [Role; 5] =
-            [Role::Owner, Role::Group, Role::NeededUser, Role::NeededGroup, Role::NeededPath];
-        let resource = &self.catalog.resources[index];
-        let properties = self.run.properties(resource);
-        let programs =
-            resource.state.semantics().into_iter().flat_map(|semantics| &semantics.programs);
-        let programs =
-            programs.flat_map(|program| program.line[0].iter().chain(&program.directory));
-        let names =
-            programs.map(String::as_str).chain(properties.names(&NEEDED)).map(str::as_bytes);
-        let directories =
-            resource.affected_paths.iter().filter_map(|path| Some(host_access::split(&path.0)?.0));
-        let keys = resource.all_effects().map(|effect| effect.key.0.as_slice());
-        names.chain(directories).chain(keys).map(<[u8]>::to_vec).collect()
-    }
-
-    /// Returns true if a change of this plan may bring what the resource at `index` lacks: the change of
-    /// a resource that it requires, that claims an object which it uses, or that installs a package.
-    fn plan_may_provide(&self, index: usize) -> bool {
-        let used = self.used_objects(index);
-        let lacks_file = LazyCell::new(|| {
-            let mut paths =
-                used.iter().filter(|name| name.starts_with(b"/") && !name.contains(&b'*'));
-            paths.any(|path| matches!(self.run.node.path_exists(path), Ok(false)))
-        });
-        let provides = |claim: &Claim| {
-            let is_in_used_directory =
-                host_access::split(&claim.key.0).is_some_and(|(directory, _)| {
-                    [&b"/*"[..], b"/**"]
-                        .iter()
-                        .any(|entries| used.contains(&[directory, entries].concat()))
-                });
-            let may_be_server = claim.domain == Domain::Unit.as_str()
-                && self.catalog.resources[index].servers().next().is_some();
-            used.contains(&claim.key.0)
-                || is_in_used_directory
-                || may_be_server
-                || (claim.domain == Domain::Package.as_str() && *lacks_file)
-        };
-        let required = self.schedule.transitive_prerequisites(index);
-        let would_change = |other: &usize| {
-            self.reports[*other]
-                .as_ref()
-                .is_some_and(|report| report.outcome == Outcome::WouldChange)
-        };
-        let is_provider = |other: usize| {
-            let is_own = |claim: &Claim| {
-                claim.is_on_part_of_file()
-                    && self.catalog.resources[index].claims.iter().any(|own| own.key == claim.key)
-            };
-            required.contains(&other)
-                || self.catalog.resources[other]
-                    .claims
-                    .iter()
-                    .any(|claim| provides(claim) && !is_own(claim))
-        };
-        (0..self.reports.len()).filter(would_change).any(is_provider)
-    }
-
     /// `first` is the resource at the start of the chain of prerequisites, and `cause` is its outcome.
     fn report_unmet(&mut self, unmet: &UnmetResource, first: usize, cause: Outcome) {
         let prerequisite = &self.catalog.resources[unmet.prerequisite].id;
-        let (outcome, of_prerequisite) = match cause {
-            Outcome::NotRehearsed => (cause, cause),
-            _ => (Outcome::Unmet, unmet.outcome),
-        };
+        let is_in_rehearsal = cause == Outcome::NotRehearsed;
+        let of_prerequisite = if is_in_rehearsal { cause } else { unmet.outcome };
         let reason = if self.run.rows[unmet.index].is_held_back {
             format!("its deletion waits until `{}` succeeds", self.catalog.resources[first].id)
         } else {
             format!("requires `{prerequisite}` ({})", of_prerequisite.class().as_str())
         };
-        let report = self.unstarted_report(unmet.index, outcome, reason);
-        self.store_report(unmet.index, report);
+
+        let ending =
+            if is_in_rehearsal { Ending::NotRehearsed(reason) } else { Ending::Unmet(reason) };
+        self.end_unstarted(unmet.index, ending);
     }
 
-    fn unstarted_report(&self, index: usize, outcome: Outcome, reason: String) -> ResourceReport {
+    fn end_unstarted(&mut self, index: usize, ending: Ending) {
         let id = self.catalog.resources[index].id.clone();
-        ResourceReport {
-            outcome,
-            action: Action::Skip,
-            reason: Some(reason),
-            ..ResourceReport::untouched(id)
-        }
+        self.store_report(index, ending.into_report(id));
     }
 
     fn store_report(&mut self, index: usize, report: ResourceReport) {
