@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_access::{Domain, PATH};
+use host_access::{Domain, PATH, is_read_only};
 use runtime_model::catalog::{
     Catalog, CatalogState, Claim, Effect, Footprint, Resource, Semantics,
 };
@@ -107,11 +107,36 @@ fn from_effects_and_claims<'c>(
     claims: &'c [Claim],
 ) -> impl Iterator<Item = RequiredAccess> + use<'c> {
     let of_effects = effects.iter().flat_map(RequiredAccess::of_effect);
-    // An effect on the same object already requires access, according to its actions.
-    let has_effect = move |claim: &&Claim| {
-        claim.domain != PATH
-            && effects.iter().any(|effect| effect.domain == claim.domain && effect.key == claim.key)
-    };
-    let claims = claims.iter().filter(move |claim| !has_effect(claim));
+    let claims = claims.iter().filter(|claim| !effects.iter().any(|effect| changes(effect, claim)));
     of_effects.chain(claims.filter_map(RequiredAccess::of_claim))
+}
+
+/// Returns true if the effect already requires the right to change the claimed object. A claim alone can keep an object
+/// from its deletion, so the right to read is not enough.
+fn changes(effect: &Effect, claim: &Claim) -> bool {
+    let is_change = |access: &RequiredAccess| matches!(access, RequiredAccess::Object { verb, .. } if !is_read_only(verb));
+    effect.domain == claim.domain
+        && effect.key == claim.key
+        && claim.domain != PATH
+        && RequiredAccess::of_effect(effect).iter().any(is_change)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claim_needs_right_to_change_its_object() {
+        let claim = Claim { domain: "user".into(), key: "eve".into(), qualifier: String::new() };
+        for (action, needs_hold) in [("read", true), ("unknown", true), ("modify", false)] {
+            let actions = vec![action.to_owned()];
+            let effect =
+                Effect { domain: "user".into(), key: "eve".into(), actions, qualifier: None };
+
+            let (effects, claims) = ([effect], [claim.clone()]);
+            let mut required = from_effects_and_claims(&effects, &claims);
+            let has_hold = required.any(|access| matches!(access, RequiredAccess::Hold { .. }));
+            assert_eq!(has_hold, needs_hold, "{action}");
+        }
+    }
 }
