@@ -185,6 +185,11 @@ impl RegistryApi {
             Some((name, value.to_unescaped()))
         };
         let mut url = challenge.resolve(&parameter("realm").unwrap_or_default().1)?;
+        // No certificate tells such a server from a service that only this node can reach, and the registry would get its answer.
+        if url.scheme() != "https" && url.authority() != self.reference.registry {
+            return Err(denied("asks for a token from another server, which does not use `https`"));
+        }
+
         let scope = parameter("scope")
             .unwrap_or(("scope", format!("repository:{}:pull", self.reference.repository)));
         let query = parameter("service").into_iter().chain([scope]);
