@@ -37,6 +37,11 @@ fn colleague_loses_nothing_to_old_checkout_or_other_project() {
 }
 
 #[test]
+fn user_with_lock_of_accounts_stops_neither_undo_nor_own_removal() {
+    run_script(&ServiceTestMachine::without_init(), "projects/locked.sh");
+}
+
+#[test]
 fn clones_of_one_repository_are_one_project() {
     let hosts = Hosts::with(&["web1"], Setup::enter);
     let machine = &hosts.machines[0].1;

@@ -4,8 +4,10 @@
 //! take.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use host_base::error::HostCallError;
+use host_drivers::accounts::processes::kill_user_with_lock;
 use host_drivers::accounts::{AccountKind, GroupChange, UserChange, files};
 use rustix::fs::{FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
@@ -17,6 +19,9 @@ const PASSWD: &str = "/etc/passwd";
 const GROUP: &str = "/etc/group";
 const USER_FILES: [&str; 4] = [PASSWD, "/etc/shadow", "/etc/subuid", "/etc/subgid"];
 const GROUP_FILES: [&str; 2] = [GROUP, "/etc/gshadow"];
+
+/// A user can stop their own `passwd` while it holds the lock of the account files. It needs that lock only for a moment.
+const MAX_LOCK_TIME_OF_USER: Duration = Duration::from_secs(3);
 
 /// Position of the id in a line of [`PASSWD`] or [`GROUP`].
 const ID_FIELD: usize = 2;
@@ -278,6 +283,8 @@ impl HostContext {
         };
         let lock =
             rustix::fs::openat(&fd, ".pwd.lock", flags, Mode::RUSR | Mode::WUSR).map_err(failed)?;
+
+        let began = Instant::now();
         while let Err(errno) =
             rustix::fs::fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive)
         {
@@ -285,8 +292,12 @@ impl HostContext {
                 return Err(failed(errno));
             }
             self.check_deadline()?;
-            std::thread::sleep(std::time::Duration::from_millis(50));
+            if began.elapsed() > MAX_LOCK_TIME_OF_USER {
+                kill_user_with_lock(&lock);
+            }
+            std::thread::sleep(Duration::from_millis(50));
         }
+
         for path in paths {
             let before = self.lines(path)?;
             let mut after = before.clone();

@@ -206,6 +206,25 @@ fn signal_all_as(user: u32, signal: Signal) -> std::io::Result<()> {
     Ok(kill(Pid::from_raw(-1), signal)?)
 }
 
+/// Kills the process that holds a lock on `file`, unless root has started it.
+pub fn kill_user_with_lock(file: &rustix::fd::OwnedFd) {
+    use rustix::process::{FlockType, PidfdFlags, fcntl_getlk, pidfd_open, pidfd_send_signal};
+
+    let holder = || fcntl_getlk(file, &FlockType::WriteLock.into()).ok()??.pid;
+    let Some(id) = holder() else { return };
+    let Ok(process) = pidfd_open(id, PidfdFlags::empty()) else { return };
+
+    // The first of the ids is the real one, which a set-user-ID program keeps.
+    let status = read(id.as_raw_nonzero().get().unsigned_abs(), "status").unwrap_or_default();
+    let ids = status.lines().find_map(|line| line.strip_prefix("Uid:")).unwrap_or_default();
+    let is_of_user = ids.split_whitespace().next().is_some_and(|real| real != "0");
+
+    // Another process may have got the id before it was opened.
+    if is_of_user && holder() == Some(id) {
+        let _ = pidfd_send_signal(&process, rustix::process::Signal::KILL);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
