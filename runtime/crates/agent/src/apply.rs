@@ -16,7 +16,7 @@ use runtime_model::confirm::ConfirmMode;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
 use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
-use runtime_node::{AgentRevision, NodeError, NodeRequest, Revocation, UndoCause, UndoRequest};
+use runtime_node::{NodeError, NodeRequest, Revocation, UndoCause, UndoRequest};
 use runtime_state::journal::random_run_id;
 
 use crate::git::GitSource;
@@ -138,7 +138,6 @@ impl AgentRun<'_> {
         let (report, is_cut_off) = self.converge_keeping_source(index, wanted, |request| {
             (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
             request.allow_older |= allow_older;
-            request.agent_revision = (!request.allow_older).then(|| wanted.as_newer());
             request.allow_removals |= allow_removals;
             request.again |= is_retry;
         });
@@ -405,15 +404,12 @@ impl AgentRun<'_> {
             return self.report_undone(index, current);
         }
         // A newer release with the earlier content gives access back on purpose.
-        let revision = if has_tried_other && manifest.keeps_to_wanted() {
-            manifest.wanted.as_newer()
-        } else {
-            AgentRevision::Earlier
-        };
+        let newest = if manifest.keeps_to_wanted() { &manifest.wanted } else { current };
+        let revision = newest.for_run();
 
         let is_retry = self.is_retry;
         let (report, is_cut_off) = self.converge_keeping_source(index, current, |request| {
-            request.agent_revision = (!request.allow_older).then_some(revision);
+            request.agent_revision = request.agent_revision.and(Some(revision));
             request.allow_older |= has_tried_other;
             request.again |= is_retry;
         });
@@ -610,6 +606,8 @@ impl AgentRun<'_> {
             again,
             allow_older,
             allow_removals,
+            // Only the operator's own `--allow-older` gives any access back. That of a release may reach the node late.
+            agent_revision: (!allow_older).then(|| revision.for_run()),
             confirm: ConfirmMode::IfPossible,
             ..self.request.clone()
         };

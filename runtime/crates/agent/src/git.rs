@@ -170,6 +170,12 @@ impl GitSource {
         )?;
         let id = id.lines().last().filter(|line| is_commit_id(line));
         let id = id.ok_or_else(|| self.failed("it names no commit"))?.to_owned();
+        let log = [git_dir.as_str(), "log", "-1", "--no-show-signature", "--format=%ct", &id];
+        let time = self.git(agent, &log, LISTING_TIMEOUT)?;
+        let seconds: Option<i64> = time.lines().last().and_then(|line| line.parse().ok());
+        // git counts whole seconds, and a revocation in the same second may have come first.
+        let committed_at = seconds.unwrap_or_default().saturating_mul(1_000).saturating_add(999);
+
         // A manifest in the top directory has the name of that directory, as in a clone.
         let name = self
             .url
@@ -196,7 +202,7 @@ impl GitSource {
         }
         let manifest = name.join(&self.manifest);
         self.fetch_locked(agent, &tree.join(&manifest))?;
-        let revision = Revision::Commit { id, source, target, manifest };
+        let revision = Revision::Commit { id, source, target, manifest, committed_at };
         let path = agent.directory.path_of(&revision);
         let synced = fs::File::open(&tree).and_then(|directory| Ok(rustix::fs::syncfs(directory)?));
         let _ = fs::rename(&path, staging.path().join("old"));

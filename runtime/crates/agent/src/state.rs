@@ -202,17 +202,20 @@ pub(crate) enum Revision {
         target: String,
         /// Path below the directory of the commit.
         manifest: PathBuf,
+        /// In milliseconds since 1970. 0 if an earlier version has fetched the commit.
+        #[serde(default)]
+        committed_at: i64,
     },
 }
 
 impl Revision {
-    /// Describes it to a run for which it is the newest revision.
-    pub(crate) fn as_newer(&self) -> runtime_node::AgentRevision {
-        let pushed_at = match self {
-            Self::Bundle { release, .. } => Some(release.pushed_at),
-            Self::Commit { .. } => None,
+    /// Describes it to a run.
+    pub(crate) fn for_run(&self) -> runtime_node::AgentRevision {
+        let published_at = match self {
+            Self::Bundle { release, .. } => release.pushed_at,
+            Self::Commit { committed_at, .. } => *committed_at,
         };
-        runtime_node::AgentRevision::Newer { pushed_at }
+        runtime_node::AgentRevision { published_at }
     }
 
     /// Returns the name of its file or directory.

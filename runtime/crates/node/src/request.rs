@@ -51,16 +51,11 @@ pub trait LocalCheckout: fmt::Debug + Send + Sync {
     fn missing_work(&self, earlier: &RunAuthor) -> Option<String>;
 }
 
-/// The revision that the agent applies, compared with the newest revision that it has tried.
+/// The revision that the agent applies. A registry or a user can make the agent apply it late, or return to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AgentRevision {
-    /// It may give back what releases have revoked, and what anybody has revoked before it was pushed.
-    Newer {
-        /// Milliseconds since 1970. `None` for a commit.
-        pushed_at: Option<i64>,
-    },
-    /// The agent returns to it after a failure, which a registry or a user can cause. It gives nothing back.
-    Earlier,
+pub struct AgentRevision {
+    /// Time of the push or of the commit, in milliseconds since 1970. The run may give back what was revoked before then.
+    pub published_at: i64,
 }
 
 /// Request for a run on a node.

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::RunContext;
 use crate::error::NodeError;
-use crate::request::{AgentRevision, NodeRequest};
+use crate::request::NodeRequest;
 use crate::resolve::{NodeResource, ResolvedCatalog, ResolvedResource};
 use crate::time::unix_ms_to_rfc3339;
 
@@ -58,14 +58,23 @@ struct Applier {
     author: Option<RunAuthor>,
     /// Start of the run, in RFC 3339 format.
     began: String,
-    /// True if the agent has applied a signed release.
+    /// For a run of the agent: [`AgentRevision::published_at`](crate::AgentRevision::published_at).
     #[serde(default)]
-    is_signed_release: bool,
+    published_at: Option<i64>,
 }
 
 impl Applier {
     fn commit(&self) -> Option<&Commit> {
         self.author.as_ref()?.commit.as_ref()
+    }
+
+    /// Returns true if the author of a revision that was published at this time could know of this apply.
+    fn precedes(&self, published_at: i64) -> bool {
+        match self.published_at {
+            // The node may have applied its revision long after the next one was published.
+            Some(own) => own <= published_at,
+            None => unix_ms_to_rfc3339(published_at).is_some_and(|time| self.began <= time),
+        }
     }
 
     /// Returns true if this apply knows that `revoker` has revoked a right. `contained` are commits of its checkout.
@@ -99,12 +108,7 @@ impl Applier {
 fn may_overrule(request: &NodeRequest, revoker: &Applier) -> bool {
     match request.agent_revision {
         None => request.allow_older,
-        Some(AgentRevision::Earlier) => false,
-        // A registry can withhold a release until somebody has revoked the access by hand.
-        Some(AgentRevision::Newer { pushed_at }) => {
-            let pushed = pushed_at.and_then(unix_ms_to_rfc3339);
-            revoker.is_signed_release || pushed.is_none_or(|pushed| revoker.began <= pushed)
-        }
+        Some(revision) => revoker.precedes(revision.published_at),
     }
 }
 
@@ -141,7 +145,7 @@ impl Revocations {
                 release,
                 author: request.author.clone(),
                 began,
-                is_signed_release: request.is_signed_release,
+                published_at: request.agent_revision.map(|revision| revision.published_at),
             },
             binding: Records::new(),
             records: Mutex::default(),
@@ -495,7 +499,7 @@ mod tests {
         let id = commit.trim_end_matches('+').to_owned();
         let commit = (!id.is_empty()).then(|| Commit { id, is_modified: commit.ends_with('+') });
         Applier {
-            is_signed_release: false,
+            published_at: None,
             owner: owner.parse().unwrap(),
             release: release.to_owned(),
             author: Some(RunAuthor { user: "ann".to_owned(), commit }),
@@ -529,6 +533,22 @@ mod tests {
                 "{revoking} {own}"
             );
             assert!(revoker.knows_of(&revoker, &BTreeSet::new()));
+        }
+    }
+
+    #[test]
+    fn agent_overrules_only_what_came_before_its_revision() {
+        // The revoking run began at the time 200.
+        for (of_revoker, published_at, overrules) in [
+            (None, 100, false),
+            (None, 300, true),
+            (Some(100), 50, false),
+            (Some(100), 100, true),
+            (Some(100), 150, true),
+        ] {
+            let began = unix_ms_to_rfc3339(200).unwrap();
+            let revoker = Applier { began, published_at: of_revoker, ..applier("site", "one", "") };
+            assert_eq!(revoker.precedes(published_at), overrules, "{of_revoker:?} {published_at}");
         }
     }
 
