@@ -56,3 +56,23 @@ fn core_indexes_json_only_by_ensure() {
     }
     assert_eq!(found, [""; 0]);
 }
+
+/// What accounts and units need around a change is the work of `host_functions::retire`.
+#[test]
+fn walk_knows_no_account_and_no_unit() {
+    for path in sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/node/src/apply")) {
+        let source = fs::read_to_string(&path).unwrap();
+        for name in ["Domain::User", "Domain::Group", "Domain::Unit"] {
+            assert!(!source.contains(name), "{}: {name}", path.display());
+        }
+    }
+}
+
+#[test]
+fn one_file_sets_outcome_of_resource() {
+    let mut files = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/node/src"));
+    files.retain(|path| fs::read_to_string(path).unwrap().contains(".outcome = "));
+
+    let names: Vec<_> = files.iter().map(|path| path.file_name().unwrap()).collect();
+    assert_eq!(names, ["ending.rs"]);
+}

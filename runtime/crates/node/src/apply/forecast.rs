@@ -6,6 +6,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{Domain, PATH};
+use host_functions::retire::is_service;
 use runtime_model::catalog::{Claim, Effect, Resource};
 use runtime_model::description::Role;
 use runtime_model::ids::ResourceId;
@@ -229,8 +230,8 @@ impl<'p> PlanSoFar<'p> {
                         .iter()
                         .any(|entries| used.contains(&[directory, entries].concat()))
                 });
-            let may_be_server = claim.domain == Domain::Unit.as_str()
-                && self.resources[index].servers().next().is_some();
+            let may_be_server =
+                is_service(&claim.domain) && self.resources[index].servers().next().is_some();
             used.contains(&claim.key.0)
                 || is_in_used_directory
                 || may_be_server

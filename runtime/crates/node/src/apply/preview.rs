@@ -9,6 +9,7 @@ use host_base::error::HostCallError;
 use host_base::native::PlannedObject;
 use host_functions::HostContext;
 use host_functions::files::FileContent;
+use host_functions::retire::is_service;
 use runtime_engine::{Attempt, CheckResult, LifecycleContext};
 use runtime_model::catalog::{Catalog, Effect, Resource};
 use runtime_model::ids::ResourceId;
@@ -65,7 +66,7 @@ impl PlannedFiles {
             resources
                 .get(&resource.id)
                 .is_none_or(|checks| checks.as_ref().is_none_or(Vec::is_empty))
-                && !resource.effects.iter().any(|effect| effect.domain == Domain::Unit.as_str())
+                && !resource.effects.iter().any(|effect| is_service(&effect.domain))
         };
         let makers: Vec<&Resource> = catalog.resources.iter().filter(is_maker).collect();
         let needs = needed_makers(catalog, &makers, &resources);

@@ -250,23 +250,11 @@ fn ends_access(node: &Node, deletion: &ResolvedResource, row: &Row) -> bool {
             && effect.qualifier.is_none()
             && effect.actions.iter().any(|action| action == "write")
     };
-    let gives_access = |claim: &Claim| {
-        let name = claim.key.to_string();
-        match Domain::parse(&claim.domain) {
-            Some(Domain::User) => {
-                node.person_can_log_in(&name, |_| true) || !node.ssh_keys(&name).is_empty()
-            }
-            Some(Domain::Group) => {
-                node.group(&name).is_ok_and(|group| group.is_some_and(|it| !it.members.is_empty()))
-            }
-            _ => claim.domain == PATH && node.lists_credentials(&claim.key.0),
-        }
-    };
 
     row.record.as_ref().is_some_and(|record| record.removal.access.is_some())
         || !deletion.module().description().rights.is_empty()
         || (deletion.semantics().may_end_login && !deletion.has_effect(is_whole_firewall))
-        || deletion.claims().any(gives_access)
+        || deletion.claims().any(|claim| node.object_gives_access(&claim.domain, &claim.key.0))
 }
 
 /// Returns the names under which an error may mention what the deletion removes.

@@ -3,6 +3,7 @@
 use host_access::Domain;
 use host_base::rehearsal::{RehearsalSettings, settings};
 use host_functions::kernel::ParameterName;
+use host_functions::retire::is_service;
 use runtime_model::catalog::Effect;
 use runtime_model::rehearsal::Facility;
 use runtime_model::report::{Outcome, ResourceReport};
@@ -35,8 +36,7 @@ pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceR
     };
     let resource = resolved.resource();
     let is_unstartable = |effect: &Effect| {
-        effect.domain == Domain::Unit.as_str()
-            && settings.unstartable_units.contains(&effect.key.display())
+        is_service(&effect.domain) && settings.unstartable_units.contains(&effect.key.display())
     };
     let reason = if resource.all_effects().any(is_unstartable) {
         "its service runs on the node, but does not start in the copy"

@@ -10,6 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use host_access::Domain;
+use host_functions::retire::owns_files;
 use runtime_model::catalog::{
     Catalog, DIRECTORY_QUALIFIER, EXCLUSIVE_QUALIFIER, Effect, PARALLEL_QUALIFIER,
     PERMISSIONS_QUALIFIER, Resource,
@@ -226,7 +227,7 @@ enum JobInput {
 /// not at the same time. Also returns its users, because a change of an account can delete the account's files.
 fn edited_objects(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
     let Resource { claims, effects, .. } = &catalog.resources[index];
-    let users = effects.iter().filter(|effect| effect.domain == Domain::User.as_str());
+    let users = effects.iter().filter(|effect| owns_files(&effect.domain));
     claims
         .iter()
         .filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY_QUALIFIER)

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use host_access::{Domain, PATH};
+use host_access::PATH;
 use host_drivers::accounts::User;
-use host_functions::retire::{Retirement, unit_at};
+use host_functions::retire::{Account, DeletedAccount, Retirement, is_service};
 use runtime_engine::{CheckResult, canonical_json};
 use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
 use runtime_model::ids::ResourceId;
@@ -22,10 +22,6 @@ use crate::ending::Ending;
 use crate::removals::decide::{Departure, Fate, Heir, REMOVE_BY_HAND, decide};
 use crate::removals::{commands, is_nested, may_share_objects, stuck_ending};
 use crate::resolve::is_configuration_slot;
-
-/// Directories in which a file with the name of a user has that user's mail or jobs.
-const USER_SPOOL_DIRECTORIES: [&str; 4] =
-    ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
 
 const LOST_SECRET: &str =
     "its deletion needs a secret that neither the node nor a declared resource has";
@@ -65,16 +61,11 @@ impl ResourceTurn<'_> {
         )
     }
 
-    /// Returns the user that this resource manages. It also has claims on the memberships.
-    ///
-    /// The run locks this account and takes its files with the rights of root. A claim is only the module's word, so the
-    /// policy must let a foreign module delete the account.
-    fn user_name(&self) -> Option<String> {
-        let is_account =
-            |claim: &&Claim| claim.domain == Domain::User.as_str() && claim.qualifier.is_empty();
-        let name = self.resolved.claims().find(is_account)?.key.to_string();
-        let grant = &self.resolved.permissions().grant;
-        (grant.builtin || grant.objects.grants(Domain::User, "delete", &name)).then_some(name)
+    /// Returns the account that this resource manages.
+    fn account(&self) -> Option<Account> {
+        let whole = self.resolved.claims().filter(|claim| claim.qualifier.is_empty());
+        let objects = whole.map(|claim| (claim.domain.as_str(), claim.key.0.as_slice()));
+        Account::among(objects, &self.resolved.admitted().grant)
     }
 
     /// Returns true if the run may stop the units whose files this deletion removes. No policy is asked for that
@@ -84,27 +75,21 @@ impl ResourceTurn<'_> {
         self.is_undeclared() && (grant.builtin || grant.files.code)
     }
 
-    /// Returns the user that this turn deletes.
-    fn account_to_delete(&self) -> Option<String> {
-        if self.is_undeclared() { self.user_name() } else { None }
-    }
-
     /// Notes the group that a new user will share its name with.
     pub(super) fn note_earlier_group(&mut self) {
-        let name = if self.report.action == Action::Create { self.user_name() } else { None };
-        self.created.earlier_group =
-            name.and_then(|name| Some(self.run.node.group(&name).ok()??.id));
+        let account = if self.report.action == Action::Create { self.account() } else { None };
+        self.created.earlier_group = account.and_then(|account| account.own_group(&self.run.node));
     }
 
     /// Completes the record of a user. Its home is not among the paths that a deletion removes.
     pub(super) fn complete_user_record(&self, removal: &mut Removal) {
-        let Some(name) = self.user_name() else { return };
+        let Some(account) = self.account() else { return };
         let earlier = if self.report.action != Action::Create {
             self.recorded().map(|recorded| &recorded.removal)
         } else {
             None
         };
-        removal.user_id = self.run.node.user(&name).ok().flatten().map(|user| user.id);
+        removal.user_id = account.user(&self.run.node).map(|user| user.id);
         removal.earlier_group =
             earlier.map_or(self.created.earlier_group, |earlier| earlier.earlier_group);
         removal.created_paths.clear();
@@ -168,25 +153,18 @@ impl ResourceTurn<'_> {
     /// Returns a declared resource that needs the object of this deletion.
     fn declared_dependent(&self) -> Option<String> {
         let whole = self.resolved.claims().filter(|claim| claim.qualifier.is_empty());
-        whole.filter(|claim| self.claimed_object_exists(claim)).find_map(|claim| {
-            let name = claim.key.to_string();
-            let dependent = self.resolved.other_resources().find(|other| {
-                other.control.as_deref().is_none_or(Control::is_constant)
+        whole.filter(|claim| self.run.node.has_object(&claim.domain, &claim.key.0)).find_map(
+            |claim| {
+                let name = claim.key.to_string();
+                let dependent = self.resolved.other_resources().find(|other| {
+                    other.control.as_deref().is_none_or(Control::is_constant)
                     // Searching the text first saves parsing most states.
                     && other.state.desired().is_some_and(|state| state.text().contains(&name))
                     && self.run.properties(other).needs(claim)
-            })?;
-            Some(format!("`{}`", dependent.id))
-        })
-    }
-
-    fn claimed_object_exists(&self, claim: &Claim) -> bool {
-        let (node, name) = (&self.run.node, claim.key.to_string());
-        match claim.domain.as_str() {
-            PATH => node.path_exists(&claim.key.0).unwrap_or(true),
-            domain if domain == Domain::User.as_str() => !matches!(node.user(&name), Ok(None)),
-            _ => !matches!(node.group(&name), Ok(None)),
-        }
+                })?;
+                Some(format!("`{}`", dependent.id))
+            },
+        )
     }
 
     /// Says that no run will roll back what a command has done, if the resource declares another
@@ -219,22 +197,23 @@ impl ResourceTurn<'_> {
         })
     }
 
-    /// Locks an account that cannot be deleted, and returns a line for the report.
-    fn lock_account(&self, name: &str) -> String {
-        match self.run.mode {
+    /// Locks the account of this resource, which cannot be deleted. Returns a line for the report.
+    fn lock_account(&self) -> Option<String> {
+        let account = self.account()?;
+        Some(match self.run.mode {
             RunMode::Noop => "an apply locks the account, unless it is root or the login of that run".to_owned(),
-            RunMode::Apply => match self.retirement().lock_account(name) {
+            RunMode::Apply => match self.retirement().lock_account(&account) {
                 Ok(true) => "the account is locked".to_owned(),
                 Ok(false) => "warning: the account is not locked, because it is root or the login of this run".to_owned(),
                 Err(error) => format!("warning: the account cannot be locked: {error}"),
             },
-        }
+        })
     }
 
     /// Returns the ending of an object that should have gone, and drops its changes from the report. An account is locked instead.
     fn give_up(&mut self, why: &str) -> Ending {
         let id = self.resolved.id();
-        let lock = self.account_to_delete().map(|name| self.lock_account(&name));
+        let lock = self.lock_account();
         let log = lock.into_iter().chain(std::mem::take(&mut self.report.log)).collect();
         self.report =
             ResourceReport { log, action: Action::Skip, ..ResourceReport::untouched(id.clone()) };
@@ -313,25 +292,12 @@ impl ResourceTurn<'_> {
         if !self.is_undeclared() {
             return Ok(());
         }
+
         let mut retirement = self.retirement();
-        let units = self.units_to_stop();
-        // A socket or timer that goes too would start its service again.
-        let starts_one = |starter: &&str| {
-            let stem = starter.rsplit_once('.').map(|(stem, _)| stem);
-            units.iter().any(|unit| unit.strip_suffix(".service") == stem)
-        };
-        let starters = self
-            .run
-            .removed_paths
-            .iter()
-            .filter_map(|path| unit_at(path))
-            .filter(|unit| !unit.ends_with(".service") && !unit.contains("@."));
-        let starters: Vec<String> = starters.filter(starts_one).map(str::to_owned).collect();
-        for unit in starters.into_iter().chain(units) {
-            if let Err(error) = retirement.stop_unit(&unit) {
-                return Err(self.give_up(&format!("`{unit}` cannot be stopped: {error}")));
-            }
-        }
+        retirement
+            .stop_units(&self.units_to_stop(), self.run.removed_paths.iter())
+            .map_err(|why| self.give_up(&why))?;
+
         let paths = self.resolved.claims().filter(|claim| claim.domain == PATH);
         let directories: Vec<Vec<u8>> =
             paths.map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
@@ -349,29 +315,11 @@ impl ResourceTurn<'_> {
 
     /// Returns the account of this resource, which this turn may delete.
     pub(super) fn departing_user(&self) -> Option<User> {
-        self.run.node.user(&self.user_name()?).ok()?
+        self.account()?.user(&self.run.node)
     }
 
     fn is_declared_by_others(&self, path: &Key) -> bool {
         self.resolved.declared_by_others().any(|claim| claim.domain == PATH && claim.key == *path)
-    }
-
-    /// Gives the home, mail and crontab of a deleted user to root, since the next new user gets the same id.
-    fn give_files_to_root(&mut self, user: &User) {
-        let (name, mut retirement) = (self.user_name().unwrap_or_default(), self.retirement());
-        let spooled =
-            USER_SPOOL_DIRECTORIES.map(|directory| format!("{directory}/{name}").into_bytes());
-        let removed = if self.is_undeclared() {
-            Vec::from_iter(self.run.removed_paths.iter())
-        } else {
-            Vec::new()
-        };
-        for path in removed.into_iter().chain(&spooled).chain([&user.home.clone().into_bytes()]) {
-            let error = retirement.give_to_root(path, user.id).err();
-            self.report.log.extend(error.map(|error| {
-                format!("warning: a later user with this id gets its files: {error}")
-            }));
-        }
     }
 
     /// Completes a deletion, or says that the object stays. `departing_user` is the account as it was before.
@@ -433,44 +381,39 @@ impl ResourceTurn<'_> {
         }
 
         // An account that is declared absent must not stay open because its user is logged in.
-        if matches!(ending, Ending::Failed(_))
-            && self.run.mode == RunMode::Apply
-            && let Some(name) = self.user_name()
-        {
-            self.report.log.push(self.lock_account(&name));
+        if matches!(ending, Ending::Failed(_)) && self.run.mode == RunMode::Apply {
+            self.report.log.extend(self.lock_account());
         }
 
         if *ending == Ending::Changed
             && let Some(user) = departing_user
             && !self.is_declared_by_others(&Key::from(user.home.as_str()))
         {
-            self.give_files_to_root(&user);
+            self.clean_up_after_account(&user);
         }
     }
 
     fn clean_up_after_account(&mut self, user: &User) {
-        let name = self.account_to_delete().unwrap_or_default();
-        let is_own_group = |claim: &Claim| {
-            claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes()
-        };
-        let declared_group =
-            self.resolved.declared_by_others().any(is_own_group).then_some(user.group);
-        let earlier_group = self.recorded().and_then(|recorded| recorded.removal.earlier_group);
-        if let Some(id) = earlier_group.or(declared_group)
-            && let Err(error) = self.retirement().recreate_group(&name, id)
-        {
-            self.report
-                .log
-                .push(format!("warning: the group {name} is gone with the user: {error}"));
+        let Some(account) = self.account() else { return };
+        let mut deleted =
+            DeletedAccount { account: &account, user, kept_group: None, paths: Vec::new() };
+
+        if self.is_undeclared() {
+            let mut claims = self.resolved.declared_by_others();
+            let is_declared = claims.any(|claim| account.is_own_group(&claim.domain, &claim.key.0));
+            let earlier = self.recorded().and_then(|recorded| recorded.removal.earlier_group);
+            deleted.kept_group = earlier.or(is_declared.then_some(user.group));
+            deleted.paths = self.run.removed_paths.iter().map(Vec::as_slice).collect();
         }
+        let mut warnings = self.retirement().clean_up(deleted);
 
         let home = Key::from(user.home.as_str());
         if self.is_declared_by_others(&home) {
-            self.report.log.push(format!(
-                "warning: `{home}` passes to no other user; give it to the new one with `permissions`"
+            warnings.push(format!(
+                "`{home}` passes to no other user; give it to the new one with `permissions`"
             ));
         }
-        self.give_files_to_root(user);
+        self.report.log.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
     }
 
     /// Describes how the object differs from what the last run recorded, if it does.
@@ -496,7 +439,7 @@ impl ResourceTurn<'_> {
         } else if self
             .resolved
             .claims()
-            .all(|claim| claim.domain == PATH || claim.domain == Domain::Unit.as_str())
+            .all(|claim| claim.domain == PATH || is_service(&claim.domain))
         {
             // The run has looked at the times of its files.
             return None;

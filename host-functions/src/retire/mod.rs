@@ -1,13 +1,17 @@
 //! Stops the units, locks the accounts and removes the directories of resources that are no longer
 //! declared. No module sees enough of the node for that.
 
+mod accounts;
+mod units;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_access::{PathPattern, join};
+use host_access::{Domain, PATH, PathPattern, join};
 use host_base::error::HostCallError;
-use host_drivers::accounts::{NewGroup, UserChange};
 
+pub use self::accounts::{Account, DeletedAccount, owns_files};
+pub use self::units::is_service;
 use crate::context::HostContext;
 use crate::node::Node;
 pub use crate::systemd::undo::unit_at;
@@ -53,59 +57,10 @@ impl Retirement {
             .collect()
     }
 
-    /// Returns the units that systemd loses with the file at `path`: none if it has another file
-    /// for them.
-    pub fn units_of(&self, path: &[u8]) -> Vec<String> {
-        self.0.units_lost_with_file(path)
-    }
-
-    /// Stops and disables a unit.
-    pub fn stop_unit(&mut self, name: &str) -> Result<(), HostCallError> {
-        self.0.stop_and_disable(name)
-    }
-
-    /// Locks an account and lets it expire, so that no password and no key is accepted. Returns
-    /// false for root, and for the login of this run.
-    pub fn lock_account(&mut self, name: &str) -> Result<bool, HostCallError> {
-        let node = Arc::clone(self.0.node());
-        if node.user(name)?.is_none_or(|user| node.is_own_login(user.id)) {
-            return Ok(false);
-        }
-        let login = node.accounts().login(node.root(), name)?;
-        if !login.is_some_and(|login| login.locked && login.expires == Some(1)) {
-            self.0.record_user(name)?;
-            let change =
-                UserChange { locked: Some(true), expires: Some(Some(1)), ..UserChange::default() };
-            node.accounts().change_user(node.root(), name, &change, None, self.0.deadline())?;
-        }
-        Ok(true)
-    }
-
     /// Returns true if `path` is the mount point of a file system in memory.
     pub fn is_tmpfs(&self, path: &[u8]) -> bool {
         self.0.node().root().is_system()
             && str::from_utf8(path).is_ok_and(|path| self.0.is_tmpfs(path))
-    }
-
-    /// Creates a group again that the tools have deleted with the user of its name.
-    pub fn recreate_group(&mut self, name: &str, id: u32) -> Result<(), HostCallError> {
-        let node = Arc::clone(self.0.node());
-        if node.group(name)?.is_some() {
-            return Ok(());
-        }
-        self.0.record_user(name)?;
-        node.accounts().create_group(
-            node.root(),
-            name,
-            &NewGroup { id: Some(id), system: false, members: Vec::new() },
-            self.0.deadline(),
-        )
-    }
-
-    /// Gives a directory or file of a deleted `owner` to root alone. Does nothing to any other
-    /// object.
-    pub fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), HostCallError> {
-        self.0.give_to_root(path, owner)
     }
 
     /// Removes a directory without entries, or a file without values. `path` has no symbolic links.
@@ -129,6 +84,32 @@ impl Retirement {
         }
         self.0.record_path(path, Extent::Whole)?;
         self.0.restore_path(path, &ObjectState::Absent, std::path::Path::new("")).map(|()| true)
+    }
+}
+
+impl Node {
+    /// Returns true if the file, user or group of a claim exists, or may. No resource can need any other object.
+    pub fn has_object(&self, domain: &str, key: &[u8]) -> bool {
+        let name = String::from_utf8_lossy(key);
+        match Domain::parse(domain) {
+            Some(Domain::User) => !matches!(self.user(&name), Ok(None)),
+            Some(Domain::Group) => !matches!(self.group(&name), Ok(None)),
+            _ => domain == PATH && self.path_exists(key).unwrap_or(true),
+        }
+    }
+
+    /// Returns true if somebody has a login or a right through the object of a claim.
+    pub fn object_gives_access(&self, domain: &str, key: &[u8]) -> bool {
+        let name = String::from_utf8_lossy(key);
+        match Domain::parse(domain) {
+            Some(Domain::User) => {
+                self.person_can_log_in(&name, |_| true) || !self.ssh_keys(&name).is_empty()
+            }
+            Some(Domain::Group) => {
+                self.group(&name).ok().flatten().is_some_and(|group| !group.members.is_empty())
+            }
+            _ => domain == PATH && self.lists_credentials(key),
+        }
     }
 }
 
