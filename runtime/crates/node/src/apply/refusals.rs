@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_access::{Domain, PATH};
+use host_access::Domain;
 use host_functions::Node;
-use runtime_model::catalog::{Claim, Effect, Resource};
+use runtime_model::catalog::{Effect, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::report::{Action, Outcome, OutcomeClass, ResourceReport};
 use runtime_state::journal::JournalError;

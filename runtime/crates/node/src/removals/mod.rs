@@ -115,7 +115,7 @@ struct Planner<'r> {
 /// # Errors
 /// If the state cannot be read, or if a resource can neither be deleted nor stay.
 pub(crate) fn add(
-    admitted: &mut AdmittedBundle,
+    (admitted, notes): (&mut AdmittedBundle, &mut Vec<Note>),
     view: &StateView,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
     context: &RunContext,
@@ -149,11 +149,17 @@ pub(crate) fn add(
     };
     let (inventory, mut kept) = planner.inventory(recorded.clone(), left_to_rules)?;
     kept.retained.extend(retained);
-    let (deletions, notes) = planner.plan(&inventory, &mut kept)?;
-    admitted.notes.extend(notes);
+    let (deletions, of_kept) = planner.plan(&inventory, &mut kept)?;
+    notes.extend(of_kept);
+
     if !deletions.is_empty() {
         let leaving = deletions.iter().map(|deletion| deletion.resource.id.clone()).collect();
-        deletions.into_iter().for_each(|deletion| add_to_catalog(admitted, deletion));
+        for deletion in deletions {
+            let rule = format!("module \"{}\"", deletion.resource.id.type_name);
+            let unused = Some(NoteKind::UnusedRule { rule });
+            notes.retain(|note| note.kind != unused);
+            add_to_catalog(admitted, deletion);
+        }
         Arc::make_mut(&mut admitted.catalog).edges =
             order::edges(admitted, &inventory.recorded, &leaving);
     }
@@ -639,8 +645,6 @@ fn add_to_catalog(
     Deletion { module, providers, resource }: Deletion,
 ) {
     let (catalog, name) = (Arc::make_mut(&mut admitted.catalog), &resource.id.type_name);
-    let unused = NoteKind::UnusedRule { rule: format!("module \"{name}\"") };
-    admitted.notes.retain(|note| note.kind.as_ref() != Some(&unused));
     catalog.modules.entry(name.clone()).or_insert(CatalogModule {
         component: module.module.digest(),
         schema_version: module.module.description().schema_version,
