@@ -6,6 +6,9 @@
 //! functions, and `requests.rs` lists the permissions that each function needs. An interface keeps the state of a run
 //! in `Node::state`.
 //!
+//! An interface that only adds to another is a file in that directory, such as `files/copies.rs`. Three directories are no
+//! interface: `shared` has what all of them use, `undo` takes their changes back, and `retire` works around a deletion.
+//!
 //! A new function needs its WIT, its request, its method, and a line in `access_tests/mod.rs`.
 //! Tests fail until that line exists.
 
@@ -13,27 +16,23 @@
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only the functions use it"))]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests prepare files directly"))]
 
-pub mod bindings;
-pub mod contract;
 pub mod log;
+mod secrets;
+mod shared;
 
 // The functions themselves. Controllers on other systems do not need them.
 #[cfg(test)]
 mod access_tests;
 #[cfg(target_os = "linux")]
-mod accounts;
+pub mod accounts;
 #[cfg(target_os = "linux")]
 mod archives;
 #[cfg(target_os = "linux")]
 mod assets;
 #[cfg(target_os = "linux")]
-pub mod context;
-#[cfg(target_os = "linux")]
-mod convert;
+mod containers;
 #[cfg(target_os = "linux")]
 mod disks;
-#[cfg(target_os = "linux")]
-mod engines;
 #[cfg(target_os = "linux")]
 mod facts;
 #[cfg(target_os = "linux")]
@@ -43,14 +42,6 @@ mod http;
 #[cfg(target_os = "linux")]
 pub mod kernel;
 #[cfg(target_os = "linux")]
-pub mod linker;
-#[cfg(target_os = "linux")]
-pub mod logins;
-#[cfg(target_os = "linux")]
-mod network;
-#[cfg(target_os = "linux")]
-pub mod node;
-#[cfg(target_os = "linux")]
 mod openrc;
 #[cfg(target_os = "linux")]
 mod packages;
@@ -59,29 +50,19 @@ pub mod processes;
 #[cfg(target_os = "linux")]
 pub mod providers;
 #[cfg(target_os = "linux")]
-mod reserve;
-#[cfg(target_os = "linux")]
 pub mod retire;
-#[cfg(target_os = "linux")]
-pub mod rights;
-
-mod secrets;
 #[cfg(target_os = "linux")]
 mod survey;
 #[cfg(target_os = "linux")]
 mod systemd;
-#[cfg(test)]
-pub(crate) mod testing;
-#[cfg(target_os = "linux")]
-pub mod trace;
 #[cfg(target_os = "linux")]
 pub mod undo;
-#[cfg(target_os = "linux")]
-pub mod worker_permits;
 
+pub use shared::{bindings, contract};
 #[cfg(target_os = "linux")]
-pub use {
+pub use shared::{
     context::{HostContext, HostView},
     linker::add_to_linker,
-    node::Node,
+    node::{self, Node},
+    trace,
 };

@@ -21,7 +21,7 @@ use crate::files::{Detail, FileContent, requests as files};
 use crate::log::requests as log;
 use crate::processes::{Command, GuestText, requests as processes};
 use crate::providers::requests as providers;
-use crate::testing::{STAGING, all_permissions, digest_of, effect};
+use crate::shared::testing::{STAGING, all_permissions, digest_of, effect};
 
 /// Password asset that the account calls use.
 const SECRET: &str = "secret:file.a/password";

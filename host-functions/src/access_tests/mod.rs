@@ -9,26 +9,28 @@ use host_base::error::HostCallError;
 use host_drivers::accounts::PasswordAges;
 use wasmtime::component::Resource;
 
-use crate::bindings::runtime::host::accounts::{self, Host as _};
-use crate::bindings::runtime::host::facts::Host as _;
-use crate::bindings::runtime::host::files::{
+use crate::shared::bindings::runtime::host::accounts::{self, Host as _};
+use crate::shared::bindings::runtime::host::facts::Host as _;
+use crate::shared::bindings::runtime::host::files::{
     Content as WitContent, Detail as WitDetail, Host as _, HostObject as _, HostStaged as _,
 };
-use crate::bindings::runtime::host::log::{Host as _, Level as WitLevel};
-use crate::bindings::runtime::host::packages::{self, Detail as PackageDetail, Host as _};
-use crate::bindings::runtime::host::processes::{self, Host as _};
-use crate::bindings::runtime::host::results::{
+use crate::shared::bindings::runtime::host::log::{Host as _, Level as WitLevel};
+use crate::shared::bindings::runtime::host::packages::{self, Detail as PackageDetail, Host as _};
+use crate::shared::bindings::runtime::host::processes::{self, Host as _};
+use crate::shared::bindings::runtime::host::results::{
     InterruptedOperation, LifecycleError, OperationReason,
 };
-use crate::bindings::runtime::host::systemd::{self, Host as _};
-use crate::bindings::runtime::host::{assets, http, providers, secrets, types};
-use crate::bindings::runtime::unstable::backups::Host as _;
-use crate::bindings::runtime::unstable::permissions::{self, Host as _};
-use crate::bindings::runtime::unstable::{
+use crate::shared::bindings::runtime::host::systemd::{self, Host as _};
+use crate::shared::bindings::runtime::host::{assets, http, providers, secrets, types};
+use crate::shared::bindings::runtime::unstable::backups::Host as _;
+use crate::shared::bindings::runtime::unstable::permissions::{self, Host as _};
+use crate::shared::bindings::runtime::unstable::{
     archives, checks, containers, disks, kernel, logins, openrc, survey, tools, upgrades,
     user_units,
 };
-use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
+use crate::shared::testing::{
+    STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights,
+};
 
 /// Returns the functions of the WIT, as `INTERFACE#FUNCTION`.
 pub(crate) fn functions_of_the_wit() -> BTreeSet<String> {
@@ -189,7 +191,7 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
     let digest = || digest_of(b"x").to_string();
     let none = || attributes(None, None, None);
     let context = &mut attempt.context;
-    let object = context.table.push(crate::testing::handle_at("/f")).unwrap().rep();
+    let object = context.table.push(crate::shared::testing::handle_at("/f")).unwrap().rep();
     let object = || Resource::new_borrow(object);
     let inline = || WitContent::Inline(vec![]);
     let (unit, demo) = (|| "demo.service".to_owned(), || "demo".to_owned());
@@ -289,7 +291,7 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("logins#revoke", is_denied(logins::Host::revoke(context, "web".into()))),
         (
             "copies#open-source",
-            is_denied(crate::bindings::runtime::unstable::copies::Host::open_source(
+            is_denied(crate::shared::bindings::runtime::unstable::copies::Host::open_source(
                 context,
                 "/a".into(),
                 "/b".into(),

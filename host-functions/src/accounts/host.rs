@@ -10,9 +10,9 @@ use host_drivers::accounts::{AccountKind, MAX_ACCOUNT_NAME_BYTES, check_lookup, 
 use zeroize::Zeroizing;
 
 use super::requests;
-use crate::bindings::runtime::host::accounts;
-use crate::context::HostContext;
-use crate::trace::Call;
+use crate::shared::bindings::runtime::host::accounts;
+use crate::shared::context::HostContext;
+use crate::shared::trace::Call;
 
 /// ID of the root user and root group. No call creates or removes an account with this ID, or
 /// changes an ID from or to it.
@@ -192,7 +192,7 @@ impl accounts::Host for HostContext {
     }
 }
 
-/// Calls that a [trace](crate::trace) can repeat.
+/// Calls that a [trace](crate::shared::trace) can repeat.
 impl HostContext {
     pub(crate) fn find_account_traced(
         &mut self,

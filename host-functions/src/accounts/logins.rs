@@ -13,8 +13,8 @@ use host_drivers::accounts::{Password, User, check_lookup};
 use host_drivers::systemd::{SystemdJob, UnitName};
 
 use super::requests;
-use crate::bindings::runtime::unstable::logins as wit;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::logins as wit;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectState, PathKind, PathState};
 
 const CRONTAB_DIRECTORIES: [&str; 3] =

@@ -3,14 +3,16 @@
 mod host;
 mod logins;
 pub(crate) mod requests;
+pub mod rights;
 #[cfg(test)]
 mod root_tests;
 mod undo;
+pub mod ways_in;
 
 use host_base::error::HostCallError;
 use host_drivers::accounts::{AccountKind, Accounts, Group, User, files};
 
-use crate::node::Node;
+use crate::shared::node::Node;
 
 impl Node {
     pub(crate) fn accounts(&self) -> &Accounts {

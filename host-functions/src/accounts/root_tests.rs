@@ -8,8 +8,8 @@ use host_base::error::HostCallError;
 use host_base::tree::Root;
 use host_drivers::accounts::*;
 
-use crate::bindings::runtime::host::accounts::{self, Host as _};
-use crate::testing::{TestAttempt, all_permissions, assert_error, effect};
+use crate::shared::bindings::runtime::host::accounts::{self, Host as _};
+use crate::shared::testing::{TestAttempt, all_permissions, assert_error, effect};
 
 fn permissions() -> Permissions {
     let mut permissions = all_permissions("user.web");

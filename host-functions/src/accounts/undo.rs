@@ -12,7 +12,7 @@ use host_drivers::accounts::{AccountKind, GroupChange, UserChange, files};
 use rustix::fs::{FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectName, ObjectState, TextOrBytes};
 
 const PASSWD: &str = "/etc/passwd";

@@ -13,9 +13,9 @@ use rustix::io::Errno;
 
 use super::Archive;
 use super::directory::{MembersFingerprint, OpenDirectory};
-use crate::bindings::runtime::unstable::archives::{Comparison, Observation};
-use crate::context::HostContext;
 use crate::files::is_reliable;
+use crate::shared::bindings::runtime::unstable::archives::{Comparison, Observation};
+use crate::shared::context::HostContext;
 
 /// Files whose content is that of the archive, with their metadata from before they were read.
 type SameFiles = BTreeMap<String, Stat>;

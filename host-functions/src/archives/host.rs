@@ -4,8 +4,8 @@ use host_access::{Attributes, NodePath};
 use host_base::error::HostCallError;
 
 use super::{Archive, requests};
-use crate::bindings::runtime::unstable::archives;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::archives;
+use crate::shared::context::HostContext;
 
 impl archives::Host for HostContext {
     fn compare(

@@ -18,7 +18,7 @@ use host_drivers::archives::entry::MemberVisitor;
 use host_drivers::archives::format;
 use host_drivers::archives::meter::Meter;
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Archive of a resource. The WIT describes the fields.
 #[derive(Debug, Clone, PartialEq, Eq)]

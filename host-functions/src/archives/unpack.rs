@@ -16,9 +16,9 @@ use rustix::io::Errno;
 use super::Archive;
 use super::directory::OpenDirectory;
 use super::staging::{Ownership, StagingDirectory, remove_members, remove_top};
-use crate::context::HostContext;
-use crate::engines::Redirection;
+use crate::containers::Redirection;
 use crate::processes::Writers;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 /// Archive whose files are complete in the staging directory.
@@ -59,7 +59,7 @@ impl HostContext {
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let (directory, is_new) = open_or_create(&resolved, archive)?;
         let _reserve = (!self.permissions().grant.builtin)
-            .then(|| crate::reserve::Reserve::hold(directory.fd()));
+            .then(|| crate::shared::reserve::Reserve::hold(directory.fd()));
         let staged = self
             .staging_name()
             .map(ToOwned::to_owned)

@@ -9,9 +9,9 @@ use host_base::error::HostCallError;
 use host_base::files::CHUNK_BYTES;
 
 use super::requests;
-use crate::bindings::runtime::host::assets;
-use crate::context::HostContext;
 use crate::files::MAX_READ_BYTES;
+use crate::shared::bindings::runtime::host::assets;
+use crate::shared::context::HostContext;
 
 impl assets::Host for HostContext {
     fn size(&mut self, name: String) -> Result<u64, HostCallError> {

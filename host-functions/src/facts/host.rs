@@ -4,10 +4,10 @@ use host_access::text::truncate;
 use serde_json::Value as Json;
 
 use super::requests;
-use crate::bindings::runtime::host::facts;
-use crate::context::HostContext;
-use crate::context::into_trap;
-use crate::trace::Call;
+use crate::shared::bindings::runtime::host::facts;
+use crate::shared::context::HostContext;
+use crate::shared::context::into_trap;
+use crate::shared::trace::Call;
 
 /// Maximum size of a fact name in the audit trail, in bytes.
 const MAX_FACT_NAME_BYTES: usize = 255;

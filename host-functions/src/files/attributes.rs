@@ -17,8 +17,8 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
-use crate::context::HostContext;
 use crate::processes::Writers;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 const STICKY_BIT: u32 = 0o1000;

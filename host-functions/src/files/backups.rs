@@ -27,7 +27,7 @@ use super::attributes::set_attributes_on_fd;
 use super::copy::copy_file;
 use super::requests;
 use super::staged::Staged;
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 impl HostContext {

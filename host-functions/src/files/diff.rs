@@ -16,10 +16,12 @@ use wasmtime::component::Resource;
 
 use super::secret_files::has_private_key;
 use super::{FileContent, FileHandle, MAX_READ_BYTES, requests};
-use crate::bindings::runtime::host::assets;
-use crate::bindings::runtime::host::files::{Detail as WitDetail, HostObject, Kind as WitKind};
-use crate::context::{HostContext, handle_error};
-use crate::logins::lists_keys_or_rules;
+use crate::accounts::ways_in::lists_keys_or_rules;
+use crate::shared::bindings::runtime::host::assets;
+use crate::shared::bindings::runtime::host::files::{
+    Detail as WitDetail, HostObject, Kind as WitKind,
+};
+use crate::shared::context::{HostContext, handle_error};
 use crate::undo::{Extent, ObjectState};
 
 /// Maximum size of each side of a text difference, in bytes.

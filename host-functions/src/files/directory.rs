@@ -15,8 +15,8 @@ use rustix::io::Errno;
 
 use super::attributes::set_attributes_on_fd;
 use super::requests;
-use crate::context::HostContext;
 use crate::processes::Writers;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 /// Mode that programs pass to `mkdir`, before the umask applies.

@@ -10,10 +10,10 @@ use wasmtime::component::Resource;
 use super::permissions::{PermissionChange, PermissionDifferences};
 use super::symlink::check_target;
 use super::{Detail, FileContent, FileHandle, Observation, Staged, requests};
-use crate::bindings::runtime::host::files;
-use crate::bindings::runtime::unstable::{backups, permissions};
-use crate::context::{HostContext, handle_error};
-use crate::trace::Call;
+use crate::shared::bindings::runtime::host::files;
+use crate::shared::bindings::runtime::unstable::{backups, permissions};
+use crate::shared::context::{HostContext, handle_error};
+use crate::shared::trace::Call;
 
 impl files::Host for HostContext {
     fn discard_staged(
@@ -233,7 +233,7 @@ impl files::HostStaged for HostContext {
     }
 }
 
-/// Calls that a [trace](crate::trace) can repeat.
+/// Calls that a [trace](crate::shared::trace) can repeat.
 impl HostContext {
     pub(crate) fn open_traced(&mut self, path: Vec<u8>) -> Result<FileHandle, HostCallError> {
         let path = NodePath::parse(path)?;

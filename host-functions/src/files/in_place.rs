@@ -21,7 +21,7 @@ use rustix::io::Errno;
 use super::FileContent;
 use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
 use super::copy::{copy_content, each_chunk};
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 /// File that is about to be written.

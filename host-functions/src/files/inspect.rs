@@ -9,8 +9,8 @@ use host_base::files::object::{Detail, FileKind, MatchLevel};
 
 use super::secret_files::has_private_key;
 use super::{MAX_READ_BYTES, requests};
-use crate::context::HostContext;
-use crate::node::Node;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

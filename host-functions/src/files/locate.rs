@@ -14,7 +14,7 @@ use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Result of resolving a path.
 #[derive(Debug)]

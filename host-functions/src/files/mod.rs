@@ -11,6 +11,7 @@
 
 pub(crate) mod attributes;
 mod backups;
+mod copies;
 mod copy;
 pub mod diff;
 mod directory;
@@ -19,7 +20,6 @@ mod in_place;
 mod inspect;
 mod known_content;
 pub(crate) mod locate;
-mod node_source;
 mod observe;
 mod permissions;
 mod remove;

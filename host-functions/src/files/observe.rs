@@ -23,9 +23,9 @@ use super::known_content::KnownContent;
 use super::locate::PathLookup;
 use super::undo::open_existing_file;
 use super::{Detail, MAX_READ_BYTES, MIN_CHUNK_BYTES};
-use crate::context::HostContext;
-use crate::node::Node;
-use crate::trace::UnconcealedFile;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
+use crate::shared::trace::UnconcealedFile;
 
 /// Maximum number of attempts to read a file that keeps changing.
 const MAX_READ_ATTEMPTS: u32 = 3;

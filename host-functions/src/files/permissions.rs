@@ -13,9 +13,9 @@ use rustix::fs::{Dir, Stat};
 
 use super::attributes::{recorded_extent, set_attributes_on_fd, with_defaults_from_stat};
 use crate::archives::directory::OpenDirectory;
-use crate::context::HostContext;
 use crate::log::Level;
 use crate::processes::Writers;
+use crate::shared::context::HostContext;
 
 /// Maximum number of names that a comparison returns.
 const MAX_REPORTED_NAMES: usize = 100;

@@ -11,7 +11,7 @@ use rustix::fs::{AtFlags, FileType, Stat};
 use rustix::io::Errno;
 
 use super::{requests, tree};
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 impl HostContext {

@@ -29,8 +29,8 @@ use zeroize::Zeroizing;
 use super::attributes::{reopen, set_attributes_on_fd};
 use super::undo::{failed, parents_of};
 use super::{SecretFile, requests};
-use crate::context::HostContext;
-use crate::node::Node;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 use crate::undo::{Extent, ObjectState, ParentState, PathKind, PathState};
 
 /// Name under which the host stages objects. It makes one step at a time, and a later one removes what a crash has

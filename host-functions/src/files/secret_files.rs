@@ -21,8 +21,8 @@ use rustix::fd::BorrowedFd;
 use rustix::fs::{Dir, FileType, Mode, Stat};
 
 use super::attributes::ownership;
-use crate::context::HostContext;
 use crate::processes::Writers;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectState, PathState};
 
 /// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or

@@ -8,8 +8,8 @@ use host_base::files::selinux;
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::Stat;
 
-use crate::context::HostContext;
 use crate::log::Level;
+use crate::shared::context::HostContext;
 
 impl HostContext {
     /// Makes a change, and labels the objects that it has added at the paths from `list`, also if the change fails.

@@ -18,8 +18,8 @@ use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;
 use super::locate::PathLookup;
 use super::staged::Staged;
-use crate::context::HostContext;
 use crate::log::Level;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 /// Mode that programs pass when they create a file, before the umask applies.

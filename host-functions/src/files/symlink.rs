@@ -12,8 +12,8 @@ use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::attributes::{chown_handle, with_defaults_from_stat};
-use crate::context::HostContext;
-use crate::engines::Redirection;
+use crate::containers::Redirection;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 impl HostContext {

@@ -18,7 +18,7 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, ResolveFlags};
 use rustix::io::Errno;
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Maximum depth of a directory tree to remove. Each level keeps one file descriptor open.
 const MAX_DEPTH: usize = 128;

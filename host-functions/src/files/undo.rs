@@ -22,7 +22,7 @@ use super::observe::open_file;
 use super::restore::STAGING_NAME;
 use super::secret_files::has_private_key;
 use super::{MAX_READ_BYTES, SecretFile, diff};
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectName, ObjectState, ParentState, PathKind, PathState, TextOrBytes};
 
 /// Maximum size of a file that gets a digest for [`Extent::Digest`], unless it is a program, in bytes. A new owner for a

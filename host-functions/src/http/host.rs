@@ -6,11 +6,11 @@ use host_base::error::HostCallError;
 use ureq::http::HeaderName;
 
 use super::{HttpRequest, MAX_BODY_BYTES, requests};
-use crate::bindings::runtime::host::http as wit;
-use crate::context::HostContext;
-use crate::contract::supported;
 use crate::processes::MAX_TEXT_BYTES;
 use crate::secrets::text::GuestText;
+use crate::shared::bindings::runtime::host::http as wit;
+use crate::shared::context::HostContext;
+use crate::shared::contract::supported;
 use crate::undo::UndoAction;
 
 const MAX_HEADERS: usize = 64;

@@ -24,10 +24,10 @@ use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_p
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Error};
 
-use crate::bindings::runtime::host::http::Response;
-use crate::context::HostContext;
-use crate::network::another_root_error;
 use crate::secrets::text::GuestText;
+use crate::shared::bindings::runtime::host::http::Response;
+use crate::shared::context::HostContext;
+use crate::shared::network::another_root_error;
 
 /// Maximum size of a response's body, in bytes.
 const MAX_BODY_BYTES: u32 = 4 << 20;

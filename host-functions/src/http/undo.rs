@@ -5,9 +5,9 @@ use host_base::error::HostCallError;
 use serde::{Deserialize, Serialize};
 
 use super::{HttpRequest, MAX_BODY_BYTES, requests};
-use crate::bindings::runtime::host::http as wit;
-use crate::context::HostContext;
 use crate::secrets::text::GuestText;
+use crate::shared::bindings::runtime::host::http as wit;
+use crate::shared::context::HostContext;
 use crate::undo::{RecordedModule, RecordedSecrets};
 
 /// A request with its sensitive values, and what the policy must allow before an undo sends it.

@@ -3,9 +3,9 @@
 use host_base::error::HostCallError;
 use host_drivers::packages::tools::{ToolInvocation, ToolMode, ToolOutput, Tools as _};
 
-use crate::context::HostContext;
-use crate::node::Node;
 use crate::packages::host::tools;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 
 /// Maximum size of the rules, in bytes.
 const MAX_RULES_BYTES: usize = 100 << 10;

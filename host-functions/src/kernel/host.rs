@@ -4,9 +4,9 @@ use host_access::NodePath;
 use host_base::error::HostCallError;
 
 use super::{ParameterName, firewall, mounts, requests};
-use crate::bindings::runtime::unstable::kernel;
-use crate::context::HostContext;
-use crate::trace::Call;
+use crate::shared::bindings::runtime::unstable::kernel;
+use crate::shared::context::HostContext;
+use crate::shared::trace::Call;
 use crate::undo::{Extent, ObjectName};
 
 impl kernel::Host for HostContext {

@@ -11,7 +11,7 @@ use host_drivers::systemd::UnitName;
 
 use super::firewall::{IPTABLES, NFT};
 use crate::HostContext;
-use crate::bindings::runtime::unstable::kernel::{Exposure, Listener, PublishedPort};
+use crate::shared::bindings::runtime::unstable::kernel::{Exposure, Listener, PublishedPort};
 
 /// Programs that hold the ports of a running container of root.
 const FORWARDERS: [&str; 2] = ["docker-proxy", "conmon"];

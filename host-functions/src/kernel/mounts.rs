@@ -12,7 +12,7 @@ use host_base::tree::resolve::{self, PathTarget};
 use host_drivers::facts::mounts::{Mount, read};
 use rustix::fs::{FileType, OFlags};
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Directories with a link for each block device, by the tag in `/etc/fstab`.
 const DEVICE_TAG_DIRECTORIES: [(&str, &str); 4] = [

@@ -6,7 +6,7 @@ use host_base::native::ProcessStatus;
 use host_drivers::facts::mounts::{self, Mount};
 
 use super::{MOUNT, ParameterName, UNMOUNT};
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::ObjectState;
 
 /// Flags that a remount keeps unless it names their opposite.

@@ -3,8 +3,8 @@
 use host_base::error::HostCallError;
 
 use super::{Level, Panic, WITHHELD_MESSAGE, requests};
-use crate::bindings::runtime::host::log;
-use crate::context::{HostContext, into_trap};
+use crate::shared::bindings::runtime::host::log;
+use crate::shared::context::{HostContext, into_trap};
 
 impl log::Host for HostContext {
     fn write(&mut self, level: log::Level, message: String) -> wasmtime::Result<()> {

@@ -6,8 +6,8 @@ use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use host_drivers::openrc::{OpenrcChange, OpenrcError, OpenrcState, Service, ServiceName};
 
 use super::requests;
-use crate::bindings::runtime::unstable::openrc as wit;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::openrc as wit;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use host_drivers::openrc::Openrc;
 
-use crate::node::Node;
+use crate::shared::node::Node;
 
 impl Node {
     pub(crate) fn openrc(&self) -> &Openrc {

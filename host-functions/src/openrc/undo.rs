@@ -4,7 +4,7 @@ use host_base::error::HostCallError;
 use host_drivers::openrc::{OpenrcChange, OpenrcState};
 
 use super::host::{service_name, to_host_error};
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::ServiceState;
 
 impl HostContext {

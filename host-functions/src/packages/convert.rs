@@ -6,7 +6,7 @@ use host_drivers::packages::{
     ConfigurationFiles, PackageChange, PackageName, PackageState, PackageVerb, Transaction,
 };
 
-use crate::bindings::runtime::host::packages;
+use crate::shared::bindings::runtime::host::packages;
 
 impl From<packages::Subject> for PackageName {
     fn from(packages::Subject { name, architecture, .. }: packages::Subject) -> Self {

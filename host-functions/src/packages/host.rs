@@ -19,10 +19,10 @@ use host_drivers::packages::{
     Transaction, requests,
 };
 
-use crate::bindings::runtime::host::packages;
-use crate::context::HostContext;
-use crate::node::Node;
-use crate::trace::Call;
+use crate::shared::bindings::runtime::host::packages;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
+use crate::shared::trace::Call;
 
 /// Maximum number of offered versions returned for a package.
 const MAX_OFFERED_VERSIONS: usize = 100;
@@ -218,7 +218,7 @@ impl packages::Host for HostContext {
     }
 }
 
-/// Calls that a [trace](crate::trace) can repeat.
+/// Calls that a [trace](crate::shared::trace) can repeat.
 impl HostContext {
     pub(crate) fn query_traced(
         &mut self,

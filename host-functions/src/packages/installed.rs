@@ -7,7 +7,7 @@ use host_drivers::packages::tools::Tools as _;
 use host_drivers::packages::{Package, PackageManager, PackageState};
 
 use super::host::tools;
-use crate::node::Node;
+use crate::shared::node::Node;
 
 impl Node {
     /// Returns the completely installed packages of the node's package manager, sorted by name. Of

@@ -11,7 +11,7 @@ mod upgrades;
 use host_access::Permissions;
 use host_drivers::packages::cache::PackageCache;
 
-use crate::node::Node;
+use crate::shared::node::Node;
 
 impl Node {
     pub(crate) fn packages(&self) -> &PackageCache {

@@ -20,12 +20,12 @@ use host_drivers::packages::PackageManager as Manager;
 use test_machine::repositories::{self, Manager as Repository};
 use test_machine::{Machine, Setup, System};
 
-use crate::bindings::runtime::host::packages::{
+use crate::shared::bindings::runtime::host::packages::{
     self, Change, ChangeKind, Changed, Detail, Host as _, State, Subject,
 };
-use crate::context::HostContext;
-use crate::node::Node;
-use crate::testing::{TestAssets, TestGate, all_permissions, attempt_on};
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
+use crate::shared::testing::{TestAssets, TestGate, all_permissions, attempt_on};
 
 /// Runs one step in a machine.
 #[track_caller]

@@ -11,8 +11,8 @@ use host_drivers::packages::{
 };
 
 use super::host::tools;
-use crate::bindings::runtime::host::packages;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::host::packages;
+use crate::shared::context::HostContext;
 use crate::undo::{ObjectName, ObjectState, UndoAction};
 
 impl HostContext {

@@ -14,9 +14,9 @@ use host_drivers::packages::{
 };
 
 use super::host::tools;
-use crate::bindings::runtime::host::packages::{Changed, Manager};
-use crate::bindings::runtime::unstable::upgrades::{self, Selection};
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::host::packages::{Changed, Manager};
+use crate::shared::bindings::runtime::unstable::upgrades::{self, Selection};
+use crate::shared::context::HostContext;
 
 /// Maximum length of a pattern in `exclude`, in bytes.
 const MAX_PATTERN_BYTES: usize = 200;

@@ -13,8 +13,8 @@ use host_base::tree::resolve::{self, PathTarget};
 use rustix::fs::OFlags;
 
 use super::{Command, GuestText, requests};
-use crate::bindings::runtime::unstable::checks as wit;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::checks as wit;
+use crate::shared::context::HostContext;
 
 /// Reason why the result of a module's `check` is not certain. Each text names what the sandbox could not show.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,8 +13,8 @@ use host_base::tree::resolve::{self, PathTarget};
 use rustix::fs::{FileType, OFlags};
 
 use super::Command;
-use crate::context::HostContext;
 use crate::secrets::text::GuestText;
+use crate::shared::context::HostContext;
 
 impl HostContext {
     /// Checks the program of an authorized command, and outside the sandbox its directory and the absolute

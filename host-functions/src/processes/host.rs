@@ -13,10 +13,10 @@ use host_drivers::accounts::AccountKind;
 
 use super::command::Command;
 use super::requests;
-use crate::bindings::runtime::host::processes as wit;
-use crate::context::HostContext;
-use crate::contract::supported;
 use crate::secrets::text::GuestText;
+use crate::shared::bindings::runtime::host::processes as wit;
+use crate::shared::context::HostContext;
+use crate::shared::contract::supported;
 use crate::undo::{RecordedCommand, UndoAction};
 
 const ENGINES: [Engine; 2] = [Engine::Docker, Engine::Podman];
@@ -186,7 +186,7 @@ impl HostContext {
         self.record_action(action(recorded))
     }
 
-    /// Runs a query. No [trace](crate::trace) repeats this call: the check itself costs
+    /// Runs a query. No [trace](crate::shared::trace) repeats this call: the check itself costs
     /// little more than the program. If it `is_watched`, the report has its blind spot.
     pub(super) fn report_of_query(
         &mut self,

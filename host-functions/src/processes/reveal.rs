@@ -9,7 +9,7 @@ use host_base::known_secrets::MASK;
 use host_base::native::ProcessReport;
 
 use super::Command;
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Number of lines that are shown of one program: its last ones.
 const MAX_LINES: usize = 100;

@@ -15,9 +15,9 @@ use host_base::tree::root::Root;
 use rustix::fs::OFlags;
 
 use super::{Command, requests};
-use crate::context::HostContext;
-use crate::engines::Redirection;
-use crate::node::Node;
+use crate::containers::Redirection;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 
 /// Programs and libraries of the system, and the public files without which they do not work. The programs of every
 /// module see what every user may read of these.

@@ -18,9 +18,9 @@ use host_drivers::accounts::AccountKind;
 use rustix::io::Errno;
 
 use super::command::Command;
-use crate::context::HostContext;
-use crate::node::Node;
 use crate::secrets::text::GuestText;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 use crate::undo::{
     self, Extent, ObjectName, RecordedCommand, RecordedModule, RecordedSecrets, UndoAction,
 };

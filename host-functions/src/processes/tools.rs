@@ -15,9 +15,9 @@ use rustix::fd::AsFd;
 use rustix::fs::{Mode, OFlags};
 
 use super::requests;
-use crate::bindings::runtime::unstable::tools as wit;
-use crate::bindings::runtime::unstable::tools::PathUse;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::tools as wit;
+use crate::shared::bindings::runtime::unstable::tools::PathUse;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, UndoAction};
 
 const MAX_STEPS: usize = 64;

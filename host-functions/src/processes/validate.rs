@@ -13,8 +13,8 @@ use host_base::tree::resolve::open_directory;
 use zeroize::Zeroizing;
 
 use super::{Command, checks, requests};
-use crate::context::HostContext;
 use crate::files::{self, FileContent};
+use crate::shared::context::HostContext;
 use crate::undo::RecordedValidator;
 
 /// Result of a validation.

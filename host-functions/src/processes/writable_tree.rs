@@ -18,7 +18,7 @@ use host_base::tree::resolve::{
 use rustix::fs::{Dir, FileType, Mode, Stat, lgetxattr, openat};
 
 use super::Command;
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Maximum depth of the tree. Each level holds a descriptor.
 const MAX_DEPTH: usize = 128;

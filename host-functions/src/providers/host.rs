@@ -5,12 +5,12 @@ use host_access::{AccessRequest, Phase};
 use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 
 use super::{AttemptState, MAX_STATE_BYTES, ProviderCall, ProviderReply, requests};
-use crate::bindings::runtime::host::providers;
-use crate::bindings::runtime::host::results::{
+use crate::shared::bindings::runtime::host::providers;
+use crate::shared::bindings::runtime::host::results::{
     self, Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, Outcome,
 };
-use crate::context::{HostContext, into_trap};
-use crate::trace::{Call, Trace};
+use crate::shared::context::{HostContext, into_trap};
+use crate::shared::trace::{Call, Trace};
 
 type Answer<T> = wasmtime::Result<Result<T, LifecycleError>>;
 
@@ -50,7 +50,7 @@ impl providers::Host for HostContext {
     }
 }
 
-/// Calls that a [trace](crate::trace) can repeat.
+/// Calls that a [trace](crate::shared::trace) can repeat.
 impl HostContext {
     pub(crate) fn selected_traced(&mut self) -> Result<super::ProviderSelection, HostCallError> {
         self.authorize(&requests::selected())?;
@@ -200,7 +200,9 @@ mod root_tests {
 
     use super::super::{ProviderAnswer, ProviderSelection, SelectedProvider};
     use super::*;
-    use crate::testing::{STAGING, TestAssets, TestAttempt, all_permissions, attempt_on, effect};
+    use crate::shared::testing::{
+        STAGING, TestAssets, TestAttempt, all_permissions, attempt_on, effect,
+    };
 
     /// Provider that writes a file with its own permissions when it is asked to apply.
     struct WritingProvider {
@@ -222,7 +224,7 @@ mod root_tests {
             let reply = match call {
                 ProviderCall::Read { desired } => ProviderReply::State(desired),
                 _ => {
-                    let written = crate::testing::put_at(&mut self.own, self.path);
+                    let written = crate::shared::testing::put_at(&mut self.own, self.path);
                     let output = Some(
                         written.map_or_else(|error| error.to_string(), |()| "written".to_owned()),
                     );

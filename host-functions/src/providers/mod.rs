@@ -14,8 +14,10 @@ use std::time::{Duration, Instant};
 use host_access::{IntentGate, Phase};
 use host_base::tree::staging::StagingName;
 
-use crate::bindings::runtime::host::results::{InterruptedOperation, LifecycleError, Outcome};
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::host::results::{
+    InterruptedOperation, LifecycleError, Outcome,
+};
+use crate::shared::context::HostContext;
 
 /// Maximum size of a state passed between a type and its provider, in bytes of JSON.
 pub const MAX_STATE_BYTES: usize = 4 << 20;

@@ -7,7 +7,7 @@ use host_base::error::HostCallError;
 use host_drivers::accounts::{NewGroup, User, UserChange};
 
 use super::Retirement;
-use crate::node::Node;
+use crate::shared::node::Node;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
 const USER_SPOOL_DIRECTORIES: [&str; 4] =

@@ -12,8 +12,8 @@ use host_base::error::HostCallError;
 
 pub use self::accounts::{Account, DeletedAccount, owns_files};
 pub use self::units::is_service;
-use crate::context::HostContext;
-use crate::node::Node;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 pub use crate::systemd::undo::unit_at;
 use crate::undo::{Extent, ObjectState, PathKind};
 

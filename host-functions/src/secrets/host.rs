@@ -6,8 +6,8 @@ use host_drivers::hashes;
 
 use super::text::GuestText;
 use super::{MAX_COMPARISONS, count_use, requests};
-use crate::bindings::runtime::host::{secrets, types};
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::host::{secrets, types};
+use crate::shared::context::HostContext;
 
 impl secrets::Host for HostContext {
     fn matches(&mut self, slot: String, stored: Vec<u8>) -> Result<bool, HostCallError> {

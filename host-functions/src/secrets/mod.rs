@@ -14,7 +14,7 @@ use host_base::assets::AssetSource;
 use host_base::error::HostCallError;
 use zeroize::Zeroizing;
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Maximum number of comparisons with a hash in one attempt. Each one tests a guess.
 const MAX_COMPARISONS: usize = 4;

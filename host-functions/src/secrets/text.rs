@@ -8,9 +8,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::bindings::runtime::host::types;
-use crate::context::HostContext;
 use crate::processes::MAX_TEXT_BYTES;
+use crate::shared::bindings::runtime::host::types;
+use crate::shared::context::HostContext;
 
 /// Maximum number of parts of a text.
 const MAX_PARTS: usize = 256;

@@ -4,8 +4,10 @@ use host_access::text::truncate;
 use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use host_drivers::systemd::{SystemdError, Unit};
 
-use crate::bindings::runtime::host::systemd as wit;
-use crate::bindings::runtime::host::systemd::{ActiveState, FileState, JobResult, LoadState};
+use crate::shared::bindings::runtime::host::systemd as wit;
+use crate::shared::bindings::runtime::host::systemd::{
+    ActiveState, FileState, JobResult, LoadState,
+};
 
 /// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then
 /// look equal.

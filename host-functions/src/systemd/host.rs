@@ -8,11 +8,11 @@ use host_base::error::HostCallError;
 use host_drivers::systemd::{FileChange, SystemdError, SystemdJob, UnitName, Wait};
 
 use super::{convert, requests};
-use crate::bindings::runtime::host::systemd as wit;
-use crate::bindings::runtime::host::systemd::JobResult;
-use crate::context::HostContext;
 use crate::log::Level;
-use crate::trace::Call;
+use crate::shared::bindings::runtime::host::systemd as wit;
+use crate::shared::bindings::runtime::host::systemd::JobResult;
+use crate::shared::context::HostContext;
+use crate::shared::trace::Call;
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.
@@ -142,7 +142,7 @@ impl wit::Host for HostContext {
 }
 
 impl HostContext {
-    /// Returns the state of a unit, once no job changes it. A [trace](crate::trace) can repeat this
+    /// Returns the state of a unit, once no job changes it. A [trace](crate::shared::trace) can repeat this
     /// call.
     pub(crate) fn settled_traced(
         &mut self,

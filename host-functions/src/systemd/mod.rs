@@ -12,7 +12,7 @@ use std::path::Path;
 
 use host_drivers::systemd::Systemd;
 
-use crate::node::Node;
+use crate::shared::node::Node;
 
 impl Node {
     /// Returns the connection to systemd.

@@ -11,7 +11,7 @@ use host_drivers::systemd::{FileChange, Unit, UnitName};
 use rustix::fs::{AtFlags, Mode};
 use rustix::io::Errno;
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
 const LINK_DIRECTORY: &str = "/etc/systemd/system";

@@ -85,7 +85,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::testing::all_permissions;
+    use crate::shared::testing::all_permissions;
 
     fn permissions(actions: &[&str], requested: &[&str]) -> Permissions {
         let actions = actions.iter().map(|action| (*action).to_owned()).collect();

@@ -6,7 +6,7 @@ use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use host_base::native::{ProcessReport, ProcessStatus};
 use host_drivers::systemd::{FileChange, UnitName};
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 const JOURNALCTL: &str = "/usr/bin/journalctl";
 

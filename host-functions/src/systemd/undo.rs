@@ -7,7 +7,7 @@ use host_base::error::HostCallError;
 use host_drivers::systemd::{FileChange, SystemdJob, Unit, UnitName, Wait};
 
 use super::host::to_host_error;
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectName, ServiceState};
 
 const ENABLED: &str = "enabled";

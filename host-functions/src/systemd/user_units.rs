@@ -11,9 +11,9 @@ use host_base::native::{ProcessIsolation, ProcessReport, ProcessStatus, RunError
 use host_drivers::accounts::User;
 use host_drivers::systemd::{SystemdJob, UnitName};
 
-use crate::bindings::runtime::unstable::user_units as wit;
-use crate::bindings::runtime::unstable::user_units::Action;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::user_units as wit;
+use crate::shared::bindings::runtime::unstable::user_units::Action;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectName, ServiceState, UndoAction};
 
 const LOGINCTL: &str = "/usr/bin/loginctl";

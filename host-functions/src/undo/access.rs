@@ -7,10 +7,10 @@ use host_base::tree::resolve::is_trusted_owner;
 
 use super::log::{ChangedObject, Log};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
-use crate::context::HostContext;
-use crate::logins::{key_data, lists_keys_or_rules};
-use crate::node::Node;
-use crate::rights::{Right, RightSource, rights_in_file};
+use crate::accounts::rights::{Right, RightSource, rights_in_file};
+use crate::accounts::ways_in::{key_data, lists_keys_or_rules};
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 
 /// A larger file is no list of keys or rules.
 pub(crate) const MAX_FILE_BYTES: u64 = 16 << 20;

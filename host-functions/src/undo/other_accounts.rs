@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::log::{ChangedObject, Log};
 use super::state::{Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
-use crate::context::HostContext;
-use crate::logins::{NON_SYSTEM_IDS, lists_keys_or_rules};
+use crate::accounts::ways_in::{NON_SYSTEM_IDS, lists_keys_or_rules};
+use crate::shared::context::HostContext;
 
 /// A larger file of sudo is restored without a look at its rules.
 const MAX_RULES_BYTES: u64 = 1 << 20;

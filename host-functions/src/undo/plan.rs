@@ -16,8 +16,8 @@ use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use super::time::{STEP_TIMEOUT, UsedTime};
 use super::validators;
-use crate::context::HostContext;
-use crate::node::Node;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 
 const NOT_COMPARED: &str = "the undo cannot find out whether somebody has changed it since; apply the earlier manifest instead";
 const CHANGED_SINCE: &str = "somebody has changed it since";

@@ -7,9 +7,9 @@ use host_access::{AllowedForms, Domain, Grant, ObjectGrant, PathPattern, SecretF
 
 use super::log::{RecordedCommand, RecordedModule, RecordedSecrets};
 use super::state::{ObjectName, ObjectState, PathKind, TextOrBytes};
-use crate::context::HostContext;
-use crate::engines::Redirection;
+use crate::containers::Redirection;
 use crate::processes::Writers;
+use crate::shared::context::HostContext;
 
 /// What an undo asks of the node's policy.
 pub trait UndoPolicy {

@@ -11,8 +11,8 @@ use super::log::{UndoAction, UndoEntry};
 use super::recorder::recording_error;
 use super::share::ForeignResource;
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, TextOrBytes};
-use crate::context::HostContext;
 use crate::log::Level;
+use crate::shared::context::HostContext;
 
 /// Returns true for a directory such as `multi-user.target.wants`, and for its entries.
 pub(super) fn is_enabling_link(path: &[u8]) -> bool {

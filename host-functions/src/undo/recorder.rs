@@ -12,8 +12,8 @@ use host_base::undo_log::{self, LogSettings, OpenLog};
 use super::log::{UndoAction, UndoEntry};
 use super::share::Shares;
 use super::state::{Extent, ObjectName, ObjectState, PathKind};
-use crate::node::Node;
-use crate::reserve::has_room;
+use crate::shared::node::Node;
+use crate::shared::reserve::has_room;
 
 type CreateLog = Box<dyn Fn() -> io::Result<LogSettings> + Send>;
 

@@ -302,7 +302,7 @@ impl Undo {
         // The content is the one that the run has written. A foreign module must not keep it by making it large, or by filling the disk.
         let is_urgent =
             matches!(self.cause, UndoCause::Failure | UndoCause::LockOut) && object.after.is_some();
-        let lacks_room = is_urgent && !crate::reserve::has_room(&self.log.directory, 0);
+        let lacks_room = is_urgent && !crate::shared::reserve::has_room(&self.log.directory, 0);
         let extent = if lacks_room
             && extent == Extent::Whole
             && matches!(object.name, ObjectName::Path(_))

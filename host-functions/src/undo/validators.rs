@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::log::{Log, RecordedModule, UndoAction, UndoEntry};
 use super::plan::{Undo, UndoStep, names_deleted_file};
 use super::policy::UndoPolicy;
-use crate::context::HostContext;
 use crate::processes::Command;
+use crate::shared::context::HostContext;
 
 /// A program that has accepted the files of a resource in the run.
 #[derive(Debug, Clone, Serialize, Deserialize)]

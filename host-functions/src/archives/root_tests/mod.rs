@@ -8,8 +8,8 @@ use std::io::Write as _;
 
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::unstable::archives::{self, Host as _};
-use crate::testing::{TestAttempt, all_permissions, digest_of};
+use crate::shared::bindings::runtime::unstable::archives::{self, Host as _};
+use crate::shared::testing::{TestAttempt, all_permissions, digest_of};
 
 /// Directory of the archive.
 pub(super) const DIRECTORY: &str = "/opt/app";

@@ -7,7 +7,7 @@ use host_access::Phase;
 use host_base::tree::{ObjectHolder, PathClaims};
 
 use super::*;
-use crate::testing::{STAGING, run};
+use crate::shared::testing::{STAGING, run};
 
 fn first() -> Vec<u8> {
     tar(&[

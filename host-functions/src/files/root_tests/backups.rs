@@ -9,9 +9,9 @@ use host_access::{DenialRule, Grant, PathPattern, Permissions, Phase, Sensitivit
 use host_base::error::HostCallError;
 use rustix::fs::XattrFlags;
 
-use crate::bindings::runtime::host::files::{Content, Host as _};
-use crate::bindings::runtime::unstable::backups::Host as _;
-use crate::testing::{
+use crate::shared::bindings::runtime::host::files::{Content, Host as _};
+use crate::shared::bindings::runtime::unstable::backups::Host as _;
+use crate::shared::testing::{
     Handle, STAGING, TestAttempt, all_permissions, assert_error, attributes, effect,
 };
 

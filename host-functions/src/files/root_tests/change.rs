@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use host_access::DenialRule;
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::host::files::{Content, HostObject as _};
-use crate::bindings::runtime::unstable::permissions;
-use crate::testing::{
+use crate::shared::bindings::runtime::host::files::{Content, HostObject as _};
+use crate::shared::bindings::runtime::unstable::permissions;
+use crate::shared::testing::{
     STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, digest_of, run,
     stranger,
 };
@@ -126,7 +126,7 @@ fn assets_are_streamed_and_checked() {
 fn asset_with_wrong_digest_is_rejected() {
     use host_access::Sensitivity;
 
-    use crate::testing::{TestAssets, attempt_on};
+    use crate::shared::testing::{TestAssets, attempt_on};
     let attempt = TestAttempt::new();
     let promised = digest_of(b"promised");
     let mut permissions = all_permissions("file.a");

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use host_access::{DenialRule, Grant, PathPattern};
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::host::files::{Content, HostObject as _};
-use crate::node::Node;
-use crate::testing::{
+use crate::shared::bindings::runtime::host::files::{Content, HostObject as _};
+use crate::shared::node::Node;
+use crate::shared::testing::{
     TestAttempt, TestMount, all_permissions, assert_error, attempt_on, attributes, stranger,
 };
 

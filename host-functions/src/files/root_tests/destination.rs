@@ -6,8 +6,8 @@ use std::os::unix::fs::{PermissionsExt as _, chown, lchown, symlink};
 use host_access::{DenialRule, PathPattern, Permissions};
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::host::files::HostObject as _;
-use crate::testing::{TestAttempt, all_permissions, assert_error, effect, stranger};
+use crate::shared::bindings::runtime::host::files::HostObject as _;
+use crate::shared::testing::{TestAttempt, all_permissions, assert_error, effect, stranger};
 
 fn destination(attempt: &mut TestAttempt, path: &str) -> Result<String, HostCallError> {
     let handle = attempt.open(path)?;

@@ -4,7 +4,7 @@ use host_access::{AssetName, Phase, Sensitivity};
 
 use crate::files::FileContent;
 use crate::files::diff::{MAX_DIFF_BYTES, TextDiff, text_diff};
-use crate::testing::{TestAttempt, all_permissions, digest_of, stranger};
+use crate::shared::testing::{TestAttempt, all_permissions, digest_of, stranger};
 
 const OPEN_SECRET: &str =
     "sensitive, not shown; with its present mode, every user can read the file";

@@ -9,8 +9,8 @@ use host_base::error::HostCallError;
 use rustix::fs::XattrFlags;
 use rustix::io::Errno;
 
-use crate::bindings::runtime::host::files::{HostObject as _, Obstacles};
-use crate::testing::{TestAssets, TestAttempt, all_permissions, assert_error, attempt_on};
+use crate::shared::bindings::runtime::host::files::{HostObject as _, Obstacles};
+use crate::shared::testing::{TestAssets, TestAttempt, all_permissions, assert_error, attempt_on};
 
 const ACCESS_LIST: &str = "system.posix_acl_access";
 
@@ -87,11 +87,11 @@ fn explicit_mode_sets_access_mask() {
     attempt.write("/f", b"old");
     set(&attempt, "/f", ACCESS_LIST, &access_list(4));
     let handle = attempt.observed("/f");
-    let desired = crate::testing::attributes(None, None, Some(0o600));
+    let desired = crate::shared::testing::attributes(None, None, Some(0o600));
     let staged = attempt
         .stage_with(
             handle,
-            crate::bindings::runtime::host::files::Content::Inline(b"new".to_vec()),
+            crate::shared::bindings::runtime::host::files::Content::Inline(b"new".to_vec()),
             desired,
         )
         .unwrap();
@@ -150,15 +150,18 @@ fn only_new_owner_clears_capabilities() {
     attempt.write_in_place(handle, b"new").unwrap();
     attempt
         .context
-        .set_attributes(handle.borrow(), crate::testing::attributes(None, None, Some(0o750)))
+        .set_attributes(
+            handle.borrow(),
+            crate::shared::testing::attributes(None, None, Some(0o750)),
+        )
         .unwrap();
     assert_eq!(
         get(&attempt, "/f", "security.capability").as_deref(),
         Some(&NET_RAW_CAPABILITY[..])
     );
     for desired in [
-        crate::testing::attributes(None, Some(7), None),
-        crate::testing::attributes(Some(12), None, Some(0o750)),
+        crate::shared::testing::attributes(None, Some(7), None),
+        crate::shared::testing::attributes(Some(12), None, Some(0o750)),
     ] {
         set(&attempt, "/f", "security.capability", &NET_RAW_CAPABILITY);
         attempt.observe(handle).unwrap();
@@ -197,7 +200,10 @@ fn observation_reports_capability_loss() {
         let handle = attempt.observed("/f");
         attempt
             .context
-            .set_attributes(handle.borrow(), crate::testing::attributes(None, Some(7), None))
+            .set_attributes(
+                handle.borrow(),
+                crate::shared::testing::attributes(None, Some(7), None),
+            )
             .unwrap();
         assert_eq!(get(&attempt, "/f", "security.capability"), None);
     })

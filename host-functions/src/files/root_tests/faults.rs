@@ -4,9 +4,11 @@ use host_access::Permissions;
 use host_base::error::HostCallError;
 use rustix::fs::IFlags;
 
-use crate::bindings::runtime::host::files::HostObject as _;
-use crate::bindings::runtime::unstable::backups::Host as _;
-use crate::testing::{TestAttempt, TestMount, all_permissions, assert_error, attributes, effect};
+use crate::shared::bindings::runtime::host::files::HostObject as _;
+use crate::shared::bindings::runtime::unstable::backups::Host as _;
+use crate::shared::testing::{
+    TestAttempt, TestMount, all_permissions, assert_error, attributes, effect,
+};
 
 /// File or directory with extra inode flags. Dropping it restores the old flags. The file system
 /// of the temporary directory must support them.
@@ -174,7 +176,7 @@ fn read_only_mount_rejects_changes() {
     attempt.write("/ro/f", b"old");
     let directory = attempt.host("/ro");
     let mount = TestMount::new(&["--bind", directory.to_str().unwrap()], &directory);
-    crate::testing::run("mount", &["-o", "remount,bind,ro", directory.to_str().unwrap()]);
+    crate::shared::testing::run("mount", &["-o", "remount,bind,ro", directory.to_str().unwrap()]);
     let handle = attempt.open("/ro/f").unwrap();
     assert_eq!(attempt.digest(handle).unwrap().unwrap().size, 3);
     assert_error!(attempt.stage(handle, b"new"), HostCallError::PermissionDenied(_));

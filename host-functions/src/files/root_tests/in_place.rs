@@ -6,8 +6,8 @@ use std::sync::Arc;
 use host_access::{Grant, Permissions};
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::host::files::{Content, HostObject as _, Obstacles};
-use crate::testing::{
+use crate::shared::bindings::runtime::host::files::{Content, HostObject as _, Obstacles};
+use crate::shared::testing::{
     Handle, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect,
 };
 

@@ -10,8 +10,10 @@ use host_access::{MAX_NAME, MAX_PATH_BYTES, Permissions};
 use host_base::error::HostCallError;
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
-use crate::bindings::runtime::host::files::HostObject as _;
-use crate::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of, effect};
+use crate::shared::bindings::runtime::host::files::HostObject as _;
+use crate::shared::testing::{
+    TestAttempt, all_permissions, assert_error, attributes, digest_of, effect,
+};
 
 #[test]
 #[ignore = "needs root"]
@@ -49,7 +51,7 @@ fn backup_name_must_fit_limit() {
     attempt.write(&path, b"old");
     let handle = attempt.observed(&path);
     let staged = attempt.stage(handle, b"new").unwrap();
-    let result = crate::bindings::runtime::unstable::backups::Host::commit_keeping(
+    let result = crate::shared::bindings::runtime::unstable::backups::Host::commit_keeping(
         &mut attempt.context,
         staged.borrow(),
     );
@@ -110,8 +112,9 @@ fn non_utf8_names_are_supported() {
     assert_eq!(led, [b"/", name.as_bytes()].concat());
     let there = attempt.context.open(led).unwrap().rep();
     let there = || wasmtime::component::Resource::new_borrow(there);
-    let nothing =
-        attempt.context.observe(there(), crate::bindings::runtime::host::files::Detail::empty());
+    let nothing = attempt
+        .context
+        .observe(there(), crate::shared::bindings::runtime::host::files::Detail::empty());
     assert!(nothing.unwrap().is_none());
     attempt.context.make_directory(there(), attributes(None, None, None)).unwrap();
     let handle = attempt.observed("/d");

@@ -5,11 +5,11 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, lchown, sy
 
 use host_base::error::HostCallError;
 
-use crate::testing::{TestAttempt, assert_error};
+use crate::shared::testing::{TestAttempt, assert_error};
 
 fn content_at(attempt: &mut TestAttempt, path: &str) -> Result<Vec<u8>, HostCallError> {
     let handle = attempt.open(path)?;
-    crate::bindings::runtime::host::files::HostObject::read(
+    crate::shared::bindings::runtime::host::files::HostObject::read(
         &mut attempt.context,
         handle.borrow(),
         0,
@@ -131,7 +131,7 @@ fn dangling_links_count_as_missing() {
     for path in ["/dangling/x", "/file/x", "/file/x/y", "/to-file/x", "/missing/x/y"] {
         let handle = attempt.open(path).unwrap();
         assert!(attempt.observe(handle).unwrap().is_none(), "{path}");
-        crate::bindings::runtime::host::files::HostObject::remove(
+        crate::shared::bindings::runtime::host::files::HostObject::remove(
             &mut attempt.context,
             handle.borrow(),
             false,

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use host_access::Permissions;
 
-use crate::testing::{TestAssets, TestAttempt, attempt_on, digest_of};
+use crate::shared::testing::{TestAssets, TestAttempt, attempt_on, digest_of};
 
 /// Returns an attempt with these permissions and one more asset in the bundle.
 fn with_sensitive(permissions: Permissions, asset: &[u8]) -> TestAttempt {

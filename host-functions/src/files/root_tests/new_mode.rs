@@ -4,8 +4,8 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::process::Command;
 
-use crate::bindings::runtime::host::files::HostObject as _;
-use crate::testing::{TestAttempt, attributes};
+use crate::shared::bindings::runtime::host::files::HostObject as _;
+use crate::shared::testing::{TestAttempt, attributes};
 
 /// Returns an access list in the kernel's format. Each entry has a tag, permissions, and the id of
 /// a named user or group.

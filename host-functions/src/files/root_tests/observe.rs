@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use host_base::error::HostCallError;
 use rustix::fs::{CWD, FileType, Mode};
 
-use crate::bindings::runtime::host::files::{HostObject as _, Kind};
-use crate::testing::{TestAttempt, assert_error, attributes, digest_of};
+use crate::shared::bindings::runtime::host::files::{HostObject as _, Kind};
+use crate::shared::testing::{TestAttempt, assert_error, attributes, digest_of};
 
 #[test]
 #[ignore = "needs root"]
@@ -184,7 +184,7 @@ fn hashing_stops_at_deadline() {
 #[ignore = "needs root"]
 fn number_of_handles_is_limited() {
     let mut attempt = TestAttempt::new();
-    for _ in 0..crate::context::MAX_HANDLES {
+    for _ in 0..crate::shared::context::MAX_HANDLES {
         attempt.open("/x").unwrap();
     }
     assert_error!(attempt.open("/x"), HostCallError::TooLarge(_));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use host_access::{DenialRule, MAKE_DIRECTORY, Permissions, Phase};
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::host::files::{Attributes, Content, HostObject as _};
-use crate::testing::{
+use crate::shared::bindings::runtime::host::files::{Attributes, Content, HostObject as _};
+use crate::shared::testing::{
     Handle, STAGING, TestAttempt, all_permissions, assert_error, attempt_on, attributes, effect,
 };
 

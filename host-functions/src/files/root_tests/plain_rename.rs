@@ -11,8 +11,8 @@ use seccompiler::{
     SeccompRule, apply_filter,
 };
 
-use crate::bindings::runtime::host::files::HostObject as _;
-use crate::testing::{TestAttempt, assert_error, attributes};
+use crate::shared::bindings::runtime::host::files::HostObject as _;
+use crate::shared::testing::{TestAttempt, assert_error, attributes};
 
 /// Runs `test` on a thread where every rename with a flag fails.
 fn without_flags(test: fn()) {

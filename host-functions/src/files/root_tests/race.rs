@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use host_base::error::HostCallError;
 use rustix::fs::{CWD, RenameFlags};
 
-use crate::testing::{TestAttempt, TestMount};
+use crate::shared::testing::{TestAttempt, TestMount};
 
 const ROUNDS: u32 = 4_000;
 

@@ -7,8 +7,8 @@ use std::time::Instant;
 use host_access::{Permissions, Phase};
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::host::files::{Host as _, HostObject as _};
-use crate::testing::{
+use crate::shared::bindings::runtime::host::files::{Host as _, HostObject as _};
+use crate::shared::testing::{
     STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect,
 };
 

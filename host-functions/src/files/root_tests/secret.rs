@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use host_access::{Permissions, Sensitivity};
 use host_base::error::HostCallError;
 
-use crate::bindings::runtime::host::files::{Content, HostObject as _};
-use crate::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of};
+use crate::shared::bindings::runtime::host::files::{Content, HostObject as _};
+use crate::shared::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of};
 
 const NAME: &str = "secret:file.a/content";
 

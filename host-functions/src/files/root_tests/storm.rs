@@ -19,12 +19,14 @@ use test_machine::swapper::{Swapper, swap_if_requested};
 use wasmtime::component::Resource;
 
 use crate::access_tests::functions_of_the_wit;
-use crate::bindings::runtime::host::accounts::{Host as _, NewUser};
-use crate::bindings::runtime::host::files::{self, Host as _, HostObject as _, HostStaged as _};
-use crate::bindings::runtime::host::processes::{self, Host as _};
-use crate::bindings::runtime::unstable::backups::Host as _;
-use crate::bindings::runtime::unstable::permissions::{self, Host as _};
-use crate::testing::{STAGING, TestAttempt, TestMount, attributes, digest_of, stranger};
+use crate::shared::bindings::runtime::host::accounts::{Host as _, NewUser};
+use crate::shared::bindings::runtime::host::files::{
+    self, Host as _, HostObject as _, HostStaged as _,
+};
+use crate::shared::bindings::runtime::host::processes::{self, Host as _};
+use crate::shared::bindings::runtime::unstable::backups::Host as _;
+use crate::shared::bindings::runtime::unstable::permissions::{self, Host as _};
+use crate::shared::testing::{STAGING, TestAttempt, TestMount, attributes, digest_of, stranger};
 
 /// Number of calls after which a storm gives up waiting for the race.
 const MAX_CALLS: usize = 200_000;
@@ -186,7 +188,9 @@ fn program(path: &str) -> processes::Command {
     processes::Command {
         program: path.into(),
         arguments: vec![processes::Text {
-            parts: vec![crate::bindings::runtime::host::types::TextPart::Plain("{}".into())],
+            parts: vec![crate::shared::bindings::runtime::host::types::TextPart::Plain(
+                "{}".into(),
+            )],
         }],
         environment: vec![],
         directory: Some(path.into()),

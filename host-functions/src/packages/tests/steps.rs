@@ -281,7 +281,7 @@ fn apt_honors_conffile_option() {
 #[ignore = "run in a machine, by another test"]
 fn apt_installs_package_file() {
     let file = std::fs::read("/srv/repository/apt/other_1.0.deb").unwrap();
-    let digest = crate::testing::digest_of(&file);
+    let digest = crate::shared::testing::digest_of(&file);
     let mut permissions =
         attempt(&[("other", &["install"]), ("demo", &["install"])]).permissions().clone();
     let asset = host_access::AssetName::Plain(digest);

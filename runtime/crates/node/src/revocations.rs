@@ -12,7 +12,7 @@ use std::time::Instant;
 use host_access::{Domain, PATH};
 use host_base::assets::AssetSource;
 use host_base::native::PlannedKind;
-use host_functions::rights::{Right, RightSource, declared_rights, may_list_rights};
+use host_functions::accounts::rights::{Right, RightSource, declared_rights, may_list_rights};
 use host_functions::{HostContext, Node};
 use runtime_engine::{Attempt, CheckResult, LifecycleContext, RequiredChanges};
 use runtime_model::author::{Commit, RunAuthor};

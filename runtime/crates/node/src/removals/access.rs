@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use host_access::{Domain, PATH};
 use host_functions::Node;
-use host_functions::logins::AccessLine;
+use host_functions::accounts::ways_in::AccessLine;
 use host_functions::retire::Retirement;
 use runtime_model::catalog::{Access, AccessKind, CatalogState, Claim, Resource};
 use runtime_model::description::ABSENT;

@@ -8,7 +8,7 @@ use host_access::{Domain, PATH};
 use host_base::tree::resolve::{self, PathTarget};
 use host_drivers::accounts::Password;
 
-use crate::node::Node;
+use crate::shared::node::Node;
 
 /// Maximum size of a file with keys or rules, in bytes.
 const MAX_FILE_BYTES: u64 = 16 << 20;

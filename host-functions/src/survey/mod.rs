@@ -6,8 +6,8 @@ use host_base::error::HostCallError;
 use host_base::tree::protected::ObjectImpact;
 use host_drivers::survey::{Survey, SurveyCache};
 
-use crate::bindings::runtime::unstable::survey as wit;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::survey as wit;
+use crate::shared::context::HostContext;
 
 impl wit::Host for HostContext {
     fn read(&mut self, query: String) -> Result<String, HostCallError> {

@@ -12,9 +12,9 @@ use host_drivers::engines::api::docker_settings;
 use rustix::fs::{FileType, OFlags};
 
 use super::Redirection;
-use crate::context::HostContext;
 use crate::log::Level;
 use crate::processes::Writers;
+use crate::shared::context::HostContext;
 
 /// Directories in which engines keep the variables of containers, besides Docker's `data-root`.
 const SECRET_DIRECTORIES: [&str; 7] = [

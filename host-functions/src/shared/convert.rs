@@ -5,10 +5,10 @@ use host_access::text::truncate;
 use host_base::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use host_base::files::object::ContentName;
 
-use crate::bindings::runtime::host::{files, log, types};
-use crate::context::{HostContext, into_trap};
 use crate::files::{Detail, FileContent, FileKind, Observation};
 use crate::log::Level;
+use crate::shared::bindings::runtime::host::{files, log, types};
+use crate::shared::context::{HostContext, into_trap};
 
 impl types::Host for HostContext {
     fn convert_host_error(&mut self, error: HostCallError) -> wasmtime::Result<types::HostError> {

@@ -18,8 +18,8 @@ use zeroize::Zeroizing;
 use super::observe::digest_of;
 use super::undo::open_existing_file;
 use super::{FileKind, requests};
-use crate::bindings::runtime::unstable::copies;
-use crate::context::HostContext;
+use crate::shared::bindings::runtime::unstable::copies;
+use crate::shared::context::HostContext;
 
 /// A sensitive asset is held in memory.
 const MAX_PRIVATE_BYTES: u64 = 64 << 20;

@@ -19,10 +19,10 @@ use host_base::error::HostCallError;
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Resource;
 
-use crate::bindings::runtime::host::files::{self, HostObject as _, HostStaged as _};
-use crate::context::HostContext;
 use crate::files::{FileHandle, Staged};
-use crate::node::Node;
+use crate::shared::bindings::runtime::host::files::{self, HostObject as _, HostStaged as _};
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 
 pub(crate) const STAGING: &str = ".runtime-0123abcd";
 

@@ -2,8 +2,8 @@
 
 use wasmtime::component::{HasSelf, Linker};
 
-use crate::bindings::runtime::{host, unstable};
-use crate::context::{HostContext, HostView};
+use crate::shared::bindings::runtime::{host, unstable};
+use crate::shared::context::{HostContext, HostView};
 
 /// Adds all interfaces of `runtime:host` to the linker of lifecycle stores.
 ///

@@ -21,10 +21,10 @@ use wasmtime::component::{ResourceTable, ResourceTableError};
 
 use crate::files::DeniedObjects;
 use crate::log::LogBook;
-use crate::node::Node;
 use crate::providers::{AttemptState, SelectedProvider};
 use crate::secrets::SecretUsage;
-use crate::trace::Tracer;
+use crate::shared::node::Node;
+use crate::shared::trace::Tracer;
 
 /// Maximum number of handles that a guest may hold at once.
 pub const MAX_HANDLES: usize = 1_000;
@@ -80,7 +80,7 @@ pub struct HostContext {
     /// The asset that `copies.open-source` has made.
     pub node_source: Option<AssetName>,
     /// Space that a foreign module must leave free, by file system.
-    pub(crate) reserves: BTreeMap<u64, crate::reserve::Reserve>,
+    pub(crate) reserves: BTreeMap<u64, crate::shared::reserve::Reserve>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold
     /// yet.
     pub adds_secret: bool,

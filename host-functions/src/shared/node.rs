@@ -20,7 +20,7 @@ use host_drivers::facts::{Facts, FactsError};
 use rustix::fs::{OFlags, Stat};
 
 use crate::processes::RevealedOutput;
-use crate::worker_permits::WorkerPermits;
+use crate::shared::worker_permits::WorkerPermits;
 
 /// State that all attempts of a run share. Each run creates a new one, also within a long-lived
 /// process.

@@ -17,11 +17,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use crate::bindings::runtime::host::{facts, systemd};
-use crate::bindings::runtime::unstable::kernel;
-use crate::context::HostContext;
 use crate::files::{Detail, FileHandle, KnownContent};
-use crate::node::Node;
+use crate::shared::bindings::runtime::host::{facts, systemd};
+use crate::shared::bindings::runtime::unstable::kernel;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 
 /// Maximum number of calls in a trace. Longer ones take too much memory.
 const MAX_CALLS: usize = 256;
@@ -280,7 +280,7 @@ fn digest(key: Option<&[u8; 32]>, answer: &impl Serialize) -> Option<[u8; 32]> {
 struct TraceKey(std::sync::OnceLock<[u8; 32]>);
 
 impl Node {
-    /// Sets the key for the digests in [traces](crate::trace). Without one, no check with a secret
+    /// Sets the key for the digests in [traces](crate::shared::trace). Without one, no check with a secret
     /// is traced.
     pub fn set_trace_key(&self, key: [u8; 32]) {
         self.state(TraceKey::default).0.get_or_init(|| key);
@@ -296,9 +296,9 @@ mod root_tests {
     use std::time::{Duration, SystemTime};
 
     use super::*;
-    use crate::bindings::runtime::host::accounts::Host as _;
-    use crate::bindings::runtime::host::log;
-    use crate::testing::{Handle, TestAttempt, no_rights};
+    use crate::shared::bindings::runtime::host::accounts::Host as _;
+    use crate::shared::bindings::runtime::host::log;
+    use crate::shared::testing::{Handle, TestAttempt, no_rights};
 
     /// Records what a check of `/srv/a` reads, and then what `also` does.
     fn trace(
@@ -347,7 +347,12 @@ mod root_tests {
         let mut attempt = TestAttempt::new();
         attempt.write("/srv/a", b"hunter2");
         let trace = trace(&mut attempt, |attempt, _| {
-            drop(attempt.context.read_traced(&crate::testing::handle_at("/srv/a"), 0, 9).unwrap())
+            drop(
+                attempt
+                    .context
+                    .read_traced(&crate::shared::testing::handle_at("/srv/a"), 0, 9)
+                    .unwrap(),
+            )
         });
         assert_eq!(
             memchr::memmem::find(&postcard::to_allocvec(&trace.unwrap()).unwrap(), b"hunter2"),

@@ -5,9 +5,9 @@ use host_access::{AccessRequest, Domain, Operation};
 use host_base::error::HostCallError;
 use host_drivers::disks::{Disk, Signature};
 
-use crate::bindings::runtime::unstable::disks as wit;
-use crate::context::HostContext;
 use crate::packages::host::tools;
+use crate::shared::bindings::runtime::unstable::disks as wit;
+use crate::shared::context::HostContext;
 use crate::undo::UndoAction;
 
 const MAX_DEVICE_BYTES: usize = 255;

@@ -2,7 +2,7 @@
 
 use host_access::text::{escape, truncate};
 
-use crate::bindings::runtime::host::{http, processes, results};
+use crate::shared::bindings::runtime::host::{http, processes, results};
 
 /// Major and minor version of the newest contract that this program serves.
 pub const CONTRACT_VERSION: (u32, u32) = (1, 0);

@@ -6,7 +6,7 @@ use host_access::{AccessRequest, DenialRule};
 use host_base::error::HostCallError;
 use host_base::tcp_server::TcpServer;
 
-use crate::context::HostContext;
+use crate::shared::context::HostContext;
 
 /// Maximum number of addresses that are tried for one name.
 const MAX_ADDRESSES: usize = 8;

@@ -11,11 +11,11 @@ use host_base::error::HostCallError;
 use host_drivers::engines::api::{EngineApi, items};
 use zeroize::Zeroizing;
 
-use crate::bindings::runtime::unstable::containers as wit;
-use crate::bindings::runtime::unstable::containers::Action;
-use crate::context::HostContext;
 use crate::processes::MAX_TEXT_BYTES;
 use crate::secrets::text::GuestText;
+use crate::shared::bindings::runtime::unstable::containers as wit;
+use crate::shared::bindings::runtime::unstable::containers::Action;
+use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// A checked declaration of a guest.

@@ -10,10 +10,10 @@ use host_drivers::accounts::{Password, files};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::context::HostContext;
+use crate::accounts::ways_in::lists_keys_or_rules;
 use crate::files::FileContent;
-use crate::logins::lists_keys_or_rules;
-use crate::node::Node;
+use crate::shared::context::HostContext;
+use crate::shared::node::Node;
 use crate::undo::access::{
     MAX_FILE_BYTES, has_credential, is_of_ssh_with, is_remark, lists_access, lists_revoked_keys,
 };
