@@ -9,7 +9,7 @@ use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
 use super::decide::{Refusal, changes_code};
-use super::rule::{aligned_block, quoted_list};
+use super::rule::{Block, aligned_block, quoted_list};
 
 /// Returns the rule that grants all `capabilities` to a module that is not built in.
 pub fn requested_rule(
@@ -23,19 +23,20 @@ pub fn requested_rule(
     )
 }
 
-fn with_one_files_block(blocks: &str) -> String {
-    fn setting(line: &str) -> Option<(&str, String)> {
-        let (name, value) =
-            line.strip_prefix("  files { ")?.strip_suffix(" }\n")?.split_once(" = ")?;
-        Some((name, value.to_owned()))
+fn with_one_files_block(blocks: &[Block]) -> String {
+    let mut settings = Vec::new();
+    let mut others = String::new();
+    for block in blocks {
+        match block {
+            Block::Files(name, value) => settings.push((*name, value.clone())),
+            Block::Other(text) => others += text,
+        }
     }
-    let lines = || blocks.split_inclusive('\n');
-    let settings = Vec::from_iter(lines().filter_map(setting));
+
     if settings.len() <= 2 {
-        return blocks.to_owned();
+        return blocks.iter().map(Block::to_string).collect();
     }
-    aligned_block("files", &settings)
-        + &String::from_iter(lines().filter(|line| setting(line).is_none()))
+    aligned_block("files", &settings) + &others
 }
 
 /// Returns a refusal if `grant` allows no use at all of a program or request that a change needs. The
@@ -101,7 +102,7 @@ pub fn requested_secret_rule(name: &TypeName, capabilities: &[Capability]) -> Op
 }
 
 /// Returns the blocks of a `module` rule that grant `capabilities`, in their order.
-pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>) -> String {
+pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>) -> Vec<Block> {
     let mut groups: Vec<Vec<&Capability>> = Vec::new();
     for capability in capabilities {
         let is_alike = |other: &Capability| {
@@ -113,15 +114,41 @@ pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>)
             None => groups.push(vec![capability]),
         }
     }
-    let mut blocks: Vec<String> = groups.iter().filter_map(|group| block(group)).collect();
-    blocks.dedup();
-    let (text, mut flags) = (blocks.concat(), BTreeSet::new());
-    let is_new = |line: &&str| !line.ends_with("= true }\n") || flags.insert(line.to_string());
-    text.split_inclusive('\n').filter(is_new).collect()
+
+    let mut blocks: Vec<Block> = Vec::new();
+    for block in groups.iter().flat_map(|group| blocks_of_group(group)) {
+        let is_repeated = match block {
+            Block::Files(..) => blocks.contains(&block),
+            Block::Other(_) => blocks.last() == Some(&block),
+        };
+        if !is_repeated {
+            blocks.push(block);
+        }
+    }
+    blocks
 }
 
-/// Returns the block for capabilities that differ only in their scope. `None` if they need none, or
-/// are unknown.
+/// Returns the blocks for capabilities that differ only in their scope.
+fn blocks_of_group(group: &[&Capability]) -> Vec<Block> {
+    if group[0].interface != "files" {
+        return block(group).map(Block::Other).into_iter().collect();
+    }
+
+    let scopes = || group.iter().map(|capability| capability.scope.as_str());
+    let list = |name| Block::Files(name, format!("[{}]", quoted_list(scopes())));
+    let flag = |name| Block::Files(name, "true".to_owned());
+    let needs_code = |scope: &str| changes_code(scope.parse().ok().as_slice(), scope.as_bytes());
+    match group[0].action.as_str() {
+        "write" if scopes().any(needs_code) => vec![list("write"), flag("code")],
+        "write" => vec![list("write")],
+        "read" => vec![list("read")],
+        "secrets" => vec![list("secrets")],
+        "chown" => vec![flag("chown")],
+        _ => Vec::new(),
+    }
+}
+
+/// The same for another interface than `files`. `None` if the capabilities need no block, or are unknown.
 fn block(group: &[&Capability]) -> Option<String> {
     let (interface, action) = (group[0].interface.as_str(), group[0].action.as_str());
     let scopes: Vec<&str> = group.iter().map(|capability| capability.scope.as_str()).collect();
@@ -132,16 +159,11 @@ fn block(group: &[&Capability]) -> Option<String> {
         let settings: Vec<_> = lists.chain([("verbs", format!("[{}]", quoted(action)))]).collect();
         aligned_block(interface, &settings)
     };
-    let needs_code = |scope: &&str| changes_code(scope.parse().ok().as_slice(), scope.as_bytes());
+
     Some(match (interface, action) {
-        ("files", "write") if scopes.iter().any(needs_code) => {
-            one_line + "  files { code = true }\n"
+        ("facts" | "accounts", "read") | ("http", "read" | "change") | ("processes", CONNECT) => {
+            one_line
         }
-        ("files", "chown") => "  files { chown = true }\n".to_owned(),
-        ("files", "read" | "write" | "secrets")
-        | ("facts" | "accounts", "read")
-        | ("http", "read" | "change")
-        | ("processes", CONNECT) => one_line,
         ("processes", "query" | "check" | "run") => {
             program_block(action, &scopes, group[0].program.as_ref())
         }

@@ -1,6 +1,7 @@
 //! Writes the policy rule that would allow a module.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use host_access::objects::http::url;
 use host_access::objects::{PRIVILEGED, USE};
@@ -25,15 +26,72 @@ pub fn rule_that_would_allow(
     digest: Option<ComponentDigest>,
     required: &BTreeSet<RequiredAccess>,
 ) -> String {
-    let is_builtin = digest.is_none();
-    let digest = digest.map(|digest| format!("  digest = \"{digest}\"\n")).unwrap_or_default();
-    let settings = file_settings(required);
-    format!(
-        "module \"{name}\" {{\n{digest}{}{}{}}}",
-        files_block(&settings),
-        object_blocks(required, is_builtin),
-        command_blocks(required, is_builtin)
-    )
+    ModuleRule::allowing(name, digest, required).to_string()
+}
+
+/// A `module` rule, which can still get further blocks.
+pub(super) struct ModuleRule<'r> {
+    name: &'r TypeName,
+    digest: Option<ComponentDigest>,
+    files: Vec<(&'static str, String)>,
+    blocks: Vec<Block>,
+}
+
+/// A block in a `module` rule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Block {
+    /// A `files` block with one attribute. All of them can be joined.
+    Files(&'static str, String),
+    /// Any other blocks, as indented lines.
+    Other(String),
+}
+
+impl<'r> ModuleRule<'r> {
+    pub(super) fn allowing(
+        name: &'r TypeName,
+        digest: Option<ComponentDigest>,
+        required: &BTreeSet<RequiredAccess>,
+    ) -> Self {
+        let is_builtin = digest.is_none();
+        let blocks = [object_blocks(required, is_builtin), command_blocks(required, is_builtin)];
+        Self {
+            name,
+            digest,
+            files: file_settings(required),
+            blocks: blocks.map(Block::Other).into(),
+        }
+    }
+
+    /// Adds a block that the module has requested. A rule has each flag once, and a built-in type names those that it needs.
+    pub(super) fn add(&mut self, block: Block) {
+        if let Block::Files(name, _) = &block
+            && (self.digest.is_none() || self.files.iter().any(|(known, _)| known == name))
+        {
+            return;
+        }
+        self.blocks.push(block);
+    }
+}
+
+impl fmt::Display for ModuleRule<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "module \"{}\" {{", self.name)?;
+        if let Some(digest) = &self.digest {
+            writeln!(f, "  digest = \"{digest}\"")?;
+        }
+        f.write_str(&files_block(&self.files))?;
+        self.blocks.iter().try_for_each(|block| block.fmt(f))?;
+        f.write_str("}")
+    }
+}
+
+impl fmt::Display for Block {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Files(name, value) => writeln!(f, "  files {{ {name} = {value} }}"),
+            Self::Other(text) => f.write_str(text),
+        }
+    }
 }
 
 /// Returns the attributes of the `files` block.

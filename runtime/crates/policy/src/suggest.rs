@@ -11,7 +11,7 @@ use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::node_query::node_queries;
 
 use super::queries::rule_of_queries;
-use super::rule::{command_line, needs_code_flag, rule_that_would_allow};
+use super::rule::{ModuleRule, command_line, needs_code_flag};
 use super::secrets::secret_rule;
 use super::{FileAttributes, RequiredAccess, SecretUses};
 
@@ -84,14 +84,9 @@ pub fn suggest(
             continue;
         }
         let digest = (!is_builtin).then_some(*digest);
-        let mut rule = rule_that_would_allow(name, digest, &others.cloned().collect());
-        // A rule has each flag once, and a built-in type names those that it needs.
-        let is_needed = |line: &&str| {
-            let flag = line.strip_prefix("  files { ").and_then(|rest| rest.split(' ').next());
-            flag.is_none_or(|flag| !is_builtin && !rule.contains(&format!(" {flag} ")))
-        };
-        let detailed: String = detailed.split_inclusive('\n').filter(is_needed).collect();
-        rule.insert_str(rule.len() - "}".len(), &detailed);
+        let mut rule = ModuleRule::allowing(name, digest, &others.cloned().collect());
+        detailed.into_iter().for_each(|block| rule.add(block));
+
         let is_sensitive = |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
         let notes = [
             (
