@@ -43,7 +43,7 @@ fn whole_run() -> (Vec<String>, Vec<Vec<String>>) {
         noted.lock().unwrap().push(format!("{when} {}", entry.event.as_str()));
     });
     let mut request = node.request("site", RunMode::Apply);
-    request.parallelism = 1;
+    request.walk.parallelism = 1;
     let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     let moments = moments.lock().unwrap().clone();
     (moments, sorted_account_files(&node))

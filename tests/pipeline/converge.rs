@@ -85,7 +85,7 @@ fn parallelism_does_not_change_result() {
         .map(|parallelism| {
             let node = node();
             let mut request = node.request("site", RunMode::Apply);
-            request.parallelism = parallelism;
+            request.walk.parallelism = parallelism;
             let report = testkit::in_process_node::apply(&request, &Recorder::default()).unwrap();
             (node.state(), outcomes(&report), node.ledger().claims)
         })

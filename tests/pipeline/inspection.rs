@@ -98,7 +98,7 @@ fn claim_is_acquired_before_shared_action() {
         }
     });
     let mut request = node.request("site", RunMode::Apply);
-    request.parallelism = 1;
+    request.walk.parallelism = 1;
     let report = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     assert_refused(&node, &report, "`file.also` of `other`");
 }

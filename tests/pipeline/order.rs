@@ -25,7 +25,7 @@ fn require_and_before_determine_order() {
     node.compile("site", &manifest);
     for parallelism in [1, 16] {
         let mut request = node.request("site", RunMode::Noop);
-        request.parallelism = parallelism;
+        request.walk.parallelism = parallelism;
         let order = Recorder::default();
         let _ = testkit::in_process_node::apply(&request, &order).unwrap();
         assert_eq!(order.ended(), ["file.b", "file.c", "file.d", "file.a"]);
@@ -48,7 +48,7 @@ fn directories_are_ordered_with_their_contents() {
         + &object("outer", "/srv/a", "directory");
     node.compile("site", &expected);
     let mut request = node.request("site", RunMode::Apply);
-    request.parallelism = 16;
+    request.walk.parallelism = 16;
     let order = Recorder::default();
     let report = testkit::in_process_node::apply(&request, &order).unwrap();
     assert_eq!(exit_code(&report, true), 2, "{report:?}");
@@ -153,7 +153,7 @@ fn failure_skips_only_dependent_resources() {
 fn fail_fast_stops_at_first_failure() {
     let node = with_a_failure();
     let mut request = node.request("site", RunMode::Apply);
-    (request.fail_fast, request.parallelism) = (true, 1);
+    (request.walk.fail_fast, request.walk.parallelism) = (true, 1);
     let order = Recorder::default();
     let report = testkit::in_process_node::apply(&request, &order).unwrap();
     let first_failure = order.ended().iter().position(|id| id == "file.bad").unwrap();

@@ -42,7 +42,7 @@ fn apply(node: &InProcessNode, parallelism: usize) -> (Report, Vec<String>) {
         }
     });
     let mut request = node.request("site", RunMode::Apply);
-    request.parallelism = parallelism;
+    request.walk.parallelism = parallelism;
     let report = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     let noted = noted.lock().unwrap().clone();
     (report, noted)

@@ -74,7 +74,7 @@ fn whole_run() -> UninterruptedRun {
         noted.lock().unwrap().push(format!("{when} {}{resource}", entry.event.as_str()));
     });
     let mut request = node.request("site", RunMode::Apply);
-    request.parallelism = 1;
+    request.walk.parallelism = 1;
     let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     let moments = moments.lock().unwrap().clone();
     UninterruptedRun { moments, state: node.state() }

@@ -45,7 +45,7 @@ fn moments() -> Vec<String> {
         noted.lock().unwrap().push(format!("{when} {}{resource}", entry.event.as_str()));
     });
     let mut request = node.request("site", RunMode::Apply);
-    request.parallelism = 1;
+    request.walk.parallelism = 1;
     let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     assert_eq!(refreshes(&node), 1);
     moments.lock().unwrap().clone()

@@ -59,7 +59,7 @@ fn child_run() {
         }
     });
     let mut request = node.request(&bundle, RunMode::Apply);
-    request.parallelism = 1;
+    request.walk.parallelism = 1;
     let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
 }
 

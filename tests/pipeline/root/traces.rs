@@ -100,8 +100,13 @@ fn restored_size_and_time_hide_no_change() {
 }
 
 fn full_plan(node: &InProcessNode) -> Report {
-    apply(&NodeRequest { full: true, ..node.request("site", RunMode::Noop) }, &Recorder::default())
-        .unwrap()
+    apply(&full_request(node), &Recorder::default()).unwrap()
+}
+
+fn full_request(node: &InProcessNode) -> NodeRequest {
+    let mut request = node.request("site", RunMode::Noop);
+    request.walk.full = true;
+    request
 }
 
 #[test]
@@ -129,11 +134,7 @@ with open(sys.argv[1], 'r+b') as file, mmap.mmap(file.fileno(), 0) as page:
     assert_eq!(of(&full_plan(&node), "file.a").outcome, Outcome::WouldChange);
 
     let save_plan = Some(node.path("plan"));
-    let _ = apply(
-        &NodeRequest { full: true, save_plan, ..node.request("site", RunMode::Noop) },
-        &Recorder::default(),
-    )
-    .unwrap();
+    let _ = apply(&NodeRequest { save_plan, ..full_request(&node) }, &Recorder::default()).unwrap();
     let approved = Some(runtime_node::read_plan(&node.path("plan")).unwrap());
     let _ = apply(
         &NodeRequest { approved, ..node.request("site", RunMode::Apply) },

@@ -16,7 +16,7 @@ use runtime_model::confirm::ConfirmMode;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::RunId;
 use runtime_model::report::{NoteKind, Outcome, Report, RunMode};
-use runtime_node::{NodeError, NodeRequest, Revocation, UndoCause, UndoRequest};
+use runtime_node::{NodeError, NodeRequest, Revocation, UndoCause, UndoRequest, Waivers};
 use runtime_state::journal::random_run_id;
 
 use crate::git::GitSource;
@@ -29,6 +29,12 @@ const SOURCE_TRIES: u64 = 3;
 
 /// A source can fake that a release has cut the node off. So that it can only delay, the node tries again after this time.
 const CUT_OFF_HOLD_SECONDS: i64 = 3_600;
+
+fn plan_of_any_release(mut request: NodeRequest) -> NodeRequest {
+    request.mode = RunMode::Noop;
+    request.waivers.allow_older = true;
+    request
+}
 
 impl AgentRun<'_> {
     pub(crate) fn apply_manifest(&mut self, index: usize) {
@@ -136,10 +142,11 @@ impl AgentRun<'_> {
             std::mem::replace(&mut self.state.manifests[index].has_tried_other, true);
         self.save();
         let (report, is_cut_off) = self.converge_keeping_source(index, wanted, |request| {
-            (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
-            request.allow_older |= allow_older;
-            request.allow_removals |= allow_removals;
-            request.again |= is_retry;
+            (request.rollback.undo_on_failure, request.run_id) =
+                (undo_on_failure, Some(run.clone()));
+            request.waivers.allow_older |= allow_older;
+            request.waivers.allow_removals |= allow_removals;
+            request.waivers.again |= is_retry;
         });
         if report.is_none() && self.has_revoked_access(&run) {
             self.state.manifests[index].current = None;
@@ -280,7 +287,7 @@ impl AgentRun<'_> {
         );
         let report = self.converge(index, revision, |request| {
             adjust(request);
-            (request.again, request.run_id) = (true, None);
+            (request.waivers.again, request.run_id) = (true, None);
         });
         (report.inspect(|report| self.confirm(report)), false)
     }
@@ -301,9 +308,9 @@ impl AgentRun<'_> {
             return true;
         }
         // Applying another revision lifts the hold of an undo by hand, so it is noted first.
-        let plan = self.request_for(&current).and_then(|request| {
-            self.apply(&NodeRequest { mode: RunMode::Noop, allow_older: true, ..request })
-        });
+        let plan = self
+            .request_for(&current)
+            .and_then(|request| self.apply(&plan_of_any_release(request)));
         self.state.manifests[index].is_current_undone |=
             plan.as_ref().is_ok_and(|plan| plan.hold().is_some());
         let has_failed = |agent: &Self| {
@@ -409,9 +416,10 @@ impl AgentRun<'_> {
 
         let is_retry = self.is_retry;
         let (report, is_cut_off) = self.converge_keeping_source(index, current, |request| {
-            request.agent_revision = request.agent_revision.and(Some(revision));
-            request.allow_older |= has_tried_other;
-            request.again |= is_retry;
+            request.provenance.agent_revision =
+                request.provenance.agent_revision.and(Some(revision));
+            request.waivers.allow_older |= has_tried_other;
+            request.waivers.again |= is_retry;
         });
 
         let manifest = &mut self.state.manifests[index];
@@ -433,11 +441,9 @@ impl AgentRun<'_> {
     }
 
     fn health_failure(&mut self, current: &Revision) -> Option<String> {
-        let request = self.request_for(current).map(|request| NodeRequest {
-            mode: RunMode::Noop,
-            health_only: true,
-            allow_older: true,
-            ..request
+        let request = self.request_for(current).map(|mut request| {
+            request.walk.health_only = true;
+            plan_of_any_release(request)
         });
         match request.and_then(|request| self.apply(&request)) {
             Ok(report) if has_failed(&report) => {
@@ -602,25 +608,23 @@ impl AgentRun<'_> {
         authorize(revision, &self.policy)?;
         let AgentRunRequest { again, allow_older, allow_removals, .. } = *self.args;
         let path = self.directory.path_of(revision);
-        let mut request = NodeRequest {
-            again,
-            allow_older,
-            allow_removals,
-            // Only the operator's own `--allow-older` gives any access back. That of a release may reach the node late.
-            agent_revision: (!allow_older).then(|| revision.for_run()),
-            confirm: ConfirmMode::IfPossible,
-            ..self.request.clone()
-        };
+        let mut request = self.request.clone();
+        request.waivers = Waivers { again, allow_older, allow_removals, ..request.waivers };
+        request.rollback.confirm = ConfirmMode::IfPossible;
+        // Only the operator's own `--allow-older` gives any access back. That of a release may reach the node late.
+        request.provenance.agent_revision = (!allow_older).then(|| revision.for_run());
+
         let mut author = RunAuthor { user: "agent".to_owned(), commit: None };
         match revision {
             Revision::Bundle { release, builtins, .. } => {
                 author.user = format!("agent (release {})", release.number);
-                request.released_builtins.clone_from(builtins);
+                request.admission.released_builtins.clone_from(builtins);
                 request.bundle = Some(path.into());
-                request.is_signed_release = true;
+                request.provenance.is_signed_release = true;
             }
             Revision::Commit { id, manifest, source, .. } => {
-                request.origin = source.parse().ok().map(|git: GitSource| git.origin(&path));
+                request.provenance.origin =
+                    source.parse().ok().map(|git: GitSource| git.origin(&path));
                 author.commit = Some(Commit { id: id.clone(), is_modified: false });
                 let mut compile = (self.args.compile)(&path.join(manifest))?;
                 // Without its entry, the node would silently get the default of each variable.
@@ -644,7 +648,8 @@ impl AgentRun<'_> {
                     Some(Arc::new(LocalManifest::new(compile, OutputOptions::default())));
             }
         }
-        Ok(NodeRequest { author: Some(author), ..request })
+        request.provenance.author = Some(author);
+        Ok(request)
     }
 }
 

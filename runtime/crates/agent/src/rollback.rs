@@ -63,7 +63,7 @@ impl AgentRun<'_> {
             {
                 (manifest.current, manifest.has_tried_other) = (None, true);
                 manifest.is_assigned &= !manifest.is_leaving;
-                (self.had_revision, self.request.keeps_undo_logs) = (false, true);
+                (self.had_revision, self.request.rollback.keeps_undo_logs) = (false, true);
                 self.save();
                 let reason = format!("the fleet has withdrawn release {}", release.number);
                 let (problem, access) = match self.undo_with_report(

@@ -270,7 +270,7 @@ impl AgentRun<'_> {
             manifest.is_assigned &= !(manifest.is_leaving && is_settled);
             if manifest.is_assigned {
                 let has_unfinished_run = !manifest.unfinished.is_empty();
-                self.request.keeps_undo_logs =
+                self.request.rollback.keeps_undo_logs =
                     has_unfinished_run || (!self.state.unsettled.is_empty() && !is_settled);
                 self.apply_manifest(index);
             }

@@ -4,8 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 /// Value of `--confirm`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ConfirmMode {
+    #[default]
     Off,
     /// Only if a change can lock the operator out, within [`ConfirmMode::AUTO_TIME`].
     Auto,

@@ -44,8 +44,9 @@ pub(crate) struct RunContext {
 
 impl RunContext {
     pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
-        let policy = request.load_policy()?.with_released_builtins(&request.released_builtins);
-        let rebuilt = request.rebuilt_modules.iter();
+        let policy =
+            request.load_policy()?.with_released_builtins(&request.admission.released_builtins);
+        let rebuilt = request.admission.rebuilt_modules.iter();
         let policy = rebuilt
             .fold(policy, |policy, (name, digest)| policy.with_rebuilt_module(name, *digest));
         let context = Self::with_policy(request, policy)?;

@@ -36,7 +36,7 @@ pub(crate) fn store(
         .filter(|resource| !resource.health.is_empty() && applies(&resource.id));
     let checks =
         Vec::from_iter(checked.map(|resource| (resource.id.clone(), resource.health.clone())));
-    if !request.selection.is_everything()
+    if !request.walk.selection.is_everything()
         || all.get(&catalog.owner).map_or(checks.is_empty(), |stored| *stored == checks)
     {
         return Ok(());
@@ -96,7 +96,7 @@ pub(crate) fn failing(
     catalog: &Catalog,
 ) -> Result<Vec<Health>, StoreError> {
     let mut all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
-    let left_out = request.selection.left_out(catalog);
+    let left_out = request.walk.selection.left_out(catalog);
     let selected = catalog.resources.iter().filter(|resource| !left_out.contains_key(&resource.id));
     let declared = Vec::from_iter(selected.flat_map(|resource| &resource.health));
     // Many tries are for a service that starts. Here they would only delay its repair.

@@ -55,7 +55,10 @@ pub use queries::status::{NodeStatus, status};
 pub use queries::suggest_policy::suggest_policy;
 pub use queries::why::{ManagedObject, why};
 pub use recovery::{Recovery, recover};
-pub use request::{AgentRevision, LocalCheckout, ManifestCompiler, NodeRequest};
+pub use request::{
+    AdmissionOptions, AgentRevision, LocalCheckout, ManifestCompiler, NodeRequest, Provenance,
+    RollbackOptions, Waivers, WalkRequest,
+};
 pub use revocations::revoking_commits;
 pub use runtime_engine::{ModuleFilter, SharedEngine};
 use runtime_model::builtins::Builtins;

@@ -72,12 +72,6 @@ pub struct NodeRequest {
     pub state_dir: PathBuf,
     /// Policy file. `None` uses the default policy.
     pub policy: Option<PathBuf>,
-    /// True to accept that the policy file of earlier runs is missing.
-    pub without_policy: bool,
-    /// Components built by `--dev`. The policy rule with the same name accepts their digest.
-    pub rebuilt_modules: Vec<(TypeName, ComponentDigest)>,
-    /// Components that a signed release names as built-in modules of another version.
-    pub released_builtins: std::collections::BTreeSet<ComponentDigest>,
     /// Directory of the node's secrets.
     pub secrets_dir: PathBuf,
     /// Directory for compiled code.
@@ -87,55 +81,91 @@ pub struct NodeRequest {
     /// This program's executable, which resources cannot change.
     pub program: Option<PathBuf>,
     pub mode: RunMode,
-    /// Maximum number of resources that are processed in parallel.
-    pub parallelism: usize,
-    /// True to stop after the first failure.
-    pub fail_fast: bool,
-    /// True to run health checks only. Allowed only with [`RunMode::Noop`].
-    pub health_only: bool,
-    /// Also runs the health checks that other manifests have left.
-    pub checks_other_manifests: bool,
-    /// True to accept an older release than the newest one that the node has accepted, and to give revoked access back.
-    pub allow_older: bool,
-    /// For a run of the agent. It replaces `allow_older` in the decision whether revoked access may return.
-    pub agent_revision: Option<AgentRevision>,
-    /// Those of the [`revoking_commits`](crate::revoking_commits) that the checkout of the manifest contains.
-    pub contained_commits: std::collections::BTreeSet<String>,
-    pub checkout: Option<Arc<dyn LocalCheckout>>,
-    /// True to read all files, also those that have not changed since the last run.
-    pub full: bool,
-    /// True to delete more than half of a manifest's objects, or those of another origin, if they are no longer declared.
-    pub allow_removals: bool,
-    /// Place of the manifest. `None` if it is unknown.
-    pub origin: Option<OriginDigest>,
-    /// True for the bundle of a signed release, whose signer may use the bundle's name.
-    pub is_signed_release: bool,
     /// File for the plan. Only with [`RunMode::Noop`].
     pub save_plan: Option<PathBuf>,
     /// Saved plan that limits the run to its changes.
     pub approved: Option<Arc<SavedPlan>>,
-    /// True to apply a release that an undo has rolled back.
-    pub again: bool,
-    /// True to keep all undo logs, beyond the limits of the policy. The caller may roll several runs back.
-    pub keeps_undo_logs: bool,
     /// True if the commands of resources write to the standard output of this process.
     pub passes_stdout: bool,
     /// True if the running container becomes an image.
     pub builds_image: bool,
-    /// Manifests that an agent applies. What this run adds to one of them is deleted by the first run that lacks it.
-    pub manifests_of_agent: std::collections::BTreeSet<OwnerName>,
-    /// True to roll the run back if a resource or a health check fails.
-    pub undo_on_failure: bool,
-    pub confirm: ConfirmMode,
-    /// Part of the catalog that the run processes.
-    pub selection: Selection,
-    pub author: Option<RunAuthor>,
     /// Id of an apply that has the same on all its hosts.
     pub run_id: Option<runtime_model::ids::RunId>,
     /// Gets the hidden output of programs, with `--reveal`.
     pub revealed: Option<Arc<RevealedOutput>>,
     /// Requests to end the run early.
     pub interrupt: Arc<Interrupt>,
+    pub waivers: Waivers,
+    pub provenance: Provenance,
+    pub admission: AdmissionOptions,
+    pub walk: WalkRequest,
+    pub rollback: RollbackOptions,
+}
+
+/// The refusals that the operator has lifted. The checks before a run read them.
+#[derive(Debug, Clone, Default)]
+pub struct Waivers {
+    /// True to accept an older release than the newest one that the node has accepted, and to give revoked access back.
+    pub allow_older: bool,
+    /// True to delete more than half of a manifest's objects, or those of another origin, if they are no longer declared.
+    pub allow_removals: bool,
+    /// True to apply a release that an undo has rolled back.
+    pub again: bool,
+    /// True to accept that the policy file of earlier runs is missing.
+    pub without_policy: bool,
+}
+
+/// Where the manifest comes from. It decides which project a run belongs to, and which access it may give back.
+#[derive(Debug, Clone, Default)]
+pub struct Provenance {
+    pub author: Option<RunAuthor>,
+    /// Place of the manifest. `None` if it is unknown.
+    pub origin: Option<OriginDigest>,
+    pub checkout: Option<Arc<dyn LocalCheckout>>,
+    /// Those of the [`revoking_commits`](crate::revoking_commits) that the checkout of the manifest contains.
+    pub contained_commits: std::collections::BTreeSet<String>,
+    /// True for the bundle of a signed release, whose signer may use the bundle's name.
+    pub is_signed_release: bool,
+    /// For a run of the agent. It replaces `allow_older` in the decision whether revoked access may return.
+    pub agent_revision: Option<AgentRevision>,
+    /// Manifests that an agent applies. What this run adds to one of them is deleted by the first run that lacks it.
+    pub manifests_of_agent: std::collections::BTreeSet<OwnerName>,
+}
+
+/// The components that count as others when the bundle is admitted.
+#[derive(Debug, Clone, Default)]
+pub struct AdmissionOptions {
+    /// Components built by `--dev`. The policy rule with the same name accepts their digest.
+    pub rebuilt_modules: Vec<(TypeName, ComponentDigest)>,
+    /// Components that a signed release names as built-in modules of another version.
+    pub released_builtins: std::collections::BTreeSet<ComponentDigest>,
+}
+
+/// What the walk over the resources covers, and how it goes.
+#[derive(Debug, Clone, Default)]
+pub struct WalkRequest {
+    /// Part of the catalog that the run processes.
+    pub selection: Selection,
+    /// Maximum number of resources that are processed in parallel.
+    pub parallelism: usize,
+    /// True to stop after the first failure.
+    pub fail_fast: bool,
+    /// True to read all files, also those that have not changed since the last run.
+    pub full: bool,
+    /// True to run health checks only. Allowed only with [`RunMode::Noop`].
+    pub health_only: bool,
+    /// Also runs the health checks that other manifests have left.
+    pub checks_other_manifests: bool,
+}
+
+/// When a run is rolled back, and what it keeps for that.
+#[derive(Debug, Clone, Default)]
+pub struct RollbackOptions {
+    /// True to roll the run back if a resource or a health check fails.
+    pub undo_on_failure: bool,
+    pub confirm: ConfirmMode,
+    /// True to keep all undo logs, beyond the limits of the policy. The caller may roll several runs back.
+    pub keeps_undo_logs: bool,
 }
 
 impl NodeRequest {
@@ -177,7 +207,7 @@ impl NodeRequest {
         Ok(self.engine.get_or_start(EngineOptions {
             builtins: self.builtins,
             cache: self.cache.clone(),
-            attempts: self.parallelism + MAX_WAITING_RESOURCES,
+            attempts: self.walk.parallelism + MAX_WAITING_RESOURCES,
             ..EngineOptions::default()
         })?)
     }
@@ -201,7 +231,8 @@ impl NodeRequest {
     /// Fails if this run has no policy file, but earlier ones had. An image never had one: its
     /// policy is that of the machine that builds it.
     pub(crate) fn require_policy(&self, view: &StateView) -> Result<(), NodeError> {
-        let is_missing = self.policy.is_none() && !self.without_policy && self.is_for_system();
+        let is_missing =
+            self.policy.is_none() && !self.waivers.without_policy && self.is_for_system();
         if is_missing && view.origin(&self.root)?.had_policy {
             Err(ErrorKind::Refused
                 .error("earlier runs had a policy file, and this run has none")

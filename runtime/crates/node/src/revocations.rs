@@ -106,8 +106,8 @@ impl Applier {
 
 /// Returns true if the request may give back what `revoker` has revoked, whatever its checkout contains.
 fn may_overrule(request: &NodeRequest, revoker: &Applier) -> bool {
-    match request.agent_revision {
-        None => request.allow_older,
+    match request.provenance.agent_revision {
+        None => request.waivers.allow_older,
         Some(revision) => revoker.precedes(revision.published_at),
     }
 }
@@ -143,9 +143,12 @@ impl Revocations {
             applier: Applier {
                 owner: owner.clone(),
                 release,
-                author: request.author.clone(),
+                author: request.provenance.author.clone(),
                 began,
-                published_at: request.agent_revision.map(|revision| revision.published_at),
+                published_at: request
+                    .provenance
+                    .agent_revision
+                    .map(|revision| revision.published_at),
             },
             binding: Records::new(),
             records: Mutex::default(),
@@ -156,11 +159,13 @@ impl Revocations {
         let present = revocations.present_rights(node, &records);
         records.retain(|digest, _| !present.contains(digest));
 
-        if !request.health_only {
+        if !request.walk.health_only {
             let mut binding = records.clone();
             binding.retain(|_, record| {
                 !may_overrule(request, &record.by)
-                    && !revocations.applier.knows_of(&record.by, &request.contained_commits)
+                    && !revocations
+                        .applier
+                        .knows_of(&record.by, &request.provenance.contained_commits)
             });
             revocations.binding = binding;
         }
@@ -174,8 +179,8 @@ impl Revocations {
             return Ok(records);
         }
 
-        let is_waived = request.allow_older && request.agent_revision.is_none();
-        if self.has_no_file() || is_waived || request.health_only {
+        let is_waived = request.waivers.allow_older && request.provenance.agent_revision.is_none();
+        if self.has_no_file() || is_waived || request.walk.health_only {
             return Ok(Records::new());
         }
         Err(NodeError::needs_option(
@@ -228,7 +233,7 @@ impl Revocations {
         }
 
         let sources: BTreeSet<_> = self.binding.values().map(|record| &record.source).collect();
-        let left_out = request.selection.left_out(catalog);
+        let left_out = request.walk.selection.left_out(catalog);
         let assets = Arc::clone(&resolved.assets) as Arc<dyn AssetSource>;
         let mut rights = Vec::new();
         for resource in &resolved.resources {
@@ -377,9 +382,9 @@ impl Revocations {
             if present.contains(digest) {
                 // The record stays until the next apply, since a rollback may still take the right away again.
                 record.by.release.clone_from(&self.applier.release);
-            } else if !request.allow_older
-                && request.selection.is_everything()
-                && self.applier.follows_edit_of(&record.by, &request.contained_commits)
+            } else if !request.waivers.allow_older
+                && request.walk.selection.is_everything()
+                && self.applier.follows_edit_of(&record.by, &request.provenance.contained_commits)
             {
                 // This commit does not give the right, so it has the revoking edit.
                 record.by.author.clone_from(&self.applier.author);

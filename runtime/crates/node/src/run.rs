@@ -191,7 +191,7 @@ fn record_start<W: Work>(
         run: id.clone(),
         kind: W::KIND,
         owner: Some(work.owner().clone()),
-        author: session.request.author.clone(),
+        author: session.request.provenance.author.clone(),
         at: now_unix_ms(),
     };
     store.begin_run(&start)?;

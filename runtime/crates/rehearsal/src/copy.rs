@@ -114,7 +114,7 @@ impl CopyRequest {
                 hint: "use `runtime rehearse --image DIR`".to_owned(),
             });
         }
-        if !request.rebuilt_modules.is_empty() {
+        if !request.admission.rebuilt_modules.is_empty() {
             return Err(CommandError::Usage {
                 message: "a rehearsal cannot use `--dev`".to_owned(),
                 hint: "use `runtime module try`".to_owned(),

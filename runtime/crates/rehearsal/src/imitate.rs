@@ -235,7 +235,8 @@ pub(crate) fn settled_on_node(
         return Ok(addresses);
     }
     let selection = Selection { only: addresses.iter().cloned().collect(), skip: Vec::new() };
-    let request = NodeRequest { mode: RunMode::Noop, selection, approved: None, ..request.clone() };
+    let mut request = NodeRequest { mode: RunMode::Noop, approved: None, ..request.clone() };
+    request.walk.selection = selection;
     for resource in runtime_node::apply(&request, observer, None)?.resources {
         if resource.outcome != Outcome::Unchanged {
             addresses.remove(&resource.id.to_string());

@@ -62,7 +62,7 @@ pub fn rehearse(
     report.rehearsal = Some(Vec::new());
     let mut findings = Vec::new();
     if report.is_good_rehearsal() {
-        arguments.extend(set_flags([("--full", !request.full)]));
+        arguments.extend(set_flags([("--full", !request.walk.full)]));
         findings = unsettled(&copy.converge("apply", &arguments, bundle, &progress("again"))?);
     }
     let after = Survey::of(copy)?;
@@ -96,21 +96,21 @@ fn run_arguments(request: &NodeRequest) -> Vec<String> {
     let flags = set_flags([
         // A copy may try what an undo has rolled back.
         ("--again", true),
-        ("--allow-older", request.allow_older),
-        ("--allow-removals", request.allow_removals),
-        ("--full", request.full),
+        ("--allow-older", request.waivers.allow_older),
+        ("--allow-removals", request.waivers.allow_removals),
+        ("--full", request.walk.full),
         ("--reveal", request.revealed.is_some()),
-        ("--policy=none", request.without_policy),
+        ("--policy=none", request.waivers.without_policy),
     ]);
-    let only = request.selection.only.iter().map(|selector| format!("--only={selector}"));
-    let skip = request.selection.skip.iter().map(|selector| format!("--skip={selector}"));
-    let commits = request.contained_commits.iter().map(|id| format!("--contains={id}"));
+    let only = request.walk.selection.only.iter().map(|selector| format!("--only={selector}"));
+    let skip = request.walk.selection.skip.iter().map(|selector| format!("--skip={selector}"));
+    let commits = request.provenance.contained_commits.iter().map(|id| format!("--contains={id}"));
     flags
         .chain(commits)
         .chain(only)
         .chain(skip)
-        .chain(request.origin.map(|origin| format!("--origin={origin}")))
-        .chain([format!("--set=parallelism={}", request.parallelism)])
+        .chain(request.provenance.origin.map(|origin| format!("--origin={origin}")))
+        .chain([format!("--set=parallelism={}", request.walk.parallelism)])
         .collect()
 }
 

@@ -48,18 +48,19 @@ pub(super) fn run(
     let mut request = request(&args.run, mode, environment, output)?;
     request.state_dir =
         scratch.as_ref().map_or(request.state_dir, |scratch| scratch.path().join("state"));
-    (request.health_only, request.checks_other_manifests) = (args.health_only, args.after_reboot);
+    (request.walk.health_only, request.walk.checks_other_manifests) =
+        (args.health_only, args.after_reboot);
     request.builds_image = args.build_image;
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     if let Some(plan) = &request.approved {
-        request.selection = plan.report.selection.clone();
+        request.walk.selection = plan.report.selection.clone();
     }
     let settings = &environment.settings;
     if mode == RunMode::Apply {
-        request.fail_fast = settings.fail_fast;
-        request.undo_on_failure = args.undo_on_failure || settings.undo_on_failure;
+        request.walk.fail_fast = settings.fail_fast;
+        request.rollback.undo_on_failure = args.undo_on_failure || settings.undo_on_failure;
         // Nothing would confirm the run of a timer, so the setting `confirm` is only for `--on`.
-        request.confirm = args.confirm.unwrap_or(request.confirm);
+        request.rollback.confirm = args.confirm.unwrap_or(request.rollback.confirm);
     }
     if args.rehearse {
         let failed = rehearse::before_apply(
@@ -77,7 +78,7 @@ pub(super) fn run(
         && args.plan.is_none()
         && question::can_ask(environment, output);
     // The rollback must be armed before the first change, and only a plan knows if the run needs it. A controller has planned.
-    let may_need_rollback = request.confirm == ConfirmMode::Auto
+    let may_need_rollback = request.rollback.confirm == ConfirmMode::Auto
         && args.run.author.is_none()
         && args.run.node.state.root.is_none();
     if asks || may_need_rollback {
@@ -91,7 +92,7 @@ pub(super) fn run(
             return Err(error.into());
         }
         if may_need_rollback && plan.as_ref().is_ok_and(|plan| plan.may_end_login) {
-            request.confirm = ConfirmMode::Within(ConfirmMode::AUTO_TIME);
+            request.rollback.confirm = ConfirmMode::Within(ConfirmMode::AUTO_TIME);
         }
         if asks && let Some(plan) = plan.ok().filter(question::destroys) {
             let view = ReportStyle { palette: output.palette(), details: false };
@@ -172,7 +173,7 @@ pub(super) fn request(
     output: &CommandOutput,
 ) -> Result<NodeRequest, CommandError> {
     let mut request = context::run_request(args, mode, environment)?;
-    request.manifests_of_agent = runtime_agent::repaired_manifests(&request.state_dir);
+    request.provenance.manifests_of_agent = runtime_agent::repaired_manifests(&request.state_dir);
     if is_manifest(&args.subject) {
         let mut manifest = context::compile_here_request(args, environment)?;
         for directory in &args.dev {
@@ -185,7 +186,7 @@ pub(super) fn request(
             let name = described.into_type().type_name;
             manifest.modules.retain(|(other, _)| other != name.as_str());
             manifest.modules.push((name.to_string(), path));
-            request.rebuilt_modules.push((name, digest));
+            request.admission.rebuilt_modules.push((name, digest));
         }
         request.bundle = None;
         request.manifest = Some(Arc::new(LocalManifest::new(manifest, output.options())));
@@ -198,7 +199,7 @@ pub(super) fn request(
 /// Returns a warning if the node's agent will revert this run, or cannot be told about it.
 fn tell_agent(request: &NodeRequest, owner: &runtime_model::ids::OwnerName) -> Option<Note> {
     let is_paused = runtime_agent::is_paused(&request.state_dir);
-    let (message, hint) = match (request.manifests_of_agent.contains(owner), is_paused) {
+    let (message, hint) = match (request.provenance.manifests_of_agent.contains(owner), is_paused) {
         (true, false) => (
             "the agent of this node reverts what differs from its release".to_owned(),
             "to keep these changes, run `runtime agent pause REASON --for 2h` on the node",

@@ -11,7 +11,7 @@ use runtime_controller::{CompileRequest, TargetFacts};
 use runtime_model::author::RunAuthor;
 use runtime_model::report::RunMode;
 use runtime_node::secrets::SECRETS_PATH;
-use runtime_node::{LocalCheckout, NodeRequest, StateRequest};
+use runtime_node::{LocalCheckout, NodeRequest, Provenance, StateRequest, Waivers, WalkRequest};
 
 use crate::cli::args::{NodeOptions, RunArgs, StateOptions};
 use crate::cli::context;
@@ -69,19 +69,24 @@ pub fn run_request(
     let user = context::user_name(environment);
 
     Ok(NodeRequest {
-        allow_older: run.allow_older,
-        contained_commits,
-        checkout: checkout.map(|checkout| Arc::new(CheckoutOfUser { checkout, user }) as _),
-        allow_removals: run.allow_removals,
-        origin: run.origin.or_else(|| context::origin(&run.subject)),
-        full: run.full,
-        again: run.again,
+        waivers: Waivers {
+            allow_older: run.allow_older,
+            allow_removals: run.allow_removals,
+            again: run.again,
+            ..request.waivers
+        },
+        provenance: Provenance {
+            contained_commits,
+            checkout: checkout.map(|checkout| Arc::new(CheckoutOfUser { checkout, user }) as _),
+            origin: run.origin.or_else(|| context::origin(&run.subject)),
+            author: needs_author.then(|| {
+                run.author.clone().unwrap_or_else(|| context::author(&run.subject, environment))
+            }),
+            ..request.provenance
+        },
+        walk: WalkRequest { full: run.full, selection: run.selection(), ..request.walk },
         revealed: run.reveal.then(Default::default),
-        selection: run.selection(),
         run_id: run.run_id.clone(),
-        author: needs_author.then(|| {
-            run.author.clone().unwrap_or_else(|| context::author(&run.subject, environment))
-        }),
         secrets_dir: run.secrets_dir.clone().unwrap_or(request.secrets_dir),
         ..request
     })
@@ -112,38 +117,24 @@ pub fn node_request(
         } else {
             node.policy.clone().or_else(|| environment.policy.clone())
         },
-        without_policy: node.is_without_policy(),
-        rebuilt_modules: Vec::new(),
-        released_builtins: Default::default(),
         secrets_dir: PathBuf::from(SECRETS_PATH),
         cache: node.cache_dir.clone().or_else(|| environment.cache()),
         scratch: environment.scratch.clone(),
         program: environment.program.clone(),
         mode,
-        parallelism: environment.settings.parallelism.unwrap_or(DEFAULT_PARALLELISM),
-        fail_fast: false,
-        health_only: false,
-        checks_other_manifests: false,
-        allow_older: false,
-        agent_revision: None,
-        contained_commits: Default::default(),
-        checkout: None,
-        allow_removals: false,
-        origin: None,
-        is_signed_release: false,
-        full: false,
         save_plan: None,
         approved: None,
-        again: false,
-        keeps_undo_logs: false,
         passes_stdout: false,
         builds_image: false,
-        manifests_of_agent: Default::default(),
-        undo_on_failure: false,
-        confirm: runtime_model::confirm::ConfirmMode::Off,
-        selection: Default::default(),
-        author: None,
         run_id: None,
+        waivers: Waivers { without_policy: node.is_without_policy(), ..Default::default() },
+        provenance: Default::default(),
+        admission: Default::default(),
+        walk: WalkRequest {
+            parallelism: environment.settings.parallelism.unwrap_or(DEFAULT_PARALLELISM),
+            ..Default::default()
+        },
+        rollback: Default::default(),
         interrupt: Arc::default(),
     })
 }
@@ -254,9 +245,9 @@ mod tests {
 
     #[test]
     fn parallelism_has_default() {
-        assert_eq!(request(&NodeOptions::default(), &user()).parallelism, DEFAULT_PARALLELISM);
+        assert_eq!(request(&NodeOptions::default(), &user()).walk.parallelism, DEFAULT_PARALLELISM);
         let mut wide = user();
         wide.settings.parallelism = Some(200);
-        assert_eq!(request(&NodeOptions::default(), &wide).parallelism, 200);
+        assert_eq!(request(&NodeOptions::default(), &wide).walk.parallelism, 200);
     }
 }

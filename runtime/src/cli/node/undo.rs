@@ -23,7 +23,7 @@ pub(super) fn run(
     let mode = if args.noop { RunMode::Noop } else { RunMode::Apply };
     let mut request = context::node_request(None, &args.node, mode, environment)?;
     request.revealed = args.reveal.then(Default::default);
-    request.author = Some(
+    request.provenance.author = Some(
         args.author.clone().unwrap_or_else(|| crate::cli::context::author_of_undo(environment)),
     );
     if args.forget {

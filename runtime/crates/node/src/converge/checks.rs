@@ -71,7 +71,7 @@ impl Convergence<'_> {
                 .into());
         }
         let newest = view.newest_receipt(&catalog.owner)?.map_or(0, |receipt| receipt.serial);
-        if catalog.serial < newest && !self.request.allow_older {
+        if catalog.serial < newest && !self.request.waivers.allow_older {
             return Err(NodeError::needs_option(
                 "--allow-older",
                 format!(
@@ -86,7 +86,7 @@ impl Convergence<'_> {
 
     pub(super) fn check_selection(&self) -> Result<(), NodeError> {
         let catalog = &self.admitted.catalog;
-        let Some(&selector) = self.request.selection.unmatched(catalog).first() else {
+        let Some(&selector) = self.request.walk.selection.unmatched(catalog).first() else {
             return Ok(());
         };
         let mut error = ErrorKind::Usage
@@ -144,7 +144,7 @@ impl Convergence<'_> {
         }
 
         // A run of health checks applies nothing, so it neither meets nor lifts a hold.
-        if !request.health_only {
+        if !request.walk.health_only {
             let completed = completed_undo.as_ref();
             self.notes.extend(undo::check_hold(request, &self.admitted, &self.release, completed)?);
         }

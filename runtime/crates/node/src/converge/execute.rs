@@ -45,7 +45,7 @@ impl Convergence<'_> {
         let request = self.request;
         let (mut resources, premises) = self.walk(context, prepared, None)?;
 
-        if request.checks_other_manifests {
+        if request.walk.checks_other_manifests {
             let failures = known_health::failures_of_others(request, context, view, self.owner())?;
             failures.iter().for_each(|report| self.observer.resource_finished(report));
             resources.extend(failures);
@@ -61,7 +61,7 @@ impl Convergence<'_> {
         context: &RunContext,
         view: &StateView,
     ) -> Result<(), NodeError> {
-        if self.request.undo_on_failure {
+        if self.request.rollback.undo_on_failure {
             self.already_unhealthy =
                 known_health::failing(self.request, context, view, &self.admitted.catalog)?;
         }
@@ -120,15 +120,17 @@ impl Convergence<'_> {
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
         let (request, catalog, runtime) =
             (self.request, &self.admitted.catalog, context.runtime.handle());
-        leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
+        leave_out(&request.walk.selection.left_out(catalog), catalog, &mut resolved);
         context.node.set_firewall_declarations(firewall_declarations(&resolved));
-        context.node.worker_permits().add(request.parallelism.max(1));
-        let options =
-            WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
+        context.node.worker_permits().add(request.walk.parallelism.max(1));
+        let options = WalkOptions {
+            parallelism: request.walk.parallelism,
+            fail_fast: request.walk.fail_fast,
+        };
         let fingerprints = Arc::new(fingerprints);
         let new_state = |rows: Vec<Row>, journal| WalkState {
             mode: request.mode,
-            health_only: request.health_only,
+            health_only: request.walk.health_only,
             builds_image: request.builds_image,
             login_objects: Default::default(),
             owner: catalog.owner.clone(),
@@ -170,11 +172,13 @@ impl Convergence<'_> {
                 fingerprints.key.as_ref(),
             ),
             // A saved plan may come from `plan --full`.
-            full: request.full || request.approved.is_some() || context.policy.reads_all_files(),
+            full: request.walk.full
+                || request.approved.is_some()
+                || context.policy.reads_all_files(),
         };
 
         let mut rows = joined.rows;
-        if !request.health_only && may_replace_objects(&resolved, &rows) {
+        if !request.walk.health_only && may_replace_objects(&resolved, &rows) {
             let dry_run = WalkState {
                 mode: RunMode::Noop,
                 outputs: Default::default(),
@@ -277,7 +281,7 @@ impl Convergence<'_> {
                         resource.needs_reboot
                             && matches!(report.outcome, Outcome::Changed | Outcome::WouldChange)
                     })),
-            selection: self.request.selection.clone(),
+            selection: self.request.walk.selection.clone(),
             owner: catalog.owner.clone(),
             serial: catalog.serial,
             bundle: bundle.digest(),

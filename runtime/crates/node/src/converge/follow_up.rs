@@ -17,7 +17,7 @@ use crate::{known_health, rollbacks, undo, units};
 impl Convergence<'_> {
     /// The next run would find an invalid file unchanged, and accept it.
     pub(super) fn must_undo(&self) -> bool {
-        self.request.undo_on_failure || self.has_invalid_file.load(Ordering::Relaxed)
+        self.request.rollback.undo_on_failure || self.has_invalid_file.load(Ordering::Relaxed)
     }
 
     /// Rolls this failed run back, unless that would do harm. Returns true if it has done so, at least in part.

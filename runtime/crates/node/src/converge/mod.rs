@@ -260,16 +260,16 @@ impl<'r> Convergence<'r> {
 
     fn project(&self) -> RunProject {
         let request = self.request;
-        let is_named = !self.admitted.catalog.is_nameless || request.is_signed_release;
+        let is_named = !self.admitted.catalog.is_nameless || request.provenance.is_signed_release;
 
         RunProject {
             id: if is_named {
                 Some(ProjectId::Named)
             } else {
-                request.origin.map(ProjectId::Origin)
+                request.provenance.origin.map(ProjectId::Origin)
             },
-            takes_over: request.allow_removals,
-            is_hotfix: request.manifests_of_agent.contains(self.owner()),
+            takes_over: request.waivers.allow_removals,
+            is_hotfix: request.provenance.manifests_of_agent.contains(self.owner()),
         }
     }
 }

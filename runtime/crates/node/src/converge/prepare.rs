@@ -44,7 +44,7 @@ impl Convergence<'_> {
             began: self.started.clone(),
             release: self.release.to_string(),
             undo: None,
-            origin: self.request.origin,
+            origin: self.request.provenance.origin,
             is_named: self.project().id == Some(ProjectId::Named),
         };
         undo::start_log(store, context, self.request, header)
@@ -91,7 +91,7 @@ impl Convergence<'_> {
         kept: &mut KeptObjects,
         id: Option<&RunId>,
     ) -> Result<(), NodeError> {
-        if !self.request.selection.is_everything() {
+        if !self.request.walk.selection.is_everything() {
             return Ok(());
         }
 
@@ -111,7 +111,7 @@ impl Convergence<'_> {
     ) -> Result<(), NodeError> {
         let request = self.request;
         let mut of_others = None;
-        if request.allow_removals {
+        if request.waivers.allow_removals {
             kept.last_way_in = None;
             kept.too_many = None;
         } else {
@@ -298,7 +298,7 @@ impl Convergence<'_> {
         // A module is on disk before its first intent, so that a later run can recover without the bundle.
         context.foreign_modules.add(&self.admitted)?;
         stored_modules::store(&self.admitted, request)?;
-        if let ConfirmMode::Within(time) = request.confirm {
+        if let ConfirmMode::Within(time) = request.rollback.confirm {
             self.confirmation.request(time)?;
         }
         Ok(())
@@ -327,8 +327,13 @@ pub(super) fn resolve_catalog(
     context: &RunContext,
     secrets: RunSecrets,
 ) -> Result<ResolvedCatalog, NodeError> {
-    let resolved =
-        resolve(admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
+    let resolved = resolve(
+        admitted,
+        secrets,
+        &context.node,
+        request.walk.parallelism,
+        context.runtime.handle(),
+    );
     if resolved.conflicts.is_empty() {
         Ok(resolved)
     } else {

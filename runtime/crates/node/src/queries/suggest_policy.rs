@@ -45,8 +45,13 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
     let unread = SecretValue::of(&json!("unread"));
     let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();
     let secrets = RunSecrets::new(&admitted, secrets, Arc::clone(context.node.known_secrets()));
-    let resolved =
-        resolve(&admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
+    let resolved = resolve(
+        &admitted,
+        secrets,
+        &context.node,
+        request.walk.parallelism,
+        context.runtime.handle(),
+    );
     for resource in &resolved.resources {
         match resource {
             NodeResource::Resolved(resolved) => needs.add_resolved(resolved),

@@ -56,8 +56,8 @@ pub(crate) fn refusal_of_checkout(
     owner: &OwnerName,
     own_run: Option<&RunId>,
 ) -> Result<Option<NodeError>, NodeError> {
-    let Some(checkout) = &request.checkout else { return Ok(None) };
-    if request.allow_older {
+    let Some(checkout) = &request.provenance.checkout else { return Ok(None) };
+    if request.waivers.allow_older {
         return Ok(None);
     }
 

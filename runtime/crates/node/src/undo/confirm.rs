@@ -72,9 +72,11 @@ impl Confirmation {
     pub(crate) fn of(request: &NodeRequest, run: &RunId, has_log: bool) -> Self {
         Self {
             run: has_log.then(|| (request.clone(), run.clone())),
-            is_auto: matches!(request.confirm, ConfirmMode::Auto | ConfirmMode::IfPossible)
-                && request.is_for_system(),
-            is_optional: request.confirm == ConfirmMode::IfPossible,
+            is_auto: matches!(
+                request.rollback.confirm,
+                ConfirmMode::Auto | ConfirmMode::IfPossible
+            ) && request.is_for_system(),
+            is_optional: request.rollback.confirm == ConfirmMode::IfPossible,
             ..Self::default()
         }
     }
@@ -192,7 +194,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         words.join("\" \"")
     );
     let process = rustix::process::getpid().as_raw_nonzero().get();
-    let is_unattended = request.confirm == ConfirmMode::IfPossible;
+    let is_unattended = request.rollback.confirm == ConfirmMode::IfPossible;
     let armed = || {
         fs::write(SAME_BOOT_MARKER, "").map_err(failed("write", Path::new(SAME_BOOT_MARKER)))?;
         write_json(

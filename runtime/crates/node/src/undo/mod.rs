@@ -244,7 +244,7 @@ impl Work for Undoing<'_> {
             }
         };
         let (limits, keeps_logs) =
-            (session.context.policy.undo_limits(), session.request.keeps_undo_logs);
+            (session.context.policy.undo_limits(), session.request.rollback.keeps_undo_logs);
         let (recorder, logged_run, path) =
             (session.context.node.recorder(), header.run.clone(), log_directory.clone());
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
@@ -473,7 +473,7 @@ pub(crate) fn check_hold(
     };
     let is_held = [release, &of_version_0_3].iter().any(|name| held.contains(&name.to_string()));
 
-    if is_held && !request.again {
+    if is_held && !request.waivers.again {
         let notes = completed
             .into_iter()
             .flat_map(|note| [note.message.clone()].into_iter().chain(note.hint.clone()))
@@ -491,7 +491,8 @@ pub(crate) fn check_hold(
     }
 
     // The agent keeps its own record of the releases that were rolled back.
-    let is_of_agent = request.agent_revision.is_some() || request.is_signed_release;
+    let is_of_agent =
+        request.provenance.agent_revision.is_some() || request.provenance.is_signed_release;
     if request.mode == RunMode::Apply && (is_held || is_of_agent) {
         lift_hold(request, owner)?;
     }
@@ -515,8 +516,11 @@ pub(crate) fn start_log(
         request.state_dir.clone(),
     );
     if limits.runs == 0 {
-        let needs_log = request.undo_on_failure
-            || matches!(request.confirm, ConfirmMode::Within(_) | ConfirmMode::ByController);
+        let needs_log = request.rollback.undo_on_failure
+            || matches!(
+                request.rollback.confirm,
+                ConfirmMode::Within(_) | ConfirmMode::ByController
+            );
         return if needs_log { Err(NodeError::undo_disabled()) } else { Ok(()) };
     }
     store.record_inverse(&header.run)?;
@@ -579,7 +583,7 @@ pub(crate) fn end_log(
         }
     }
 
-    if !request.keeps_undo_logs {
+    if !request.rollback.keeps_undo_logs {
         store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;
     }
     if has_changes || report.summary().failed > 0 {
